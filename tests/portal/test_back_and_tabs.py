@@ -101,7 +101,7 @@ async def test_a_page_that_cannot_be_kept_is_still_shown(portal):
 
 
 async def test_shelves_are_bounded_and_visitors_do_not_crowd_out_users(portal, monkeypatch):
-    monkeypatch.setattr(session_cache, "_FILES_PER_SHELF", 3)
+    monkeypatch.setattr(session_cache, "_FILES_PER_CACHE", 3)
     monkeypatch.setattr(session_cache, "_VISITORS", session_cache._Share(".visitor", 100, 10_000))
     users, visitors = (session_cache.Shelf(portal.site, BrowserSecret.of(), "pages") for _ in range(2))
     for shelf in (users, visitors):

@@ -1,1 +1,1 @@
-"""The reference portal: pages for people, built on the public messages alone. It has no rules and no database."""
+"""The reference web portal. It uses only the public messages, and has no business rules and no database."""

@@ -1,6 +1,8 @@
-"""Fill in the acting user of a message. The workers trust the portal about this, so it comes only from the session.
+"""Fill in the acting user of a message from the session.
 
-The ``acted_by`` of a message class maps each field that can name the acting user to the group that the user must belong to.
+The workers (the back end) trust the portal about who acts, so the value never comes from a form. The ``acted_by``
+attribute of a message class maps each field that can name the acting user to the group that the user must belong to,
+for example ``{"administrator": "administrators"}``. A message's ``kind`` is its type, such as ``ticket.opened``.
 """
 
 from __future__ import annotations
@@ -19,23 +21,25 @@ NAMED_BY_THE_FORM: Final = frozenset({
     "registration.verification_requested", "session.code_entered", "session.link_opened", "session.link_requested",
     "ticket.opened",
 })  # fmt: skip
-"""Anybody may send these. They carry their own proof, or they only cause an e-mail to the person whom they name."""
+"""Message types that anybody may send. They carry their own credentials, or only cause an email to the person named."""
 STAFF: Final = frozenset({"administer", "support"})
+"""The permissions of administrators and support staff."""
 
 
 class NotAllowed(Exception):
-    """The user of this session cannot be the one who acts."""
+    """The user of this session may not perform the action."""
 
 
 def with_acting_person(
     model: type[Message], fields: Mapping[str, Any], user: SignedIn | None, *, is_staff: bool, acting: str = ""
 ) -> dict[str, Any]:
-    """Return the fields with the user as the acting person, whatever they said before.
+    """Return the message fields with the user as the actor, replacing any value that the caller supplied.
 
-    If a kind has several such fields, ``acting`` chooses one. By default it is the first that fits the user and the page.
+    If the message has several actor fields, ``acting`` names the one to use. The default is the first that fits both
+    the user and the page. ``is_staff`` says whether the page is for administrators or support staff.
 
     Raises:
-        NotAllowed: nobody is signed in, or the user does not belong to the group.
+        NotAllowed: nobody is signed in, or the user does not belong to the required group.
     """
     if model.kind in NAMED_BY_THE_FORM or not model.acted_by:
         return dict(fields)
@@ -45,22 +49,28 @@ def with_acting_person(
     usable_fields = [name for name in candidate_fields if _identify_user(model, name, user)]
     if not usable_fields:
         raise NotAllowed
+    preferred_group = _choose_preferred_group(user, is_staff=is_staff)
+    preferred_fields = [name for name in usable_fields if model.acted_by[name] == preferred_group]
+    actor_field = (preferred_fields or usable_fields)[0]
+    actor = _identify_user(model, actor_field, user)
+    if "by" in model.model_fields:
+        # Such a message names two people. "by" says which field is the actor, and the other one is the subject.
+        return {**fields, "by": actor_field, actor_field: actor}
+    optional_actor_fields = {name for name in model.acted_by if not model.model_fields[name].is_required()}
+    other_fields = {name: value for name, value in fields.items() if name not in optional_actor_fields}
+    return other_fields | {actor_field: actor}
+
+
+def _choose_preferred_group(user: SignedIn, *, is_staff: bool) -> str:
     if is_staff:
-        preferred_group = "administrators"
-    elif user.holder == "applicant":
-        preferred_group = "applicants"
-    else:
-        preferred_group = "account_holders"
-    name = next((field for field in usable_fields if model.acted_by[field] == preferred_group), usable_fields[0])
-    if "by" in model.model_fields:  # "by" says which field is the actor; the other one is the subject
-        return {**fields, "by": name, name: _identify_user(model, name, user)}
-    optional = {key for key in model.acted_by if not model.model_fields[key].is_required()}
-    others = {key: value for key, value in fields.items() if key not in optional}
-    return others | {name: _identify_user(model, name, user)}
+        return "administrators"
+    if user.holder == "applicant":  # The user has a pending registration and no account yet.
+        return "applicants"
+    return "account_holders"
 
 
 def _identify_user(model: type[Message], name: str, user: SignedIn) -> str | None:
-    """Return how this field names the user. None if it cannot."""
+    """Return the user's email address or ID, whichever the field takes, or None if the user cannot act in this field."""
     if model.acted_by[name] == "administrators" and STAFF.isdisjoint(user.rights):
         return None
     if _is_address(model, name):
@@ -70,6 +80,6 @@ def _identify_user(model: type[Message], name: str, user: SignedIn) -> str | Non
 
 @cache
 def _is_address(model: type[Message], name: str) -> bool:
-    """Tell an e-mail address from an id, which has a pattern."""
+    """Return whether a field takes an email address. The schema of an ID field has a pattern instead."""
     schema = model.model_json_schema()["properties"][name]
     return not any("pattern" in variant for variant in schema.get("anyOf", [schema]))

@@ -1,4 +1,14 @@
-"""The way of every request: check the session and the right, read the form and its token, run the page, explain what failed."""
+"""Build the portal's web application, and handle each request.
+
+A request passes these steps: check the session and the permission, read the form and its CSRF token, run the page
+function, and turn any failure into an error page. The "workers" are the back end, which the portal reaches through
+RabbitMQ.
+
+A posted form is *stale* if the user signed in or out after it was shown. A stale form takes no effect. Its text is
+saved as an *unsent form* and is shown again when its author returns to the page. The result of every POST is cached and
+reached by a redirect (Post/Redirect/Get). Inputs that begin with an underscore, such as ``_form`` (the form's name),
+belong to the portal.
+"""
 
 from __future__ import annotations
 
@@ -16,7 +26,7 @@ from starlette.routing import Mount, Route
 from starlette.staticfiles import StaticFiles
 
 from messages.errors import Invalid, Malformed, Misconfigured, NotAuthorised, Transient
-from workers.infrastructure.logs import places
+from workers.infrastructure.logs import places as stack_locations
 from workers.patient_report import embedded
 from workers.portal import cached_pages, unsent_forms, wording
 from workers.portal.acting import NotAllowed
@@ -32,27 +42,37 @@ from workers.server_common.styles import stylesheet_route
 
 log = structlog.get_logger("pmp.portal")
 
-_PROBLEMS: Final = {
+_ERROR_TEXTS: Final = {
     400: ("We could not read your form", "Go back, open the page again, and send the form once more."),
-    403: ("You cannot open this page", "It is for other users. If it came in an e-mail, sign in with the address that got it."),
+    403: (
+        "You cannot open this page",
+        "It is for other users. If it came in an e-mail, sign in with the address that got it.",
+    ),
     404: ("Page not found", "Check the address. If it came in an e-mail, copy the whole link."),
     413: ("Your form is too long", "Go back, shorten the text, and send it again."),
-    429: ("Wait a minute", "Too many forms came from your network. Your answers are kept on this page. Try again in a minute."),
+    429: (
+        "Wait a minute",
+        "Too many forms came from your network. Your answers are kept on this page. Try again in a minute.",
+    ),
     500: ("Something went wrong", "It is not your fault. Try again later. If it happens again, contact us."),
     503: ("The service is not available", "We cannot reach our system right now. Try again in a few minutes."),
-}  # fmt: skip
-_NOT_KEPT: Final = "The page that you had here is no longer kept. If you still need it, start again."
-_WAITS: Final = "Your form was not sent. We keep your text for an hour, and show it when you are back on its page."
+}
+"""The title and the text of the error page, by HTTP status."""
+_PAGE_EXPIRED: Final = "The page that you had here is no longer kept. If you still need it, start again."
+_FORM_SAVED: Final = "Your form was not sent. We keep your text for an hour, and show it when you are back on its page."
 
 
 def portal_app(site: Site) -> Starlette:
     """Return the application of the portal."""
     per_minute = site.settings.forms_per_minute
-    limit = RateLimit(per_minute / 60, per_minute)
-    routes = [Route(one.path, partial(_answer, site, limit, one), methods=["GET", "POST"]) for one in all_pages()]
+    rate_limit = RateLimit(per_minute / 60, per_minute)
+    routes = [
+        Route(page.path, partial(_handle_request, site, rate_limit, page), methods=["GET", "POST"])
+        for page in all_pages()
+    ]
 
     async def no_such_page(request: Request, _: Exception) -> Response:
-        return _problem(Visit(site, request), 404)
+        return _render_error(Visit(site, request), 404)
 
     routes.append(Route("/report.css", lambda _: Response(embedded.stylesheet(), media_type="text/css")))
     routes.append(stylesheet_route("workers.portal", "static/portal.css"))
@@ -67,122 +87,158 @@ def portal_app(site: Site) -> Starlette:
     )
 
 
-async def _answer(site: Site, limit: RateLimit, page: Page, request: Request) -> Response:
+async def _handle_request(site: Site, rate_limit: RateLimit, page: Page, request: Request) -> Response:
+    """Handle a GET or POST request for a page, and turn any failure into an error page."""
     request, page_id = cached_pages.split_id(request)
-    visit = Visit(site, request, is_staff=page.is_for_staff)
+    context = Visit(site, request, is_staff=page.is_for_staff)
     try:
-        response = await (_post(visit, page, limit) if request.method == "POST" else _get(visit, page, page_id))
+        if request.method == "POST":
+            response = await _handle_post(context, page, rate_limit)
+        else:
+            response = await _handle_get(context, page, page_id)
     except HTTPException as error:
-        response = _problem(visit, error.status_code)
+        response = _render_error(context, error.status_code)
     except NotAllowed:
-        response = _problem(visit, 403)
-    except Invalid:  # a value from the address, which no form has checked
-        response = _problem(visit, 404)
-    except Refused as refused:
+        response = _render_error(context, 403)
+    except Invalid:  # A value from the URL is invalid. Forms catch the errors of their own values.
+        response = _render_error(context, 404)
+    except Refused as refused:  # The workers rejected a message, or could not process it.
         status = 403 if refused.answer.status == "refused" else 503
-        response = _problem(visit, status, ("This is not possible", wording.refusal(refused.answer)))
-    except Malformed:  # larger than the workers or RabbitMQ accept
-        response = _problem(visit, 413)
+        response = _render_error(context, status, ("This is not possible", wording.refusal(refused.answer)))
+    except Malformed:  # The message is larger than the workers or RabbitMQ accept.
+        response = _render_error(context, 413)
     except (Transient, Misconfigured, NotAuthorised) as error:
         log.warning("workers_not_reached", error=type(error).__name__, reason=str(error))
-        response = _problem(visit, 503, ("Your form was not sent", wording.AWAY) if visit.posted.texts else None)
+        title_and_text = ("Your form was not sent", wording.AWAY) if context.posted.texts else None
+        response = _render_error(context, 503, title_and_text)
     except Exception as error:  # noqa: BLE001 - the user gets a page, and the log gets no values
-        log.error("request_failed", error=type(error).__name__, where=places(error))
-        response = _problem(visit, 500)
-    if visit.next_secret != visit.secret:
-        await cached_pages.forget(visit)
+        log.error("request_failed", error=type(error).__name__, where=stack_locations(error))
+        response = _render_error(context, 500)
+    if context.next_secret != context.secret:  # The user signed in or out, so the cached pages must go.
+        await cached_pages.forget(context)
     if request.method == "POST":
-        response = await cached_pages.keep(visit, response)
-    visit.set_cookies(response)
+        response = await cached_pages.keep(context, response)
+    context.set_cookies(response)
     return response
 
 
-async def _get(visit: Visit, page: Page, page_id: str) -> Response:
-    kept = await cached_pages.find(visit, page_id) if page_id else None
-    if kept is not None and kept.tells_of_outage(visit):
-        return kept.shown(visit)
-    await visit.check_session()
-    if (detour := _detour(visit, page)) is not None:
-        return detour
-    if not page.admits(visit.visitor):
+async def _handle_get(context: Visit, page: Page, page_id: str) -> Response:
+    """Show the cached page with this ID, an unsent form, or else the page itself."""
+    cached_page = await cached_pages.find(context, page_id) if page_id else None
+    if cached_page is not None and cached_page.tells_of_outage(context):
+        return cached_page.shown(context)  # Checking the session would only time out again.
+    await context.check_session()
+    if (redirect := _redirect_to_prerequisite(context, page)) is not None:
+        return redirect
+    if not page.admits(context.visitor):
         raise NotAllowed
-    if kept is not None and kept.is_for(visit.visitor):
-        return kept.shown(visit)
+    if cached_page is not None and cached_page.is_for(context.visitor):
+        return cached_page.shown(context)
     if page_id:
-        return visit.redirect(cached_pages.page_address(visit), _NOT_KEPT)
-    visit.unsent = await unsent_forms.find(visit)
-    return await (_give_back(visit, page) if visit.unsent.texts else page.handler(visit))
+        return context.redirect(cached_pages.page_address(context), _PAGE_EXPIRED)
+    context.unsent = await unsent_forms.find(context)
+    if context.unsent.texts:
+        return await _restore_unsent_form(context, page)
+    return await page.handler(context)
 
 
-async def _post(visit: Visit, page: Page, limit: RateLimit) -> Response:
+async def _handle_post(context: Visit, page: Page, rate_limit: RateLimit) -> Response:
+    """Read the posted form and run the page function, or save the form if it must not take effect now."""
     try:
-        await visit.check_session()
+        await context.check_session()
     except (Transient, Misconfigured, NotAuthorised):
-        if not await _read_form(visit, 0):
+        # The workers are unavailable. Read the form anyway, so that the error page can keep the user's input.
+        if not await _read_form(context, file_bytes_max=0):
             raise HTTPException(400) from None
         raise
-    is_admitted = page.admits(visit.visitor) and _first_stop(visit, page) is None
-    if not await _read_form(visit, page.file_bytes_max(visit.site.settings) if is_admitted else 0):
-        if (detour := _detour(visit, page)) is not None:
-            return detour
+    is_admitted = page.admits(context.visitor) and _find_prerequisite(context, page) is None
+    file_bytes_max = page.file_bytes_max(context.site.settings) if is_admitted else 0
+    is_genuine = await _read_form(context, file_bytes_max)
+    if not is_genuine:
+        if (redirect := _redirect_to_prerequisite(context, page)) is not None:
+            return redirect
         raise HTTPException(400 if is_admitted else 403)
-    if is_admitted and (visit.visitor is None or "anyone" in page.audience):  # These forms send e-mails to any address.
-        address = visit.request.client.host if visit.request.client else ""
-        if limit.wait_seconds(address):
+    if is_admitted:
+        _limit_public_forms(context, page, rate_limit)
+        may_take_effect = context.is_form_current or page.takes_stale_forms
+        if may_take_effect and not _is_autosave(context):
+            return await page.handler(context)
+    return await _save_unsent_form(context, page)
+
+
+def _limit_public_forms(context: Visit, page: Page, rate_limit: RateLimit) -> None:
+    """Limit public forms per IP address, because they can send email to any address."""
+    if context.visitor is None or "anyone" in page.audience:
+        ip_address = context.request.client.host if context.request.client else ""
+        if rate_limit.wait_seconds(ip_address):
             raise HTTPException(429)
-        limit.count(address)
-    if is_admitted and (visit.is_form_current or page.takes_stale_forms) and not visit.posted.get("_unsent"):
-        return await page.handler(visit)
-    return await _hold_back(visit, page)
+        rate_limit.count(ip_address)
 
 
-async def _read_form(visit: Visit, file_bytes_max: int) -> bool:
-    """Read the form, and return whether it was shown in this browser. Otherwise it is forged."""
-    visit.posted = await read_posted(visit.request, file_bytes_max)
-    return visit.is_form_current or bool(visit.form_author)
+def _is_autosave(context: Visit) -> bool:
+    """Return whether the page's script posted the form only to save it, because the session timed out."""
+    return bool(context.posted.get("_unsent"))
 
 
-async def _hold_back(visit: Visit, page: Page) -> Response:
-    """Keep a form that must not act now, and lead the user back to it. With ``_unsent``, the script saves it at a time-out."""
-    is_public = "anyone" in page.audience and not visit.posted.get("_unsent")
-    reader = visit.identity if is_public else visit.form_author  # Only its author gets a form that may name a patient.
+async def _read_form(context: Visit, file_bytes_max: int) -> bool:
+    """Read the form into the context. Return whether it was shown in this browser; otherwise it is forged."""
+    context.posted = await read_posted(context.request, file_bytes_max)
+    return context.is_form_current or bool(context.form_author)
+
+
+async def _save_unsent_form(context: Visit, page: Page) -> Response:
+    """Save a form that must not take effect now, and redirect the user toward its page."""
     notice = ""
-    if visit.posted.has_answers:
-        if await unsent_forms.keep(visit, reader):
-            notice = "" if reader == visit.identity and _first_stop(visit, page) is None else _WAITS
-        elif not visit.posted.get("_unsent"):
-            raise HTTPException(503)
-    elif not _may_have_ended_session(visit):
+    if context.posted.has_answers:
+        notice = await _cache_form_input(context, page)
+    elif not _may_have_ended_session(context):
         notice = NOT_SENT
-    if (detour := _detour(visit, page, notice)) is not None:
-        return detour
-    if notice == _WAITS:
+    if (redirect := _redirect_to_prerequisite(context, page, notice)) is not None:
+        return redirect
+    if notice == _FORM_SAVED:  # No prerequisite is in the way, so the form was saved for another user.
         notice = f"You are no longer signed in as the person who filled in the form. {notice}"
-    elif not page.admits(visit.visitor):
+    elif not page.admits(context.visitor):
         raise NotAllowed
-    return visit.redirect(cached_pages.page_address(visit), notice)
+    return context.redirect(cached_pages.page_address(context), notice)
 
 
-def _may_have_ended_session(visit: Visit) -> bool:
-    """Return whether this may be the second click on a new password. The first has then taken effect."""
-    return visit.visitor is None and any(name.startswith(UNSHOWN) for name in visit.posted.texts)
+async def _cache_form_input(context: Visit, page: Page) -> str:
+    """Cache what the user typed. Return a notice about that, unless the next page shows the input anyway."""
+    is_public = "anyone" in page.audience and not _is_autosave(context)
+    # A form that is not public may name a patient, so only its author gets it back.
+    owner = context.identity if is_public else context.form_author
+    is_saved = await unsent_forms.keep(context, owner)
+    if not is_saved:
+        if _is_autosave(context):
+            return ""
+        raise HTTPException(503)
+    is_restored_next = owner == context.identity and _find_prerequisite(context, page) is None
+    return "" if is_restored_next else _FORM_SAVED
 
 
-async def _give_back(visit: Visit, page: Page) -> Response:
-    """Show ``visit.unsent`` in its form. If the page has no such form, as for a later step, show the text alone."""
-    response = await page.handler(visit)
-    mark = f'name="_form" value="{visit.unsent.get("_form")}"'.encode()
-    if not (isinstance(response, HTMLResponse) and mark in response.body and any(form.errors for form in visit.forms)):
-        visit.status, visit.forms = 422, []
-        kept = [("_token", visit.form_token), *visit.unsent.without_secrets()]
-        response = visit.render("problem.html", "Your form was not sent", text=NOT_SENT, kept=kept)
-    await unsent_forms.forget(visit)
-    return await cached_pages.keep(visit, response)
+def _may_have_ended_session(context: Visit) -> bool:
+    """Return whether this may be the second click on a password change, whose first click ended the session."""
+    return context.visitor is None and any(name.startswith(UNSHOWN) for name in context.posted.texts)
 
 
-def _first_stop(visit: Visit, page: Page) -> str | None:
-    """Return the path of what must come before this page."""
-    user = visit.visitor
+async def _restore_unsent_form(context: Visit, page: Page) -> Response:
+    """Show the unsent input in its form. If the page lacks that form, as for a later step, show the input alone."""
+    response = await page.handler(context)
+    form_marker = f'name="_form" value="{context.unsent.get("_form")}"'.encode()
+    has_form = isinstance(response, HTMLResponse) and form_marker in response.body
+    is_restored = has_form and any(form.errors for form in context.forms)  # A restored form shows a "not sent" error.
+    if not is_restored:
+        context.status = 422
+        context.forms = []
+        inputs = [("_token", context.form_token), *context.unsent.without_secrets()]
+        response = context.render("problem.html", "Your form was not sent", text=NOT_SENT, kept=inputs)
+    await unsent_forms.forget(context)
+    return await cached_pages.keep(context, response)
+
+
+def _find_prerequisite(context: Visit, page: Page) -> str | None:
+    """Return the path of the page that the user must complete first: sign-in, MFA setup or the terms of use."""
+    user = context.visitor
     if user is None:
         return None if page.admits(None) else "/sign-in"
     if page.is_gated and user.factor == "needed":
@@ -192,20 +248,23 @@ def _first_stop(visit: Visit, page: Page) -> str | None:
     return None
 
 
-def _detour(visit: Visit, page: Page, notice: str = "") -> Response | None:
-    """Send the user to what must come first, and from there back to this page."""
-    if (stop := _first_stop(visit, page)) is None:
+def _redirect_to_prerequisite(context: Visit, page: Page, notice: str = "") -> Response | None:
+    """Return a redirect to the page that the user must complete first, which leads back here. None if there is none."""
+    if (prerequisite := _find_prerequisite(context, page)) is None:
         return None
-    if visit.visitor is None and (visit.secret.is_session or visit.form_author):
+    if context.visitor is None and (context.secret.is_session or context.form_author):
         ended = "Your session has ended. Sign in again."
-        if visit.request.url.path.startswith("/registrations/"):
+        if context.request.url.path.startswith("/registrations/"):
             ended += " A decision on your registration also ends it. If we approved you, your password is the same."
         notice = f"{ended} {notice}".strip()
-    return visit.redirect(f"{stop}?{urlencode({'next': cached_pages.page_address(visit)}, safe='/')}", notice)
+    query = urlencode({"next": cached_pages.page_address(context)}, safe="/")
+    return context.redirect(f"{prerequisite}?{query}", notice)
 
 
-def _problem(visit: Visit, status: int, words: tuple[str, str] | None = None) -> Response:
-    title, text = words or _PROBLEMS.get(status, _PROBLEMS[400])
-    visit.status, visit.forms = status, []
-    kept = visit.posted.without_secrets() if status in (429, 503) else []
-    return visit.render("problem.html", title, text=text, kept=kept)
+def _render_error(context: Visit, status: int, title_and_text: tuple[str, str] | None = None) -> Response:
+    """Return an error page. After a temporary failure it carries the form's input, so that the user can try again."""
+    title, text = title_and_text or _ERROR_TEXTS.get(status, _ERROR_TEXTS[400])
+    context.status = status
+    context.forms = []
+    inputs = context.posted.without_secrets() if status in (429, 503) else []
+    return context.render("problem.html", title, text=text, kept=inputs)

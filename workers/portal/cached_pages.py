@@ -1,4 +1,10 @@
-"""Post/Redirect/Get for every page: what answers a form is kept, and gets an address that Back and reload can open."""
+"""Implement Post/Redirect/Get for every page.
+
+The response to a form is stored in the session cache, which is encrypted with the secret in the browser's cookie. The
+browser is redirected to a URL with the cached page's ID, so Back and reload never post the form again. Each form has a
+random ID in its hidden input ``_id``, from which the IDs of its messages are derived, so that a double click takes
+effect once.
+"""
 
 from __future__ import annotations
 
@@ -15,106 +21,116 @@ from messages.session import SignedIn
 from workers.portal.request_context import Visit
 from workers.portal.session_cache import Shelf
 
-_PARAMETER: Final = "_page"
-_POLICY: Final = "content-security-policy"
+_PAGE_ID_PARAMETER: Final = "_page"
+_CSP_HEADER: Final = "content-security-policy"
 _FORM_ID: Final = re.compile(r'(?<=name="_id" value=")[^"]+')
 _SECONDS_LEFT: Final = re.compile(r'(?<=data-seconds=")\d+')
 _OUTAGE_SECONDS: Final = 60
-"""For so long, a page that says that the workers do not answer is shown without asking them about the session."""
+"""For this long, a page that reports an outage of the back end is shown without checking the session."""
 
 
 class KeptPage(BaseModel):
     """The answer to a form."""
 
-    address: str
+    address: str  # The page's path and query.
     status: int
     html: str
-    policy: str | None
-    posted_id: str
+    policy: str | None  # Its Content-Security-Policy header.
+    posted_id: str  # The ID of the form that was posted.
     standing: frozenset[str]
     """The role and the rights for which it was made."""
     kept_at: float
 
     def is_for(self, user: SignedIn | None) -> bool:
-        """Return whether the user has lost nothing of that standing."""
+        """Return whether the user still has the role and all the permissions for which the page was made."""
         return self.standing <= _standing(user)
 
     def tells_of_outage(self, visit: Visit) -> bool:
-        """Return whether the workers have just failed to answer its form."""
+        """Return whether the back end has just failed to reply to the form (202: queued, 503: unavailable)."""
         return self.status in (202, 503) and visit.site.clock().timestamp() - self.kept_at < _OUTAGE_SECONDS
 
     def shown(self, visit: Visit) -> Response:
-        """Return the page with new form ids, so that going back and sending a form is no double click.
+        """Return the page with new form IDs, so that going back and submitting a form does not count as a double click.
 
-        A form that has the posted id keeps it: its message may have arrived, and the next try must be the same one.
+        The form that was posted keeps its ID: its message may have arrived, so a retry must send the same message.
         """
-        html = _FORM_ID.sub(lambda found: found[0] if found[0] == self.posted_id else visit.new_form_id(), self.html)
+        html = _FORM_ID.sub(lambda match: match[0] if match[0] == self.posted_id else visit.new_form_id(), self.html)
         if visit.visitor is not None:
             html = _SECONDS_LEFT.sub(str(visit.visitor.seconds_left), html)
-        return HTMLResponse(html, self.status, {_POLICY: self.policy} if self.policy else None)
+        return HTMLResponse(html, self.status, {_CSP_HEADER: self.policy} if self.policy else None)
 
 
 def split_id(request: Request) -> tuple[Request, str]:
-    """Return the request as pages see it, and the id of the kept page that it asks for."""
-    parts = request.scope["query_string"].split(b"&")
-    query = b"&".join(part for part in parts if not part.startswith(f"{_PARAMETER}=".encode()))
-    page_id = "" if request.method == "POST" else request.query_params.get(_PARAMETER, "")
+    """Return the request without the ID of a cached page in its query, and that ID. It is empty if there is none."""
+    parameters = request.scope["query_string"].split(b"&")
+    query = b"&".join(
+        parameter for parameter in parameters if not parameter.startswith(f"{_PAGE_ID_PARAMETER}=".encode())
+    )
+    page_id = "" if request.method == "POST" else request.query_params.get(_PAGE_ID_PARAMETER, "")
     return Request({**request.scope, "query_string": query}, request.receive), page_id
 
 
 def page_address(visit: Visit) -> str:
     """Return the path and query of the request."""
-    path, query = quote(visit.request.scope["path"]), visit.request.url.query
+    path = quote(visit.request.scope["path"])
+    query = visit.request.url.query
     return f"{path}?{query}" if query else path
 
 
 async def keep(visit: Visit, response: Response) -> Response:
-    """Return a redirect to this page. Anything else, and a page that cannot be kept, is returned as it is."""
+    """Cache an HTML response and return a redirect to it. A response that cannot be cached is returned unchanged."""
     if not isinstance(response, HTMLResponse) or "content-disposition" in response.headers or not visit.has_cookie:
         return response
     page = KeptPage(
         address=page_address(visit),
         status=response.status_code,
         html=bytes(response.body).decode(),
-        policy=response.headers.get(_POLICY),
+        policy=response.headers.get(_CSP_HEADER),
         posted_id=visit.posted.get("_id"),
         standing=_standing(visit.visitor),
         kept_at=visit.site.clock().timestamp(),
     )
-    shelf, page_id = Shelf(visit.site, visit.next_secret, "pages"), secrets.token_hex(12)
-    if not await shelf.put(f"page {page_id}", page.model_dump_json().encode(), is_of_user=visit.visitor is not None):
+    # A sign-in or sign-out changes the secret, so use the one that the browser will send next.
+    cache = Shelf(visit.site, visit.next_secret, "pages")
+    page_id = secrets.token_hex(12)
+    is_signed_in = visit.visitor is not None
+    if not await cache.put(f"page {page_id}", page.model_dump_json().encode(), is_of_user=is_signed_in):
         return response
-    address = f"{page.address}{'&' if '?' in page.address else '?'}{_PARAMETER}={page_id}"
-    if visit.bookmark:
-        await shelf.put(f"bookmark {visit.bookmark}", address.encode(), is_of_user=visit.visitor is not None)
-    redirect = RedirectResponse(address, 303)
-    redirect.raw_headers += [header for header in response.raw_headers if header[0] == b"set-cookie"]
+    separator = "&" if "?" in page.address else "?"
+    cached_url = f"{page.address}{separator}{_PAGE_ID_PARAMETER}={page_id}"
+    if visit.bookmark:  # The page asked for a name under which other pages can link back to it.
+        await cache.put(f"bookmark {visit.bookmark}", cached_url.encode(), is_of_user=is_signed_in)
+    redirect = RedirectResponse(cached_url, 303)
+    redirect.raw_headers += [(name, value) for name, value in response.raw_headers if name == b"set-cookie"]
     return redirect
 
 
 async def find(visit: Visit, page_id: str) -> KeptPage | None:
-    """Return the page that this browser got at this address, if it is still kept."""
+    """Return the cached page with this ID, if it still exists and belongs to the requested URL."""
     try:
-        page = KeptPage.model_validate_json(await _shelf(visit).get(f"page {page_id}") or b"")
-    except ValidationError:  # it is gone, or another release has kept it
+        page = KeptPage.model_validate_json(await _open_page_cache(visit).get(f"page {page_id}") or b"")
+    except ValidationError:  # The page has expired, or another release cached it.
         return None
     return page if page.address == page_address(visit) else None
 
 
 async def bookmarked(visit: Visit, bookmark: str) -> str | None:
-    """Return the address of the latest page that was kept with this ``Visit.bookmark``."""
-    address = await _shelf(visit).get(f"bookmark {bookmark}")
+    """Return the URL of the latest page that was cached under this bookmark name."""
+    address = await _open_page_cache(visit).get(f"bookmark {bookmark}")
     return address.decode() if address else None
 
 
 async def forget(visit: Visit) -> None:
-    """Remove all pages that were kept under the secret with which the request came."""
-    await _shelf(visit).clear()
+    """Delete all pages that were cached under the request's session secret."""
+    await _open_page_cache(visit).clear()
 
 
-def _shelf(visit: Visit) -> Shelf:
-    return Shelf(visit.site, visit.secret, "pages")
+def _open_page_cache(context: Visit) -> Shelf:
+    return Shelf(context.site, context.secret, "pages")
 
 
 def _standing(user: SignedIn | None) -> frozenset[str]:
-    return frozenset(() if user is None else (user.holder, f"role {user.role}", *user.rights))
+    """Return the user's type (account, applicant or one-time link), role and permissions as one set."""
+    if user is None:
+        return frozenset()
+    return frozenset((user.holder, f"role {user.role}", *user.rights))

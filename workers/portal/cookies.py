@@ -1,4 +1,8 @@
-"""The secret in a browser's cookie, and all that is derived from it. So the processes of a portal share no key and no memory."""
+"""Manage the secret in a browser's cookie.
+
+CSRF tokens, encryption keys and IDs are all derived from this secret, so the portal's processes share no key and no
+memory. A *notice* is a flash message: it travels in an encrypted cookie and is shown once, on the next page.
+"""
 
 from __future__ import annotations
 
@@ -15,21 +19,25 @@ from starlette.responses import Response
 
 from workers.portal.site import PortalSettings
 
-SESSION, NOTICE, WANTED = "pmp-portal", "pmp-notice", "pmp-wanted"
+SESSION = "pmp-portal"
+"""The cookie with the session secret, which changes at each sign-in and sign-out."""
+NOTICE = "pmp-notice"
+WANTED = "pmp-wanted"
+"""The cookie with the page to open after the user has followed a one-time link."""
 BROWSER = "pmp-browser"
-"""A second secret, which outlasts each sign-in and sign-out. It proves only that a form was shown in this browser."""
+"""The cookie with a second secret, which outlasts sessions. It proves only that a form was shown in this browser."""
 _SECRET = re.compile(r"[sv][0-9a-f]{64}")
 
 
 @dataclass(frozen=True, slots=True)
 class BrowserSecret:
-    """256 random bits. The first letter tells a session from a visitor, about whom the workers need not be asked."""
+    """256 random bits, after "s" for a session or "v" for an anonymous visitor, who needs no session check."""
 
     text: str = field(repr=False)
 
     @classmethod
     def of(cls, cookie: str = "") -> BrowserSecret:
-        """Return the secret in a cookie, or that of a new visitor."""
+        """Return the secret in a cookie. If the cookie is missing or malformed, create one for a new visitor."""
         return cls(cookie if _SECRET.fullmatch(cookie) else f"v{secrets.token_hex(32)}")
 
     @property
@@ -39,7 +47,7 @@ class BrowserSecret:
 
     @property
     def form_token(self) -> str:
-        """Return what proves that a form was shown to this browser."""
+        """Return the CSRF token, which proves that a form was shown to this browser."""
         return self.derive("form token").hex()
 
     def derive(self, *purpose: str) -> bytes:
@@ -55,14 +63,14 @@ class BrowserSecret:
         return base64.urlsafe_b64encode(SecretBox(self.derive("notice")).encrypt(notice.encode())).decode()
 
     def unlock(self, cookie: str) -> str:
-        """Return the notice in a cookie, or nothing if it is not ours."""
+        """Decrypt the notice in a cookie. Return an empty string if it was not encrypted with this secret."""
         with suppress(CryptoError, ValueError):
             return SecretBox(self.derive("notice")).decrypt(base64.urlsafe_b64decode(cookie)).decode()
         return ""
 
 
 def cookie_name(name: str, settings: PortalSettings) -> str:
-    """Return the whole name. With the prefix, no other host and no plain connection can set the cookie."""
+    """Return a cookie's full name. With the prefix, no other host and no unencrypted connection can set the cookie."""
     return f"__Host-{name}" if settings.is_encrypted else name
 
 

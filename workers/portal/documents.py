@@ -1,4 +1,4 @@
-"""Keep uploaded documents in a folder, named by their SHA-256. They are never deleted (rules 4, 62)."""
+"""Store the documents that applicants upload in a folder, named by their SHA-256. They are never deleted (rules 4, 62)."""
 
 from __future__ import annotations
 
@@ -20,16 +20,15 @@ _SIGNATURES: Final = {b"%PDF-": "application/pdf", b"\xff\xd8\xff": "image/jpeg"
 _CONVERT: Final = (
     "On a Mac, open it in Preview, choose File, Export, and pick {0}. On Windows, open it in Photos, choose {1}."
 )
+_HEIC_ADVICE: Final = "This is a HEIC photo. On a phone, open it, take a screenshot, and upload that. "
+_TIFF_ADVICE: Final = "This is a TIFF file, as from a fax. "
 _ADVICE: Final = {
-    re.compile(
-        rb".{4}ftyp(?:hei[cx]|mif1)", re.DOTALL
-    ): "This is a HEIC photo. On a phone, open it, take a screenshot, "
-    "and upload that. " + _CONVERT.format("JPEG", "Save as, and pick JPG"),
-    re.compile(rb"II\*\0|MM\0\*"): "This is a TIFF file, as from a fax. "
-    + _CONVERT.format("PDF", "Print, and pick Microsoft Print to PDF"),
-    re.compile(rb""): "Open it, choose Print, and save it as a PDF. Or take a photo of the paper.",
+    re.compile(rb".{4}ftyp(?:hei[cx]|mif1)", re.DOTALL): _HEIC_ADVICE
+    + _CONVERT.format("JPEG", "Save as, and pick JPG"),
+    re.compile(rb"II\*\0|MM\0\*"): _TIFF_ADVICE + _CONVERT.format("PDF", "Print, and pick Microsoft Print to PDF"),
+    re.compile(rb""): "Open it, choose Print, and save it as a PDF. Or take a photo of the paper.",  # Any other file.
 }
-"""How to get a file that every administrator's browser shows, by the first bytes. The portal runs no image decoder on uploads."""
+"""How to convert a file so that every browser can show it, by its first bytes. The portal never decodes uploads."""
 
 
 def media_type_of(content: bytes) -> str | None:
@@ -52,25 +51,28 @@ def keep(folder: Path, content: bytes) -> str:
 
 @dataclass(frozen=True, slots=True)
 class Condition:
-    """The state of the folder. A disk that is nearly full has a fault, but can still keep a document."""
+    """The health of the document folder. A nearly full disk is reported, but can still store a document."""
 
     can_keep: bool
+    """Whether a document of the maximum size can be stored."""
     disk_fault: str | None = None
+    """The error message if the disk is full or nearly full."""
     other_fault: str | None = None
+    """The error message if the folder cannot be used for another reason."""
 
 
 def condition_of(folder: Path) -> Condition:
-    """Try the folder as ``keep`` would. This blocks."""
-    what = "the portal's documents"
+    """Check whether a document could be stored in the folder. This call blocks."""
+    description = "the portal's documents"
     try:
         if not is_full(folder):
             folder.mkdir(mode=0o700, parents=True, exist_ok=True)
             if shutil.disk_usage(folder).free >= BYTES_MAX:
-                return Condition(can_keep=True, disk_fault=why_nearly_full(folder, what))
+                return Condition(can_keep=True, disk_fault=why_nearly_full(folder, description))
     except OSError as error:
-        fault = f"The folder {folder} (PMP_PORTAL_DOCUMENTS) cannot be used: {error.strerror}."
-        return Condition(can_keep=False, other_fault=fault)
-    return Condition(can_keep=False, disk_fault=f"The disk of {what} is full: {folder}")
+        message = f"The folder {folder} (PMP_PORTAL_DOCUMENTS) cannot be used: {error.strerror}."
+        return Condition(can_keep=False, other_fault=message)
+    return Condition(can_keep=False, disk_fault=f"The disk of {description} is full: {folder}")
 
 
 def find(folder: Path, sha256: str) -> bytes | None:

@@ -1,4 +1,7 @@
-"""The kinds of fields in forms. Each reads its value from what was posted; ``templates/ui.html`` draws it."""
+"""Define the types of form fields. Each reads its value from the posted data, and ``templates/ui.html`` renders it.
+
+A form is sent to the back end as a message, so fields are named after the message's fields.
+"""
 
 from __future__ import annotations
 
@@ -13,6 +16,9 @@ from workers.portal.form_data import UNSHOWN, Posted, Upload
 from workers.portal.text_input import parse_addresses, parse_date_parts
 from workers.portal.wording import ask_for, size
 
+_PASSWORD_BYTES_MAX = 1024
+"""An encrypted secret in a message cannot be much longer."""
+_DATE_PARTS = ("month", "day", "year")
 _IF_ONE_NAME = {
     "first_name": "If there is only one name, enter FNU (“first name unknown”) here.",
     "last_name": "If there is only one name, enter it here.",
@@ -20,14 +26,15 @@ _IF_ONE_NAME = {
 
 
 class Mistake(Exception):
-    """What was typed cannot be read. The text tells the user what to do."""
+    """The input cannot be parsed. The exception's text tells the user what to do."""
 
 
 @dataclass(frozen=True)
 class Field:
-    """One question. ``name`` is the field of the message, with dots for a part: ``patient.last_name``."""
+    """One question of a form. ``name`` is the message's field, with dots for nested models: ``patient.last_name``."""
 
     widget: ClassVar[str]
+    """Selects how the template renders the field."""
     name: str
     label: str = ""
     _: KW_ONLY
@@ -36,7 +43,7 @@ class Field:
     is_sent: bool = True
     """False if only the page needs the value, such as a confirmation."""
     errors: Mapping[str, str] = field(default_factory=dict)
-    """Sentences by code. A refusal with such a code appears at this field. ``missing`` is for an empty one."""
+    """Error messages by error code. A rejection with such a code is shown here. ``missing`` is for an empty field."""
 
     @property
     def input_name(self) -> str:
@@ -57,40 +64,46 @@ class Field:
         return posted.get(self.input_name).replace("\r\n", "\n").strip() or None
 
     def inputs(self, value: Any) -> list[tuple[str, str]]:
-        """Return what the inputs hold to show a value."""
+        """Return the name and the text of each HTML input that displays this value."""
         return [(self.input_name, str(value))]
 
 
 @dataclass(frozen=True, kw_only=True)
 class Text(Field):
-    """One line, or with ``rows`` several."""
+    """A text input, or a text area if ``rows`` is set."""
 
     widget = "text"
     type: str = "text"
     autocomplete: str = "off"
     rows: int = 0
     is_short: bool = False
+    """Whether the input is narrow, as for a ZIP code."""
     is_numeric: bool = False
+    """Whether phones show a number pad."""
     suggestions: tuple[str, ...] = ()
     """Answers that the browser offers. Any other is accepted too."""
 
     @property
     def if_missing(self) -> str:
-        """Return the error for an empty field. That of a name says what to do if a person has only one."""
+        """Return the error for an empty field. For a name, it says what to do if a person has only one name."""
         advice = _IF_ONE_NAME.get(self.name.rpartition(".")[2])
         return f"{super().if_missing} {advice}" if advice else super().if_missing
 
     def read(self, posted: Posted) -> Any:
-        """Return the text. An e-mail address loses the name before it, and a line the tabs of a copied table."""
+        """Return the text. Remove the display name before an email address, and the tabs in a pasted line."""
         text = super().read(posted)
-        if text and self.type == "email" and len(addresses := parse_addresses(text)) == 1:
-            return addresses[0]
-        return text.replace("\t", " ") if text and not self.rows else text
+        if not text:
+            return text
+        if self.type == "email":
+            addresses = parse_addresses(text)
+            if len(addresses) == 1:
+                return addresses[0]
+        return text if self.rows else text.replace("\t", " ")
 
 
 @dataclass(frozen=True)
 class Hidden(Field):
-    """A value that the page carries along. The user can change it, so the workers must check it."""
+    """A hidden input. The user can change it, so the back end must validate it."""
 
     widget = "hidden"
 
@@ -102,7 +115,7 @@ class Hidden(Field):
 
 @dataclass(frozen=True, kw_only=True)
 class Password(Field):
-    """A secret. It is never shown again, and it is sealed when it is sent."""
+    """A secret. It is never displayed again, and it is encrypted in the message."""
 
     widget = "password"
     autocomplete: str = "current-password"
@@ -115,14 +128,14 @@ class Password(Field):
     def read(self, posted: Posted) -> Any:
         """Return the text with its spaces."""
         text = posted.get(self.input_name)
-        if len(text.encode()) > 1024:  # a sealed box holds little more
+        if len(text.encode()) > _PASSWORD_BYTES_MAX:
             raise Mistake("Enter a shorter password.")
         return text or None
 
 
 @dataclass(frozen=True)
 class LinkSecret(Field):
-    """The secret after ``#`` in a link of an e-mail. The script fills it in. Without scripts, the user pastes the link."""
+    """The secret after ``#`` in a link of an email. The script fills it in. Without scripts, the user pastes the link."""
 
     widget = "link"
     label: str = "Link from the e-mail"
@@ -157,11 +170,14 @@ class Choice(Field):
     def read(self, posted: Posted) -> Any:
         """Return what was chosen. Anything that was not offered counts as nothing."""
         chosen = [value for value in self.options if value in posted.texts.getlist(self.name)]
-        return (chosen if self.is_multiple else chosen[0]) if chosen else None
+        if not chosen:
+            return None
+        return chosen if self.is_multiple else chosen[0]
 
     def inputs(self, value: Any) -> list[tuple[str, str]]:
         """Return one input for each chosen value."""
-        return [(self.name, str(one)) for one in (value if self.is_multiple else [value])]
+        chosen = value if self.is_multiple else [value]
+        return [(self.name, str(option)) for option in chosen]
 
 
 @dataclass(frozen=True)
@@ -191,26 +207,30 @@ class Date(Field):
     widget = "date"
     hint: str = "For example, 4 28 1986"
     is_own_birthday: bool = False
+    """Whether the browser may autofill the user's own date of birth."""
 
     def read(self, posted: Posted) -> Any:
         """Return the date."""
-        boxes = [posted.get(f"{self.name}-{part}").strip() for part in ("month", "day", "year")]
-        if not any(boxes):
+        box_texts = [posted.get(f"{self.name}-{part}").strip() for part in _DATE_PARTS]
+        if not any(box_texts):
             return None
-        # A pasted date comes first, because the other boxes may still hold the date that the page proposed.
-        parts = next(filter(None, map(parse_date_parts, (*boxes, " ".join(boxes)))), None)
-        if parts is None:
+        # Try each box for a pasted date first, because the other boxes may still hold the page's default date.
+        for text in (*box_texts, " ".join(box_texts)):
+            if parsed := parse_date_parts(text):
+                break
+        else:
             raise Mistake("Enter a month, a day and a year of four digits, like 4 28 1986.")
-        if parts[0] < FIRST_YEAR:
+        year, month, day = parsed
+        if year < FIRST_YEAR:
             raise Mistake("Enter a real date. Check the year.")
         try:
-            return date(*parts)
+            return date(year, month, day)
         except ValueError:
             raise Mistake("Enter a real date, with the month before the day.") from None
 
     def inputs(self, value: Any) -> list[tuple[str, str]]:
         """Return the three parts."""
-        return [(f"{self.name}-{part}", str(getattr(value, part))) for part in ("month", "day", "year")]
+        return [(f"{self.name}-{part}", str(getattr(value, part))) for part in _DATE_PARTS]
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -243,7 +263,7 @@ class File(Field):
 
 @dataclass(frozen=True, slots=True, init=False)
 class Group:
-    """Fields under one heading. A folded group is closed until it has a value or an error."""
+    """Fields under one heading. A folded group is collapsed until it has a value or an error."""
 
     widget: ClassVar[str] = "group"
     legend: str

@@ -1,4 +1,11 @@
-"""Write the answers about one fill as an ASAP 5.0 file. The workers check it like any other."""
+"""Write the web form's answers about one fill (a dispensed prescription) as an ASAP 5.0 file.
+
+ASAP is the standard format in which pharmacies report, and the back end validates this file like any other. A file is a
+list of segments: TH (header), IS (sender), PHA (pharmacy), then PAT (patient), DSP (dispensing) and PRE (prescriber)
+for each record, and the trailers TP and TT with segment counts. A field is named by segment and position: DSP01 is the
+record's status (new, revision or void), DSP07 the type of product ID, and DSP08 the product ID, here a National Drug
+Code (NDC).
+"""
 
 from __future__ import annotations
 
@@ -19,65 +26,85 @@ Values = Mapping[str, str | date | None]
 """Answers by the names of their ASAP fields, such as ``PAT07``."""
 
 KEY: Final = ("DSP02", "DSP05", "DSP06", "DSP09", "DSP13")
-"""With the dispenser, these fields identify a record (rule 48)."""
+"""Prescription number, date filled, fill number, quantity and partial fill number.
+
+With the dispenser, they identify a record (rule 48).
+"""
 FIRST_RECORD_LINE: Final = 5
 """The number of the first DSP segment, after TH, IS, PHA and PAT."""
-_NEW, _REVISE = "00", "01"
-_SEPARATOR, _TERMINATOR = "*", "~"
+_NEW: Final = "00"
+_REVISE: Final = "01"
+_SEND_TRANSACTION: Final = "01"
+_PRODUCTION_FILE: Final = "P"
+_SEPARATOR: Final = "*"
+_TERMINATOR: Final = "~"
 _BLANKS: Final = re.compile(r"[\s\x00-\x1f\x7f]+")
 _NDC_GAP: Final = re.compile(r"[\s\u2010-\u2015\u2212-]+")
 
 
 def records_of(reported: Values, fill: Values) -> list[Values]:
-    """Return the records that replace the fill with the key ``reported`` by ``fill``. Either may be empty."""
+    """Return the records that replace the previously reported fill, whose key is ``reported``, with ``fill``.
+
+    For a new fill, ``reported`` is empty. For a void, ``fill`` is empty. A correction is a revision if the key stays
+    the same, and otherwise a void followed by a new record.
+    """
     void = {**reported, "DSP01": VOID}
     if not fill:
         return [void]
-    record = {**fill, "DSP01": _NEW, "DSP07": NDC, "DSP08": ndc_of(_text(fill["DSP08"]))}
+    record = {**fill, "DSP01": _NEW, "DSP07": NDC, "DSP08": ndc_of(_format_value(fill["DSP08"]))}
     if not reported:
         return [record]
-    return [record | {"DSP01": _REVISE}] if _key(reported) == _key(fill) else [void, record]
+    if _normalize_key(reported) == _normalize_key(fill):
+        return [record | {"DSP01": _REVISE}]
+    return [void, record]
 
 
 def write_file(dispenser: str, records: Sequence[Values], *, number: str, made_at: datetime) -> bytes:
-    """Return the transaction ``number`` with the records of one dispenser."""
-    known_by = "PHA01" if npi_is_valid(dispenser) else "PHA02" if ncpdp_is_valid(dispenser) else "PHA03"
+    """Return a file with the records of one dispenser. ``number`` is the file's transaction control number."""
+    if npi_is_valid(dispenser):
+        id_field = "PHA01"
+    elif ncpdp_is_valid(dispenser):
+        id_field = "PHA02"
+    else:
+        id_field = "PHA03"  # The DEA number.
     # PHA has no name, because it would replace the phone number and address from the pharmacy's own files.
-    block = [_segment("PHA", {known_by: dispenser})]
-    block += [_segment(name, record) for record in records for name in ("PAT", "DSP", "PRE")]
+    pharmacy_block = [_format_segment("PHA", {id_field: dispenser})]
+    pharmacy_block += [_format_segment(name, record) for record in records for name in ("PAT", "DSP", "PRE")]
     made_on, made_time = f"{made_at.astimezone(UTC):%Y%m%d %H%M%SZ}".split()
     segments = [
-        _SEPARATOR.join(("TH", VERSION, number, "01", "", made_on, made_time, "P", "", _TERMINATOR)),
-        _segment("IS", {"IS01": dispenser, "IS02": "Web form"}),
-        *block,
-        _segment("TP", {"TP01": str(len(block) + 1)}),
+        _SEPARATOR.join(
+            ("TH", VERSION, number, _SEND_TRANSACTION, "", made_on, made_time, _PRODUCTION_FILE, "", _TERMINATOR)
+        ),
+        _format_segment("IS", {"IS01": dispenser, "IS02": "Web form"}),
+        *pharmacy_block,
+        _format_segment("TP", {"TP01": str(len(pharmacy_block) + 1)}),
     ]
-    segments.append(_segment("TT", {"TT01": number, "TT02": str(len(segments) + 1)}))
+    segments.append(_format_segment("TT", {"TT01": number, "TT02": str(len(segments) + 1)}))
     return "".join(f"{segment}{_TERMINATOR}\n" for segment in segments).encode()
 
 
-def _key(values: Values) -> list[str]:
+def _normalize_key(values: Values) -> list[str]:
     """Return the key as the workers compare it: ``30.0`` is ``30``, and no partial fill is ``0``."""
-    number, filled_on, *amounts = (plain_value(name, _text(values.get(name))) for name in KEY)
+    number, filled_on, *amounts = (plain_value(name, _format_value(values.get(name))) for name in KEY)
     return [number, filled_on, *(canonical_quantity(amount) or amount.strip("0") for amount in amounts)]
 
 
 def ndc_of(text: str) -> str:
-    """Return a label's NDC in 11 digits. Anything else, such as ten digits without gaps, stays for check R09 to refuse."""
+    """Return a label's NDC as 11 digits. Other text, such as ten digits without hyphens, is left for check R09 to reject."""
     return normalise_ndc(_NDC_GAP.sub("-", text.upper().removeprefix("NDC").lstrip(" :#"))) or text
 
 
-def _segment(name: str, values: Values) -> str:
-    return _SEPARATOR.join([name, *(_escaped(_text(values.get(field.name))) for field in table(VERSION)[name])])
+def _format_segment(name: str, values: Values) -> str:
+    return _SEPARATOR.join([name, *(_escape(_format_value(values.get(field.name))) for field in table(VERSION)[name])])
 
 
-def _text(value: str | date | None) -> str:
+def _format_value(value: str | date | None) -> str:
     if isinstance(value, date):
         return value.isoformat().replace("-", "")
     return _BLANKS.sub(" ", value or "").strip()
 
 
-def _escaped(text: str) -> str:
-    """Escape the marks in a value. A blank, which the reader strips, keeps a final ``^`` from escaping the separator."""
+def _escape(text: str) -> str:
+    """Escape the delimiters in a value. A space, which the parser strips, keeps a final ``^`` from escaping the separator."""
     text = text.replace(_SEPARATOR, ESCAPE + _SEPARATOR).replace(_TERMINATOR, ESCAPE + _TERMINATOR)
     return f"{text} " if text.endswith(ESCAPE) else text

@@ -1,4 +1,4 @@
-"""Read what a browser posts, but never more than the page allows."""
+"""Read the form that a browser posts, within the size limit of the page."""
 
 from __future__ import annotations
 
@@ -12,9 +12,9 @@ from starlette.formparsers import FormParser, MultiPartException, MultiPartParse
 from starlette.requests import ClientDisconnect, Request
 
 TEXT_BYTES_MAX = 512 * 1024
-"""The longest text is that of the terms: 50,000 characters, of up to nine bytes each in a form."""
+"""The longest text is that of the terms of use: 50,000 characters, of up to nine bytes each when URL-encoded."""
 UNSHOWN = "secret-"
-"""Begins the name of each input whose value never goes back to the browser."""
+"""The name prefix of inputs, such as passwords, whose values are never sent back to the browser."""
 _BODY_SECONDS = 300.0
 """10 MB need about this long on a poor mobile connection."""
 
@@ -41,13 +41,15 @@ class Posted:
 
     @property
     def has_answers(self) -> bool:
-        """Return whether there is a text beside passwords and the marks that every form has."""
+        """Return whether the user entered anything besides passwords. Inputs that begin with "_" are the portal's own."""
         return any(value for name, value in self.without_secrets() if not name.startswith("_"))
 
     def without_secrets(self, *left_out: str) -> list[tuple[str, str]]:
-        """Return the texts that a page may carry on to the next request."""
+        """Return the inputs that a page may carry to the next request: all but passwords and those in ``left_out``."""
         return [
-            pair for pair in self.texts.multi_items() if not pair[0].startswith(UNSHOWN) and pair[0] not in left_out
+            (name, value)
+            for name, value in self.texts.multi_items()
+            if not name.startswith(UNSHOWN) and name not in left_out
         ]
 
 
@@ -63,7 +65,8 @@ async def read_posted(request: Request, file_bytes_max: int) -> Posted:
     """
     is_multipart = request.headers.get("content-type", "").startswith("multipart/form-data")
     limit = TEXT_BYTES_MAX + (file_bytes_max if is_multipart else 0)
-    parser = (MultiPartParser if is_multipart else FormParser)(request.headers, _at_most(request, limit))
+    parser_class = MultiPartParser if is_multipart else FormParser
+    parser = parser_class(request.headers, _stream_body(request, limit))
     if isinstance(parser, MultiPartParser):
         parser.spool_max_size = limit  # A pharmacy's file names patients, so it must not reach the disk.
     try:
@@ -76,7 +79,8 @@ async def read_posted(request: Request, file_bytes_max: int) -> Posted:
         return Posted(ImmutableMultiDict(texts), is_too_large=True)
     except (MultiPartException, ClientDisconnect, TimeoutError, ValueError):
         raise HTTPException(400) from None
-    texts, files = [], {}
+    texts = []
+    files = {}
     for name, value in form.multi_items():
         if isinstance(value, str):
             texts.append((name, value))
@@ -86,10 +90,11 @@ async def read_posted(request: Request, file_bytes_max: int) -> Posted:
     return Posted(ImmutableMultiDict(texts), files)
 
 
-async def _at_most(request: Request, limit: int) -> AsyncGenerator[bytes, None]:
-    async for part in request.stream():
-        if len(part) > limit:
-            yield part[:limit]
+async def _stream_body(request: Request, limit: int) -> AsyncGenerator[bytes, None]:
+    """Yield the request's body up to ``limit`` bytes, and raise ``_TooLarge`` if there is more."""
+    async for chunk in request.stream():
+        if len(chunk) > limit:
+            yield chunk[:limit]
             raise _TooLarge("")
-        limit -= len(part)
-        yield part
+        limit -= len(chunk)
+        yield chunk

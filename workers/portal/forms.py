@@ -1,4 +1,9 @@
-"""A form: its questions, what the user typed, and each error at its field."""
+"""Read a web form, send it to the back end as a message, and show each error at its field.
+
+The back end (the "workers") replies to a message with an ``Answer``. A rejection has an error code and a list of
+``faults``, which are validation errors with a field path, a code and a text. Errors are stored by field name, and the
+empty name stands for the whole form.
+"""
 
 from __future__ import annotations
 
@@ -23,9 +28,12 @@ class Form:
     """One form on a page. If the request posted it, its fields are read at once.
 
     Args:
-        name: tells the forms of one page apart.
-        initial: the values to show at first, by the names of the fields.
-        errors: sentences for refusals that belong to no field, by code.
+        visit: the request context.
+        parts: the fields, and groups of fields.
+        name: distinguishes the forms of one page. It is posted as the hidden input ``_form``.
+        initial: the values to show at first, by field name.
+        errors: error messages, by error code, for rejections that belong to no field.
+        is_dangerous: whether the button is styled as a destructive action.
     """
 
     def __init__(
@@ -38,8 +46,11 @@ class Form:
         errors: Mapping[str, str] | None = None,
         is_dangerous: bool = False,
     ) -> None:
-        self.parts, self.button, self.name, self.is_dangerous = parts, button, name, is_dangerous
-        self.fields = {one.name: one for one in _flat(parts)}
+        self.parts = parts
+        self.button = button
+        self.name = name
+        self.is_dangerous = is_dangerous
+        self.fields = {field.name: field for field in _flatten_groups(parts)}
         self.is_posted = visit.posted.get("_form") == name
         self.values: dict[str, Any] = {}
         """The value of each field by its name. None if it is empty."""
@@ -50,29 +61,33 @@ class Form:
         self.is_unanswered = False
         """Whether RabbitMQ has the last message, and the workers have not answered it yet."""
         self.id = visit.new_form_id()
-        self._visit, self._sentences = visit, errors or {}
+        self._context = visit
+        self._messages_by_code = errors or {}
         visit.forms.append(self)
         if self.is_posted:
-            self.typed = visit.posted.texts
-            self._read()
-        elif visit.unsent.get("_form") == name:
+            self.typed = visit.posted.texts  # The raw text of each HTML input, which the template displays.
+            self._read_values()
+        elif visit.unsent.get("_form") == name:  # The input was saved when the user's session ended.
             self.typed = visit.unsent.texts
-            has_lost = any(part.widget in ("password", "file") for part in self.fields.values())
-            self.fail(f"{NOT_SENT} We do not keep passwords and files." if has_lost else NOT_SENT)
+            has_lost_input = any(field.widget in ("password", "file") for field in self.fields.values())
+            self.fail(f"{NOT_SENT} We do not keep passwords and files." if has_lost_input else NOT_SENT)
         else:
             self.show(initial or {})
 
     def show(self, values: Mapping[str, Any]) -> None:
         """Show these values, by the names of the fields, in place of what was typed."""
-        given = [(one, values.get(one.name)) for one in self.fields.values()]
-        self.typed = ImmutableMultiDict(
-            [pair for one, value in given if value is not None for pair in one.inputs(value)]
-        )
+        inputs = []
+        for field in self.fields.values():
+            value = values.get(field.name)
+            if value is not None:
+                inputs += field.inputs(value)
+        self.typed = ImmutableMultiDict(inputs)
 
     def is_used(self, group: Group) -> bool:
         """Return whether a field of the group has a value or an error."""
+        # The inputs of a date are named like "born-month".
         filled = {name.partition("-")[0] for name, value in self.typed.multi_items() if value}
-        return any(one.name in filled or one.name in self.errors for one in group.fields)
+        return any(field.name in filled or field.name in self.errors for field in group.fields)
 
     @property
     def is_valid(self) -> bool:
@@ -80,61 +95,68 @@ class Form:
         return self.is_posted and not self.errors
 
     def fail(self, text: str, name: str = "") -> None:
-        """Show an error at a field, or above the form. The first one for a place stays."""
+        """Show an error at the named field, or else above the form. An earlier error in the same place is kept."""
         self.errors.setdefault(name if name in self.fields else "", text)
 
     def message_fields(self) -> dict[str, Any]:
         """Return the values as a message has them: ``patient.last_name`` is inside ``patient``."""
-        found: dict[str, Any] = {}
+        fields: dict[str, Any] = {}
         for name, value in self.values.items():
             if value is not None and self.fields[name].is_sent:
-                *path, last = name.split(".")
-                part = found
-                for step in path:
-                    part = part.setdefault(step, {})
-                part[last] = value
-        return found
+                *path, leaf_name = name.split(".")
+                nested = fields
+                for parent_name in path:
+                    nested = nested.setdefault(parent_name, {})
+                nested[leaf_name] = value
+        return fields
 
     async def send(self, model: type[Message], /, **more: Any) -> Answer | None:
-        """Send the form as a message, with more fields as for ``Visit.send``. Return the answer if it took effect.
+        """Send the form's values and the additional fields as a message. Return the reply if the message took effect.
 
-        Return None if the form was not posted, or has errors now. Then show the page again.
+        Return None if the form was not posted or has errors. The caller should then render the page again.
         """
         if not self.is_valid:
             return None
         try:
-            return await self._visit.send(model, **self.message_fields() | more)
+            return await self._context.send(model, **self.message_fields() | more)
         except Invalid as error:
             for fault in error.faults:
-                self._place(fault.field, fault.code, fault.text)
+                self._assign_error(fault.field, fault.code, fault.text)
         except Refused as refused:
             self.show_refusal(refused.answer)
         except Transient as error:
             self.is_unanswered = isinstance(error, Unanswered)
-            self.id = self._visit.posted.get("_id")  # The message may have arrived, so the next try is the same one.
-            self._visit.status = 503
+            self.id = self._context.posted.get("_id")  # The message may have arrived, so a retry must reuse its ID.
+            self._context.status = 503
             self.fail(wording.AWAY)
         return None
 
     async def check(self, model: type[Message], stand_ins: Mapping[str, Any], /, **more: Any) -> bool:
-        """Find all errors at once, with a message that changes nothing. Return whether there are none.
+        """Collect all errors at once by sending a message that only validates. Return whether there are none.
 
-        Values with an error are left out, so that the workers judge the others. ``stand_ins`` replace those that must be there.
+        Invalid values are left out, so that the remaining ones can be validated. ``stand_ins`` has placeholders, by
+        field name, for the invalid values that the message requires.
         """
-        values, found = self.values, dict[str, str]()
-        for _ in range(2):  # first the model's faults, then the workers'
-            found, self.errors = self.errors | found, {}
-            self.values = {name: stand_ins.get(name) if name in found else value for name, value in values.items()}
-            if await self.send(model, **more) or self.refusal or "" in self.errors:
+        entered_values = self.values
+        errors: dict[str, str] = {}
+        for _ in range(2):  # The first attempt may fail the model's local validation; the second reaches the back end.
+            errors = self.errors | errors
+            self.errors = {}
+            self.values = {
+                name: stand_ins.get(name) if name in errors else value for name, value in entered_values.items()
+            }
+            is_accepted = await self.send(model, **more)
+            if is_accepted or self.refusal or "" in self.errors:
                 break
-        found = self.errors | found
-        self.values, self.errors = values, {name: found[name] for name in ("", *self.fields) if name in found}
+        errors = self.errors | errors
+        self.values = entered_values
+        self.errors = {name: errors[name] for name in ("", *self.fields) if name in errors}  # In the form's order.
         return not self.errors
 
     async def search(self, name: str, /, **fields: Any) -> ListPage | None:
-        """Return a page of a list for the words in the field ``search``. Return None if the form has an error for them."""
+        """Return a page of the named list, filtered by the field ``search``. If that fails, show an error and return None."""
         try:
-            return await self._visit.read_list(name, search=self.values.get("search"), **fields)
+            return await self._context.read_list(name, search=self.values.get("search"), **fields)
         except Invalid:
             self.fail("Search for at most 200 characters on one line.", "search")
         except Refused as refused:
@@ -142,52 +164,62 @@ class Form:
         return None
 
     def summary(self) -> list[tuple[str, str]]:
-        """Return each error with the name of its field. Where several fields are shown, the text says which one it is."""
-        labels = {name: one.label for name, one in self.fields.items() if one.label and one.widget != "link"}
-        found, places = [], {name: place for place, name in enumerate(self.fields)}
-        for name, text in sorted(self.errors.items(), key=lambda error: places.get(error[0], -1)):
+        """Return the field name and text of each error. If several fields are visible, the text includes the field's label."""
+        labels = {name: field.label for name, field in self.fields.items() if field.label and field.widget != "link"}
+        positions = {name: position for position, name in enumerate(self.fields)}
+        summary = []
+        for name in sorted(self.errors, key=lambda name: positions.get(name, -1)):
+            text = self.errors[name]
             is_clear = len(labels) < 2 or labels.get(name, "").casefold() in text.casefold()
-            found.append((name, text if is_clear else f"{labels[name]}: {text}"))
-        return found
+            summary.append((name, text if is_clear else f"{labels[name]}: {text}"))
+        return summary
 
     def show_refusal(self, answer: Answer) -> None:
-        """Show why the workers refused, at the fields that they name."""
+        """Show why the back end rejected the message, at the fields that its reply names."""
         self.refusal = answer
         for fault in answer.faults:
-            self._place(fault.field, fault.code, fault.text)
+            self._assign_error(fault.field, fault.code, fault.text)
         if not answer.faults:
-            self._place(answer.field or "", answer.code or "", wording.refusal(answer))
+            self._assign_error(answer.field or "", answer.code or "", wording.refusal(answer))
 
-    def _read(self) -> None:
-        for name, one in self.fields.items():
+    def _read_values(self) -> None:
+        for name, field in self.fields.items():
             self.values[name] = None
             try:
-                self.values[name] = one.read(self._visit.posted)
+                self.values[name] = field.read(self._context.posted)
             except Mistake as mistake:
                 self.fail(str(mistake), name)
-            if self.values[name] is None and not one.is_optional:
-                self.fail(one.errors.get("missing", one.if_missing), name)
+            if self.values[name] is None and not field.is_optional:
+                self.fail(field.errors.get("missing", field.if_missing), name)
 
-    def _place(self, path: str, code: str, text: str) -> None:
-        """Show an error at the field that it names, or else at the one that has a sentence for its code."""
-        inner, _, rest = text.partition(" ")
-        if f"{path}.{inner}" in self.fields:  # the check of a part names its field in the text
-            path, text = f"{path}.{inner}", rest
-        named = [one for one in self.fields.values() if f"{path}.".startswith(f"{one.name}.")]
-        expecting = [one for one in named or self.fields.values() if code in one.errors]
-        if expecting:
-            self.fail(expecting[0].errors[code], expecting[0].name)
-        elif code in self._sentences:
-            self.fail(self._sentences[code], named[0].name if named else "")
-        elif named and named[0].label:
-            one = named[0]
-            self.fail(one.if_missing if code == "missing" else wording.fault(one.label, code, text), one.name)
+    def _assign_error(self, path: str, code: str, text: str) -> None:
+        """Show a validation error at the field that ``path`` names, or else at one that has a message for its code.
+
+        The form's own messages take precedence. Otherwise the validator's ``text`` is used, which is either a sentence
+        or a lowercase fragment such as "is too long".
+        """
+        first_word, _, rest = text.partition(" ")
+        # The validator of a nested model begins its text with the field's name.
+        if f"{path}.{first_word}" in self.fields:
+            path = f"{path}.{first_word}"
+            text = rest
+        fields_on_path = [field for field in self.fields.values() if f"{path}.".startswith(f"{field.name}.")]
+        for field in fields_on_path or self.fields.values():
+            if code in field.errors:
+                self.fail(field.errors[code], field.name)
+                return
+        target = fields_on_path[0] if fields_on_path else None
+        if code in self._messages_by_code:
+            self.fail(self._messages_by_code[code], target.name if target else "")
+        elif target and target.label:
+            message = target.if_missing if code == "missing" else wording.fault(target.label, code, text)
+            self.fail(message, target.name)
         elif text[:1].isupper():
             self.fail(wording.plain(text))
         else:
             self.fail("Check your answers. Something is missing or not possible.")
 
 
-def _flat(parts: tuple[Field | Group, ...]) -> Iterator[Field]:
+def _flatten_groups(parts: tuple[Field | Group, ...]) -> Iterator[Field]:
     for part in parts:
         yield from part.fields if isinstance(part, Group) else (part,)

@@ -1,4 +1,4 @@
-"""The links at the top of each page, by the rights of the session."""
+"""Build the navigation menu from the user's permissions (``rights``)."""
 
 from __future__ import annotations
 
@@ -38,22 +38,23 @@ _LINKS: Final[tuple[tuple[str, str, Right], ...]] = (
     ("Dispensing reports", "/reports", "pharmacy"),
     ("Report one fill", "/reports/fill", "pharmacy"),
 )
-"""Label, path and the right that it needs. A user's first link is the start page."""
+"""The label, path and required permission of each link. A user's first link is the home page."""
 _GROUPS: Final = {
     "Users": ("Registrations", "Accounts", "Account changes", "Agencies", "Terms of use"),
     "Patients": ("Patient search", "Merge or separate", "Patient’s copy", "Alerts about patients", "Marijuana cards"),
     "Oversight": ("Who looked", "Investigators’ requests", "Reports of misuse", "Figures"),
 }
-"""An administrator has too many links for one row."""
+"""The submenus, because an administrator has too many links for one row."""
 _GROUP_OF: Final = {label: group for group, labels in _GROUPS.items() for label in labels}
 
 
 def links_of(user: SignedIn | None) -> list[tuple[str, str]]:
-    """Return the label and path of each page for the user's work."""
+    """Return the label and path of each link in the user's menu."""
     if user is None:
         return []
     links = [(label, path) for label, path, right in _LINKS if right in user.rights]
-    if user.holder == "applicant" and "registration" in user.rights:
+    is_applicant = user.holder == "applicant"  # The user has no account yet, so the ID is that of a registration.
+    if is_applicant and "registration" in user.rights:
         links.insert(0, ("My registration", f"/registrations/{user.id}"))
     if "search" in user.rights and "reviews" not in user.rights:
         links.append(("Alerts I posted", "/alerts/posted"))
@@ -73,10 +74,12 @@ def grouped(links: Sequence[tuple[str, str]]) -> dict[str, list[tuple[str, str]]
 
 
 def current_link(links: Sequence[tuple[str, str]], here: str) -> str:
-    """Return the path of the closest link above a page, or an empty text."""
+    """Return the path of the link to highlight: the longest prefix of the current path, or an empty string."""
     return max((path for _, path in links if f"{here}/".startswith(f"{path}/")), key=len, default="")
 
 
 def home_of(user: SignedIn | None) -> str:
     """Return the page on which the user starts."""
-    return "/sign-in" if user is None else next((path for _, path in links_of(user)), "/account")
+    if user is None:
+        return "/sign-in"
+    return next((path for _, path in links_of(user)), "/account")

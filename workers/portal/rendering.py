@@ -1,4 +1,4 @@
-"""The templates of the portal and their filters."""
+"""Load the portal's Jinja templates and define their filters."""
 
 from __future__ import annotations
 
@@ -19,16 +19,16 @@ from workers.server_common.templates import load_templates
 
 @cache
 def templates() -> Environment:
-    """Return the environment. Everything is escaped, and a missing fact is an error."""
+    """Return the Jinja environment. It escapes all values, and an undefined variable is an error."""
     return load_templates(
         "workers.portal",
         {
             "counted": counted,
-            "day": _day,
-            "moment": _moment,
+            "day": _format_date,
+            "moment": _format_timestamp,
             "size": wording.size,
             "plain": wording.plain,
-            "labeled": _labeled,
+            "labeled": _label_cells,
             "role_title": role_title,
             "grouped": navigation.grouped,
             "current_link": navigation.current_link,
@@ -37,16 +37,16 @@ def templates() -> Environment:
 
 
 @pass_context
-def _day(context: Context, value: date) -> str:
+def _format_date(context: Context, value: date) -> str:
     return wording.day(value.astimezone(context["site"].zone) if isinstance(value, datetime) else value)
 
 
 @pass_context
-def _moment(context: Context, value: datetime) -> str:
+def _format_timestamp(context: Context, value: datetime) -> str:
     return wording.moment(value, context["site"].zone)
 
 
-def _labeled(cells: Markup, columns: Sequence[str]) -> Markup:
+def _label_cells(cells: Markup, columns: Sequence[str]) -> Markup:
     """Give each cell of a row the name of its column, which a narrow screen shows above the value."""
     names = iter(columns)
     return Markup(re.sub(r"<td\b", lambda _: f'<td data-label="{escape(next(names, ""))}"', cells))  # noqa: S704 - it was markup

@@ -1,4 +1,10 @@
-"""One request: who makes it, how a page asks the workers, and how it answers."""
+"""Define the request context, which tells a page who the user is, sends its messages and builds its response.
+
+The portal has no database. It sends messages through RabbitMQ to the back end (the "workers"), which replies with an
+``Answer``. A *list* is a named, paginated query of the back end. A *notice* is a flash message for the next page. All
+tokens and keys are derived from two cookie secrets: one for the session, and one that identifies the browser across
+sessions.
+"""
 
 from __future__ import annotations
 
@@ -32,8 +38,9 @@ from workers.portal.site import Site
 
 Parsed = TypeVar("Parsed", bound=BaseModel)
 _LOCAL_PATH = re.compile(r"/(?!/)[!-\[\]-~]{0,500}")
+"""A path on this site: one leading slash, then printable ASCII without backslashes."""
 VISITOR = "visitor"
-"""The ``identity`` of whoever is not signed in."""
+"""The ``identity`` of anyone who is not signed in."""
 
 
 class HasErrors(Protocol):
@@ -43,47 +50,49 @@ class HasErrors(Protocol):
 
 
 def result_of(answer: Answer, model: type[Parsed]) -> Parsed:
-    """Return the result of an answer as its type."""
+    """Parse the result in a reply as this model."""
     return model.model_validate_json(to_json(answer.result))
 
 
 @dataclass
 class Visit:
-    """What a page gets."""
+    """The context of one request. Every page function receives it."""
 
     site: Site
     request: Request
     is_staff: bool = False
     """Whether this is a page for administrators or support."""
     visitor: SignedIn | None = None
-    """Who is signed in, if anybody is."""
+    """The signed-in user, or None."""
     posted: Posted = field(default_factory=Posted)
     forms: list[HasErrors] = field(default_factory=list)
+    """The forms that the page has created. Each adds itself, so that the layout can list its errors."""
     status: int = 200
+    """The HTTP status of the rendered page."""
     unsent: Posted = field(default_factory=Posted)
-    """A form that the user could not send earlier. ``Form`` shows it again."""
+    """Input that was saved because the session had ended. Its form shows it again."""
     bookmark: str = ""
-    """A name under which other pages can find the answer to this form: see ``kept_pages.bookmarked``."""
+    """A name under which other pages can link to the cached response to this request."""
 
     def __post_init__(self) -> None:
         self.secret = BrowserSecret.of(self._cookie(SESSION))
         self.browser = BrowserSecret.of(self._cookie(BROWSER))
-        self._kept_secret = self.secret
+        self._next_secret = self.secret
         self._notice = self.secret.unlock(self._cookie(NOTICE))
         self._next_notice = ""
 
-    # Who and what.
+    # The user and the request.
 
     @property
     def user(self) -> SignedIn:
-        """Return who is signed in, on a page that needs somebody."""
+        """Return the signed-in user, or raise ``NotAllowed`` if there is none."""
         if self.visitor is None:
             raise NotAllowed
         return self.visitor
 
     @property
     def path(self) -> Mapping[str, str]:
-        """Return the parameters in the page's address."""
+        """Return the path parameters of the URL."""
         return self.request.path_params
 
     @property
@@ -94,34 +103,38 @@ class Visit:
     @property
     def next_page(self) -> str:
         """Return where the user wanted to go before signing in, or the start page. Never another site."""
-        wanted = self.request.query_params.get("next", "")
-        return wanted if _LOCAL_PATH.fullmatch(wanted) else "/"
+        path = self.request.query_params.get("next", "")
+        return path if _LOCAL_PATH.fullmatch(path) else "/"
 
     @property
     def remembered_page(self) -> str:
         """Return the ``next_page`` that this browser had when it asked for a one-time link, or the start page."""
-        wanted = self.secret.unlock(self._cookie(WANTED))
-        return wanted if _LOCAL_PATH.fullmatch(wanted) else "/"
+        path = self.secret.unlock(self._cookie(WANTED))
+        return path if _LOCAL_PATH.fullmatch(path) else "/"
 
     def remember_next_page(self, response: Response) -> Response:
-        """Keep ``next_page`` in the browser, because the link in an e-mail cannot carry it."""
+        """Keep ``next_page`` in the browser, because the link in an email cannot carry it."""
         set_cookie(response, WANTED, self.secret.lock(self.next_page), self.site.settings)
         return response
 
     def with_next(self, path: str) -> str:
-        """Return the address of a further step, after which ``next_page`` is still the same."""
+        """Return the URL of an intermediate step that preserves ``next_page``."""
         return f"{path}?{urlencode({'next': self.next_page}, safe='/')}"
 
     # Tokens of forms.
 
     @property
     def identity(self) -> str:
-        """Return what names the user in all sessions."""
-        return VISITOR if self.visitor is None else f"{self.visitor.holder} {self.visitor.id or self.visitor.address}"
+        """Return a string that identifies the user across sessions."""
+        user = self.visitor
+        if user is None:
+            return VISITOR
+        # The holder is "account", "applicant" or "link". The user of a one-time link has only an email address.
+        return f"{user.holder} {user.id or user.address}"
 
     @cached_property
     def form_token(self) -> str:
-        """Return what proves under which session a form was shown, and to whom in this browser."""
+        """Return the CSRF token for forms: the session's token, a dot, and the user's encrypted identity."""
         return f"{self.secret.form_token}.{self.browser.lock(self.identity)}"
 
     @property
@@ -137,14 +150,14 @@ class Visit:
 
     @property
     def typing_key(self) -> str:
-        """Return the key with which the script encrypts what the user types. It ends with the session."""
+        """Return the key with which the page's script encrypts drafts. It changes when the session ends."""
         return self.secret.derive("typing", self.identity).hex()
 
     # The session.
 
     @property
     def session_tag(self) -> str:
-        """Return what tells the tabs of a browser that one of them has signed in or out. It is no secret."""
+        """Return a public value that changes at sign-in and sign-out, so that other tabs notice."""
         return self.secret.derive("tabs").hex()[:16]
 
     @property
@@ -155,25 +168,26 @@ class Visit:
     @property
     def next_secret(self) -> BrowserSecret:
         """Return the secret that the browser has after this request."""
-        return self._kept_secret
+        return self._next_secret
 
     @property
     def session(self) -> str:
-        """Return what names this browser's session in messages."""
+        """Return the hash that identifies this session in messages."""
         return session_hash(self.secret.text)
 
     @property
     def new_session(self) -> str:
-        """Return what names the session that the posted form would begin. ``begin_session`` gives it to the browser."""
+        """Return the hash of the session that the posted sign-in form would begin."""
         return session_hash(self.secret.for_sign_in(self._sender.form_id).text)
 
     def begin_session(self) -> None:
         """Give the browser the secret of ``new_session``."""
-        self._kept_secret = self.secret.for_sign_in(self._sender.form_id)
+        self._next_secret = self.secret.for_sign_in(self._sender.form_id)
 
     def forget_session(self) -> None:
-        """Make the browser a new visitor."""
-        self._kept_secret, self.visitor = BrowserSecret.of(), None
+        """Sign the browser out by giving it a new anonymous secret."""
+        self._next_secret = BrowserSecret.of()
+        self.visitor = None
 
     async def check_session(self) -> None:
         """Ask the workers who is signed in. Nothing is cached, so a suspension holds from the next click on."""
@@ -198,35 +212,42 @@ class Visit:
         return self._sender.shown_at
 
     def new_id(self, purpose: str = "record") -> str:
-        """Return a random id for what the posted form creates. Both clicks of a double click get the same."""
+        """Return a random ID for what the posted form creates. Both clicks of a double click get the same."""
         return self._sender.new_id(purpose)
 
     def new_form_id(self) -> str:
-        """Return the id for a form on this page."""
+        """Return the ID for a form on this page."""
         return new_form_id(self.site.clock())
 
     async def send(self, model: type[Message], /, *, acting: str = "", **fields: Any) -> Answer:
-        """Send a message in the user's name, and return its answer. Give secrets as plain text, and no ``answer_key``.
+        """Send a message as the signed-in user, and return the reply.
+
+        ``acting`` selects the field that names the user, if the message has several. Pass secrets as plain text and
+        omit ``answer_key``: both are handled here.
 
         Raises:
-            Invalid, Refused, BrokerAway: see ``Sender.send``. If the page does not catch them, an error page explains them.
+            Invalid, Refused, BrokerAway: see ``Sender.send``. If the page does not catch them, an error page explains
+                them.
         """
         fields = with_acting_person(model, fields, self.visitor, is_staff=self.is_staff, acting=acting)
         return await self._sender.send(model, fields, fields.get("file_name", ""))
 
     async def read(self, model: type[Message], returns: type[Parsed], /, *, acting: str = "", **fields: Any) -> Parsed:
-        """Ask a question that changes nothing, and return its result. Unlike ``send``, each call is a new message."""
-        if not (model is ListRequested and fields["list"] in PUBLIC_LISTS and not self.is_staff):
+        """Send a read-only query and return its result. Unlike with ``send``, each call is a new message."""
+        is_public_list = model is ListRequested and fields["list"] in PUBLIC_LISTS
+        if self.is_staff or not is_public_list:
             fields = with_acting_person(model, fields, self.visitor, is_staff=self.is_staff, acting=acting)
-        return result_of(await Sender(self.site, self.secret).send(model, fields), returns)
+        answer = await Sender(self.site, self.secret).send(model, fields)
+        return result_of(answer, returns)
 
     async def read_list(self, name: str, /, **fields: Any) -> ListPage:
         """Return a page of a list: the first, or the one that the button "Next page" asks for."""
-        after = self.posted.get("_after") if self.posted.get("_list") == name else ""
-        return await self.read(ListRequested, ListPage, **{"list": name, "after": after or None} | fields)
+        cursor = self.posted.get("_after") if self.posted.get("_list") == name else ""
+        query = {"list": name, "after": cursor or None} | fields
+        return await self.read(ListRequested, ListPage, **query)
 
     async def read_one(self, name: str, returns: type[Parsed], only: str | None = None, /, **fields: Any) -> Parsed:
-        """Return one row of a list. If there is none, the user gets "Page not found"."""
+        """Return one row of a list; ``only`` is the row's ID. If there is none, the user gets "Page not found"."""
         try:
             page = await self.read(ListRequested, ListPage, list=name, only=only, **fields)
         except Invalid:
@@ -236,21 +257,25 @@ class Visit:
                 return item
         raise HTTPException(404)
 
-    # Answers.
+    # Responses.
 
-    def render(self, template: str, /, title: str, **facts: Any) -> Response:
-        """Return a page. ``title`` is also in the browser's history, so it never names a patient."""
-        failed = [form for form in self.forms if form.errors]
-        text = (
-            templates()
-            .get_template(template)
-            .render(
-                {"notice": self._notice} | facts, visit=self, user=self.visitor, site=self.site.settings, title=title,
-                failed=failed, links=links_of(self.visitor), home=home_of(self.visitor),
-            )
-        )  # fmt: skip
+    def render(self, template: str, /, title: str, **variables: Any) -> Response:
+        """Render a template. ``title`` ends up in the browser's history, so it must never name a patient."""
+        failed_forms = [form for form in self.forms if form.errors]
+        page_template = templates().get_template(template)
+        html = page_template.render(
+            {"notice": self._notice} | variables,
+            visit=self,
+            user=self.visitor,
+            site=self.site.settings,
+            title=title,
+            failed=failed_forms,
+            links=links_of(self.visitor),
+            home=home_of(self.visitor),
+        )
         self._notice = ""
-        return HTMLResponse(text, 422 if failed and self.status == 200 else self.status)
+        status = 422 if failed_forms and self.status == 200 else self.status
+        return HTMLResponse(html, status)
 
     def redirect(self, path: str, notice: str = "") -> Response:
         """Go to another page. The notice appears at its top, once: say what happened and what happens next."""
@@ -259,13 +284,13 @@ class Visit:
 
     def set_cookies(self, response: Response) -> None:
         """Add the cookies that have changed."""
-        if self._kept_secret.text != self._cookie(SESSION):
-            set_cookie(response, SESSION, self._kept_secret.text, self.site.settings)
+        if self._next_secret.text != self._cookie(SESSION):
+            set_cookie(response, SESSION, self._next_secret.text, self.site.settings)
         if self.browser.text != self._cookie(BROWSER):
             set_cookie(response, BROWSER, self.browser.text, self.site.settings)
         if self._next_notice or self._cookie(NOTICE):
-            locked = self._next_notice and self._kept_secret.lock(self._next_notice)
-            set_cookie(response, NOTICE, locked, self.site.settings)
+            encrypted_notice = self._next_notice and self._next_secret.lock(self._next_notice)
+            set_cookie(response, NOTICE, encrypted_notice, self.site.settings)
 
     @cached_property
     def _sender(self) -> Sender:

@@ -1,4 +1,4 @@
-"""The table of pages: their addresses, who may open them, and which kinds of messages they send."""
+"""Register the portal's pages: their paths, who may open them, and which message types they send."""
 
 from __future__ import annotations
 
@@ -22,18 +22,22 @@ from workers.server_common import reports
 
 Handler = Callable[[Visit], Awaitable[Response]]
 Audience = Right | Literal["anyone", "signed_in", "account"]
+"""Who may open a page: users with a permission, anyone, anyone who is signed in, or users with an approved account."""
 
 
 @dataclass(frozen=True, slots=True)
 class Page:
-    """One address. Its handler answers GET and POST."""
+    """One route. Its handler serves both GET and POST."""
 
     path: str
     audience: tuple[Audience, ...]
     handler: Handler
     file_bytes_max: Callable[[PortalSettings], int]
+    """Returns the size limit for uploads, which is 0 if the page takes none."""
     is_gated: bool
+    """Whether the user must first set up any required MFA and accept the terms of use."""
     takes_stale_forms: bool = False
+    """Whether a form takes effect even though another tab has signed in or out since it was shown."""
 
     @property
     def is_for_staff(self) -> bool:
@@ -41,9 +45,13 @@ class Page:
         return STAFF.issuperset(self.audience)
 
     def admits(self, user: SignedIn | None) -> bool:
-        """Return whether to offer the page. The workers still decide about each message."""
-        has = () if user is None else ("signed_in", "account" if user.holder == "account" else "", *user.rights)
-        return not {"anyone", *has}.isdisjoint(self.audience)
+        """Return whether the user may open the page. The back end still authorizes each message."""
+        audiences = {"anyone"}
+        if user is not None:
+            audiences.update(("signed_in", *user.rights))
+            if user.holder == "account":  # Applicants and users of a one-time link have no account.
+                audiences.add("account")
+        return not audiences.isdisjoint(self.audience)
 
 
 _registered: list[Page] = []
@@ -56,35 +64,39 @@ def page(
     is_gated: bool = True,
     takes_stale_forms: bool = False,
 ) -> Callable[[Handler], Handler]:
-    """Register a page for users with one of these rights.
+    """Register a page for users with any of these permissions.
 
-    A gated page waits until the user has the required second factor and has accepted the terms. Pages for anyone never wait.
-    A form is stale if another tab has signed in or out since it was shown. Only pages that sign in or out should take it.
+    A gated page opens only after the user has set up any required MFA and accepted the terms of use. Public pages are
+    never gated. A form is stale if another tab has signed in or out since it was shown. Only pages that sign in or out
+    should accept stale forms.
     """
 
     def register(handler: Handler) -> Handler:
-        waits = is_gated and "anyone" not in audience
-        _registered.append(Page(path, audience, handler, file_bytes_max, waits, takes_stale_forms))
+        has_gate = is_gated and "anyone" not in audience
+        _registered.append(Page(path, audience, handler, file_bytes_max, has_gate, takes_stale_forms))
         return handler
 
     return register
 
 
 def all_pages() -> list[Page]:
-    """Return every page. Fixed addresses come before those with parameters."""
-    _modules()
-    return sorted(_registered, key=lambda one: one.path.count("{"))
+    """Return every page. Fixed paths come before those with parameters."""
+    _import_page_modules()
+    return sorted(_registered, key=lambda registered: registered.path.count("{"))
 
 
 def sent_kinds(*, has_ehr: bool = False) -> tuple[str, ...]:
-    """Return the kinds whose classes the pages and reports import. The portal's broker user needs these and no others."""
-    modules = (request_context, reports, *_modules())
+    """Return the message types whose classes the pages import. The portal's RabbitMQ user needs exactly these."""
+    modules = (request_context, reports, *_import_page_modules())
     imported = {value for module in modules for value in vars(module).values() if isinstance(value, type)}
-    if has_ehr:  # It signs in without a password, so only a portal that needs it gets it.
+    if has_ehr:  # This message signs in without a password, so only a portal with an EHR integration may send it.
         imported.add(SessionLaunched)
     return tuple(kind for kind, model in kinds().items() if model in imported)
 
 
 @cache
-def _modules() -> list[ModuleType]:
-    return [importlib.import_module(one.name) for one in pkgutil.walk_packages(pages.__path__, f"{pages.__name__}.")]
+def _import_page_modules() -> list[ModuleType]:
+    """Import all page modules, which registers their pages."""
+    return [
+        importlib.import_module(module.name) for module in pkgutil.walk_packages(pages.__path__, f"{pages.__name__}.")
+    ]

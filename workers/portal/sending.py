@@ -1,4 +1,12 @@
-"""Send the messages of one request. The same form always becomes the same bytes, so the inbox lets a double click act once."""
+"""Send the messages of one request to the back end (the "workers").
+
+The same form always produces the same message ID and the same bytes, so the back end's deduplication makes a double
+click take effect once. To that end, IDs, keys and timestamps are derived from the cookie's secret and the form's ID,
+not drawn at random.
+
+To *seal* is to encrypt with a public key. Passwords are sealed for the workers. A query for patient data includes a
+public ``answer_key``, to which the workers seal their result.
+"""
 
 from __future__ import annotations
 
@@ -23,10 +31,10 @@ from messages.message import Message, sealed_fields
 from workers.portal.cookies import BrowserSecret
 from workers.portal.site import Site
 
-_ANSWER_SECONDS = 15.0
+_REPLY_TIMEOUT_SECONDS = 15.0
 """The workers answer within a second. After this time a person gives up."""
 _STEP_SECONDS = 60
-"""A sealed secret must be recent, but two clicks must name the same time. So a form's clock moves in steps."""
+"""A sealed secret needs a recent timestamp, but two clicks must produce the same one. So the time advances in steps."""
 _FORM_ID = re.compile(r"(\d{10})-[0-9a-f]{32}")
 
 
@@ -39,7 +47,7 @@ class Refused(Exception):
 
 
 def new_form_id(now: datetime) -> str:
-    """Return the id of a form that is shown now."""
+    """Return the ID of a form that is shown now."""
     return f"{int(now.timestamp())}-{secrets.token_hex(16)}"
 
 
@@ -50,7 +58,9 @@ class Sender:
     site: Site
     secret: BrowserSecret
     form_id: str = ""
+    """The Unix time at which the form was shown, a hyphen, and a random part."""
     _sent: Counter[str] = field(default_factory=Counter)
+    """How many messages of each type have been sent, so that each gets an ID of its own."""
 
     def __post_init__(self) -> None:
         if not _FORM_ID.fullmatch(self.form_id):
@@ -64,15 +74,16 @@ class Sender:
     @property
     def sent_at(self) -> datetime:
         """Return the present time, at most a minute early."""
-        shown_at, now = int(self.shown_at.timestamp()), int(self.site.clock().timestamp())
+        shown_at = int(self.shown_at.timestamp())
+        now = int(self.site.clock().timestamp())
         return datetime.fromtimestamp(now - (now - shown_at) % _STEP_SECONDS, UTC)
 
     def new_id(self, purpose: str) -> str:
-        """Return an id that nobody can guess. The same form gets the same one."""
+        """Return an ID that nobody can guess. The same form gets the same one."""
         return self.secret.derive("id", self.form_id, purpose).hex()[:32]
 
     async def send(self, model: type[Message], fields: Mapping[str, Any], file_name: str = "") -> Answer:
-        """Seal the secrets, send the message and return its answer. An encrypted result is opened.
+        """Seal the secrets, send the message and return the reply, with its result decrypted.
 
         Raises:
             Invalid: the fields do not fit the kind. Nothing was sent.
@@ -80,25 +91,32 @@ class Sender:
             BrokerAway: there is no answer. The message may still take effect.
         """
         self._sent[model.kind] += 1
-        # A user who goes back and changes a search asks a new question.
-        question = to_json(fields).decode() if "answer_key" in model.model_fields else ""
-        message_id = self.new_id(f"{model.kind} {self._sent[model.kind]}{question}")
+        has_encrypted_result = "answer_key" in model.model_fields
+        # A user who goes back and changes a search sends a new query, which needs a new message ID.
+        query = to_json(fields).decode() if has_encrypted_result else ""
+        message_id = self.new_id(f"{model.kind} {self._sent[model.kind]}{query}")
+
         body = {name: value for name, value in fields.items() if value is not None}
-        body |= {name: self._seal(body[name], model, message_id) for name in sealed_fields(model) & body.keys()}
-        key = self._answer_key(message_id) if "answer_key" in model.model_fields else None
-        if key is not None:
-            body["answer_key"] = public_part(key)
-        if model.content_type == JSON:
+        for name in sealed_fields(model) & body.keys():
+            body[name] = self._seal(body[name], model, message_id)
+        reply_key = None
+        if has_encrypted_result:
+            reply_key = self._derive_reply_key(message_id)
+            body["answer_key"] = public_part(reply_key)
+        if model.content_type == JSON:  # Validate the message exactly as the workers will.
             message = decode(Envelope(message_id, model.kind, "", to_json(body)), Limits())
         else:
             message = model.model_validate(body)
+
         answer = await self.site.publisher.ask(
-            message, message_id=message_id, file_name=file_name, timeout_seconds=_ANSWER_SECONDS
+            message, message_id=message_id, file_name=file_name, timeout_seconds=_REPLY_TIMEOUT_SECONDS
         )
         if answer.status not in ("accepted", "partly_accepted"):
             raise Refused(answer)
-        if key is not None and isinstance(sealed := (answer.result or {}).get("sealed"), str):
-            return answer.model_copy(update={"result": from_json(open_sealed(sealed, key))})
+        sealed_result = (answer.result or {}).get("sealed")
+        if reply_key is not None and isinstance(sealed_result, str):
+            result = from_json(open_sealed(sealed_result, reply_key))
+            return answer.model_copy(update={"result": result})
         return answer
 
     def _seal(self, secret: str, model: type[Message], message_id: str) -> str:
@@ -108,7 +126,8 @@ class Sender:
         )
         return self.site.settings.sealing_key.seal_repeatably(contents, self.secret.derive("box", self.form_id))
 
-    def _answer_key(self, message_id: str) -> ECKey:
-        number = int.from_bytes(self.secret.derive("answer key", message_id)[:31]) + 1  # less than the curve's order
+    def _derive_reply_key(self, message_id: str) -> ECKey:
+        # 31 bytes stay below the curve's order.
+        number = int.from_bytes(self.secret.derive("answer key", message_id)[:31]) + 1
         key = ec.derive_private_key(number, ec.SECP256R1())
         return ECKey(key, key)

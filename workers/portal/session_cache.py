@@ -1,4 +1,8 @@
-"""Keep things for one browser for an hour, in the folder that all processes share. Only its cookie can find and read them."""
+"""Cache pages and form input for one browser, for one hour.
+
+The entries are files in a folder that all portal processes share. Their names and their encryption key are derived from
+the secret in the browser's cookie, so only that browser's requests can find and read them.
+"""
 
 from __future__ import annotations
 
@@ -23,18 +27,19 @@ from workers.portal.site import Site
 log = structlog.get_logger("pmp.portal")
 
 _FOLDER: Final = ".pages"
-_SECONDS: Final = 3600
+_TTL_SECONDS: Final = 3600
 """Long enough for a consultation or a break."""
-_FILES_PER_SHELF: Final = 50
+_FILES_PER_CACHE: Final = 50
 """As many as a tab's history holds."""
 _BLOCK_BYTES: Final = 4096
 """What the smallest file takes on a disk. So a limit on bytes also limits the number of files."""
 
 
 class _Share(NamedTuple):
-    """Anybody can be a visitor, so visitors have a share of their own and cannot crowd out users."""
+    """A disk quota. Anonymous visitors have their own, so that they cannot crowd out signed-in users."""
 
     suffix: str
+    """The file name extension of the entries that count toward this quota."""
     file_bytes_max: int
     total_bytes_max: int
 
@@ -51,14 +56,14 @@ class _File(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Shelf:
-    """What is kept under one secret about one topic. A disk that fails looks like an empty shelf."""
+    """The cache of one browser secret for one topic, such as "pages". A failing disk looks like an empty cache."""
 
     site: Site
     secret: BrowserSecret
     topic: str
 
     async def put(self, name: str, content: bytes, *, is_of_user: bool) -> bool:
-        """Keep something in place of what had this name. Return whether it is kept."""
+        """Store or replace an entry, and return whether that worked. ``is_of_user`` selects the quota of signed-in users."""
         try:
             return await asyncio.to_thread(self._write, name, content, _USERS if is_of_user else _VISITORS)
         except OSError as error:
@@ -66,17 +71,17 @@ class Shelf:
             return False
 
     async def get(self, name: str) -> bytes | None:
-        """Return what has this name."""
-        return await asyncio.to_thread(self._read, [self._path(name, share) for share in (_USERS, _VISITORS)])
+        """Return an entry, or None if it is missing or has expired."""
+        return await asyncio.to_thread(self._read, [self._path(name, quota) for quota in (_USERS, _VISITORS)])
 
     async def oldest(self) -> bytes | None:
-        """Return what has waited longest."""
-        return await asyncio.to_thread(lambda: self._read([file.path for file in _files(self._folder)]))
+        """Return the oldest entry that has not expired."""
+        return await asyncio.to_thread(lambda: self._read([file.path for file in _list_files(self._folder)]))
 
     async def remove(self, name: str) -> None:
-        """Remove what has this name."""
-        for share in (_USERS, _VISITORS):
-            await asyncio.to_thread(_unlink, self._path(name, share))
+        """Delete an entry."""
+        for quota in (_USERS, _VISITORS):
+            await asyncio.to_thread(_unlink, self._path(name, quota))
 
     async def clear(self) -> None:
         """Remove everything."""
@@ -90,59 +95,62 @@ class Shelf:
     def _box(self) -> SecretBox:
         return SecretBox(self.secret.derive("shelf key", self.topic))
 
-    def _path(self, name: str, share: _Share) -> Path:
-        return self._folder / (self.secret.derive("shelf file", name).hex()[:32] + share.suffix)
+    def _path(self, name: str, quota: _Share) -> Path:
+        return self._folder / (self.secret.derive("shelf file", name).hex()[:32] + quota.suffix)
 
-    def _write(self, name: str, content: bytes, share: _Share) -> bool:
-        locked = self._box.encrypt(zlib.compress(content))
-        if len(locked) > share.file_bytes_max:
+    def _write(self, name: str, content: bytes, quota: _Share) -> bool:
+        """Write an entry atomically. Return False if it is too large."""
+        encrypted = self._box.encrypt(zlib.compress(content))
+        if len(encrypted) > quota.file_bytes_max:
             return False
         for folder in (self.site.settings.documents, self._folder.parent, self._folder):
             folder.mkdir(mode=0o700, parents=True, exist_ok=True)
-        for file in _files(self._folder)[: 1 - _FILES_PER_SHELF]:
+        # Delete the oldest files, so that the new one stays within the limit.
+        for file in _list_files(self._folder)[: 1 - _FILES_PER_CACHE]:
             _unlink(file.path)
         # Not synced: after a power cut, the user only has to send the form again.
-        partial, now = self._path(secrets.token_hex(), share), self.site.clock().timestamp()
-        partial.write_bytes(locked)
-        os.utime(partial, (now, now))
-        partial.replace(self._path(name, share))
+        temporary_path = self._path(secrets.token_hex(), quota)
+        now = self.site.clock().timestamp()
+        temporary_path.write_bytes(encrypted)
+        os.utime(temporary_path, (now, now))
+        temporary_path.replace(self._path(name, quota))
         return True
 
     def _read(self, paths: list[Path]) -> bytes | None:
         for path in paths:
             with suppress(OSError, CryptoError):
-                if self.site.clock().timestamp() - path.stat().st_mtime < _SECONDS:
+                if self.site.clock().timestamp() - path.stat().st_mtime < _TTL_SECONDS:
                     return zlib.decompress(self._box.decrypt(path.read_bytes()))
         return None
 
 
 def sweep(documents: Path, now: datetime) -> None:
-    """Remove what is too old, and the oldest files of a share that is too large. This blocks."""
-    shelves: list[Path] = []
+    """Delete expired entries, and the oldest entries of a quota that is exceeded. This call blocks."""
+    cache_folders: list[Path] = []
     with suppress(OSError):
-        shelves = list((documents / _FOLDER).iterdir())
-    newest_first = sorted((file for shelf in shelves for file in _files(shelf)), reverse=True)
-    for share in (_USERS, _VISITORS):
+        cache_folders = list((documents / _FOLDER).iterdir())
+    newest_first = sorted((file for cache_folder in cache_folders for file in _list_files(cache_folder)), reverse=True)
+    for quota in (_USERS, _VISITORS):
         total = 0
         for file in newest_first:
-            if file.path.suffix == share.suffix:
+            if file.path.suffix == quota.suffix:
                 total += file.size + _BLOCK_BYTES
-                if total > share.total_bytes_max or now.timestamp() - file.written_at >= _SECONDS:
+                if total > quota.total_bytes_max or now.timestamp() - file.written_at >= _TTL_SECONDS:
                     _unlink(file.path)
-    for shelf in shelves:
-        with suppress(OSError):  # it is not empty
-            shelf.rmdir()
+    for cache_folder in cache_folders:
+        with suppress(OSError):  # Only empty folders are removed.
+            cache_folder.rmdir()
 
 
-def _files(shelf: Path) -> list[_File]:
-    """Return the files of a shelf, the oldest first. Another process may remove any of them meanwhile."""
-    found = []
+def _list_files(cache_folder: Path) -> list[_File]:
+    """Return the files of one cache, oldest first. Another process may delete any of them meanwhile."""
+    files = []
     with suppress(OSError):
-        for path in shelf.iterdir():
+        for path in cache_folder.iterdir():
             with suppress(FileNotFoundError):
                 status = path.stat()
-                found.append(_File(status.st_mtime, status.st_size, path))
-    return sorted(found)
+                files.append(_File(status.st_mtime, status.st_size, path))
+    return sorted(files)
 
 
 def _unlink(path: Path) -> None:

@@ -1,4 +1,4 @@
-"""What all requests of one portal process share."""
+"""Define the settings and connections that all requests of one portal process share."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from workers.client import Publisher
 
 @dataclass(frozen=True, slots=True)
 class Ehr:
-    """A health record system that may launch the portal from a patient's chart."""
+    """An electronic health record system (EHR) that may launch the portal from a patient's chart."""
 
     name: str
     fhir_url: str
@@ -21,23 +21,26 @@ class Ehr:
     client_id: str
     client_secret: str = field(repr=False)
     frame_origins: tuple[str, ...]
+    """The origins that may show the portal in an iframe."""
 
 
 @dataclass(frozen=True, slots=True)
 class PortalSettings:
-    """The few settings that the portal gets. None of them opens the database or a sealed secret."""
+    """The few settings that the portal gets. None of them gives access to the database or decrypts a secret."""
 
     url: str
     sealing_key: SealingKey
+    """The back end's public key, with which passwords are encrypted in messages."""
     documents: Path
+    """The folder for uploaded documents and the session cache."""
     zone: tzinfo
     programme_name: str
     contact_email: str
     contact_phone: str
     forms_per_minute: int
-    """For each network address, while nobody is signed in."""
+    """The rate limit for public forms, per IP address."""
     file_bytes_max: int
-    """The largest file of a pharmacy."""
+    """The size limit of a file that a pharmacy uploads."""
     announcement: str = ""
     ehrs: tuple[Ehr, ...] = ()
 

@@ -1,4 +1,8 @@
-"""The question for a prescriber's specialty. Peers are found by its words, so it offers common spellings (rule 128)."""
+"""Define the form field for a prescriber's specialty.
+
+Prescribers are compared with peers whose specialty has the same text, so the field suggests common spellings (rule
+128).
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Several forms on one page, one for each step that a ticket or a case can take next."""
+"""Show several forms on one page, one for each action that a help desk ticket or a complaint allows next."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from workers.portal.request_context import Visit
 
 @dataclass(frozen=True, slots=True)
 class Step:
-    """A message with its form. ``notice`` is what the user reads after it took effect."""
+    """One action: its message class and its form. ``notice`` is the confirmation that the user sees afterward."""
 
     model: type[Message]
     title: str
@@ -26,8 +26,8 @@ class Step:
 class Steps:
     """The forms of the steps that are possible now.
 
-    A posted form is among them even if its step is no longer possible. So the second click of a double click gets the first
-    answer, and a user who came too late keeps the text.
+    A posted form is included even if its step is no longer possible. That way, the second click of a double click gets
+    the same reply as the first, and a user who came too late does not lose the text.
     """
 
     def __init__(self, visit: Visit, steps: Mapping[str, Step], possible: Collection[str]) -> None:

@@ -1,4 +1,4 @@
-"""Read dates and e-mail addresses as people type them, or copy them from a chart or a mail program."""
+"""Parse dates and email addresses as people type them, or paste them from a chart or an email client."""
 
 from __future__ import annotations
 
@@ -10,9 +10,10 @@ from typing import Final
 _MONTHS: Final = {
     name.casefold()[:size]: number for number, name in enumerate(month_name) if name for size in (3, 4, 9)
 }
+"""Month numbers by the first three or four letters, or the full name: "sep", "sept" and "september"."""
 _DATE_CHARS_MAX: Final = 40
 """The longest date, "September 30th, 1986", has half as many."""
-_DATE_FORMS: Final = (
+_DATE_PATTERNS: Final = (
     re.compile(r"(?P<month>[0-9]{1,2}|[a-z]+) (?P<day>[0-9]{1,2}) (?P<year>[0-9]{4})"),
     re.compile(r"(?P<day>[0-9]{1,2}) (?P<month>[a-z]+) (?P<year>[0-9]{4})"),
     re.compile(r"(?P<year>[0-9]{4}) (?P<month>[0-9]{1,2}|[a-z]+) (?P<day>[0-9]{1,2})"),
@@ -21,6 +22,7 @@ _DATE_FORMS: Final = (
 )
 _DATE_WORD: Final = re.compile(r"([0-9]+)(?:st|nd|rd|th)?|([^\W0-9_]+)")
 _ADDRESS_WORD: Final = re.compile(r'([<(\[]?)([^\s,;<>()\[\]"]+)')
+"""Captures a word, and the opening bracket before it if there is one."""
 
 
 def parse_date_parts(text: str) -> tuple[int, int, int] | None:
@@ -32,7 +34,7 @@ def parse_date_parts(text: str) -> tuple[int, int, int] | None:
         return None
     normalized = unicodedata.normalize("NFKC", text).casefold()
     words = " ".join(map("".join, _DATE_WORD.findall(normalized)))  # "April 28th, 1986" becomes "april 28 1986"
-    for pattern in _DATE_FORMS:
+    for pattern in _DATE_PATTERNS:
         if parts := pattern.fullmatch(words):
             month = int(parts["month"]) if parts["month"].isdigit() else _MONTHS.get(parts["month"])
             return None if month is None else (int(parts["year"]), month, int(parts["day"]))
@@ -40,9 +42,10 @@ def parse_date_parts(text: str) -> tuple[int, int, int] | None:
 
 
 def parse_addresses(text: str) -> list[str]:
-    """Return the addresses of ``Maple, Dana <dana@example.org>; mailto:lee@example.org``, each once.
+    """Return the distinct addresses in a text like ``Maple, Dana <dana@example.org>; mailto:lee@example.org``.
 
-    Only words before an address in brackets are a name. Others stay, so that a mistyped address is refused and not dropped.
+    Words are dropped as a display name only if a bracketed address follows them. Other words are returned, so that a
+    mistyped address is rejected later instead of being lost.
     """
     addresses: list[str] = []
     after_last_address = 0

@@ -1,4 +1,8 @@
-"""Lay out the small chart of one measure over the quarters. ``templates/figures.html`` draws it."""
+"""Lay out the small line chart of one statistic (a *measure*) over the quarters. ``templates/figures.html`` draws it.
+
+A *cell* is a measure's value for one quarter, as text: a decimal number, "hidden" or "unknown". It is None if the
+measure does not apply.
+"""
 
 from __future__ import annotations
 
@@ -16,7 +20,7 @@ _ZERO_Y: Final = 66
 
 
 class Point(NamedTuple):
-    """The place of a quarter in a chart. A gap has no ``y``."""
+    """The position of a quarter in a chart. ``y`` is None if the quarter has no number."""
 
     quarter: str
     text: str
@@ -35,20 +39,20 @@ class Trend(NamedTuple):
 
 def build_trend(measure: ListedMeasure, quarters: Sequence[ListedQuarter]) -> Trend:
     """Return the chart of a measure for all patients."""
+    # ``quarter.all`` maps each measure's name to its cell for all patients, as opposed to Medicaid patients.
     cells = [(quarter.all or {}).get(measure.name) for quarter in quarters]
     values = [_parse_number(cell) for cell in cells]
-    top = Decimal(100) if measure.unit == "percent" else max(filter(None, values), default=Decimal(1))
-    points = [
-        Point(
-            quarter.quarter,
-            figure_text(cell, measure),
-            _QUARTER_WIDTH // 2 + index * _QUARTER_WIDTH,
-            None if value is None else round(_ZERO_Y - float(value / top) * (_ZERO_Y - _TOP_Y), 1),
-        )
-        for index, (quarter, cell, value) in enumerate(zip(quarters, cells, values, strict=True))
-    ]
+    scale_max = Decimal(100) if measure.unit == "percent" else max(filter(None, values), default=Decimal(1))
+    points = []
+    for index, (quarter, cell, value) in enumerate(zip(quarters, cells, values, strict=True)):
+        x = _QUARTER_WIDTH // 2 + index * _QUARTER_WIDTH
+        y = None
+        if value is not None:
+            height = float(value / scale_max) * (_ZERO_Y - _TOP_Y)
+            y = round(_ZERO_Y - height, 1)
+        points.append(Point(quarter.quarter, figure_text(cell, measure), x, y))
     lines = [(start, end) for start, end in pairwise(points) if start.y is not None and end.y is not None]
-    return Trend(measure, figure_text(str(top), measure), points, lines)
+    return Trend(measure, figure_text(str(scale_max), measure), points, lines)
 
 
 def figure_text(cell: str | None, measure: ListedMeasure) -> str:

@@ -1,1 +1,1 @@
-"""Show a patient's report inside a health record system (EHR), by SMART's EHR launch (rule 123)."""
+"""Show a patient report inside an electronic health record system (EHR), using the SMART EHR launch (rule 123)."""

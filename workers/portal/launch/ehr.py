@@ -1,4 +1,9 @@
-"""Talk to an EHR: OAuth 2 with PKCE, its ID token, and two FHIR resources. Nothing is kept between requests."""
+"""Call an electronic health record system (EHR) during a SMART on FHIR launch.
+
+The client uses OAuth 2 with PKCE, verifies the ID token, and reads two FHIR resources: the Patient whose chart is open
+and the Practitioner who opened it. Nothing is stored between requests. ``LaunchKeys`` derives a launch's state, nonce
+and PKCE verifier from the browser's cookie.
+"""
 
 from __future__ import annotations
 
@@ -29,22 +34,22 @@ from workers.portal.launch.keys import LaunchKeys
 from workers.portal.site import Ehr
 from workers.server_common.guard import is_loopback
 
-# The client logs each address, and one has the patient's id. Its core logs the answers' headers.
+# httpx2 logs each URL, and one of them contains the patient's ID. httpcore2 logs the response headers.
 logging.getLogger("httpx2").setLevel(logging.WARNING)
 logging.getLogger("httpcore2").setLevel(logging.WARNING)
 
 _SECONDS_MAX: Final = 10.0
-"""For each answer. A doctor waits in front of a patient."""
+"""The timeout for each response. It is short because a clinician is waiting with a patient."""
 _BYTES_MAX: Final = 256 * 1024
-"""As for a request in FHIR, which has both resources."""
+"""The size limit of a response. A request to our FHIR API, which holds both resources, has the same limit."""
 _LEEWAY_SECONDS: Final = 60
 """The clocks of two organizations differ."""
 _FHIR_ID: Final = r"(?!\.+(?:/|$))[A-Za-z0-9._-]{1,256}"
-"""Wider than FHIR's 64 characters, but never more than one step of a path."""
+"""Allows more than FHIR's 64 characters, but never more than one path segment."""
 _PRACTITIONER: Final = re.compile(rf"Practitioner/({_FHIR_ID})(?:/_history/{_FHIR_ID})?")
 
 _tls_context: Final = cache(client_context)
-"""Loading the authorities blocks, so it is done once."""
+"""Loading the CA certificates blocks, so it is done only once."""
 
 
 class EhrFailed(Exception):
@@ -89,12 +94,12 @@ class _Resource(_Document, extra="allow"):
     id: str
 
 
-_D = TypeVar("_D", bound=_Document)
+_DocumentT = TypeVar("_DocumentT", bound=_Document)
 
 
 @dataclass(frozen=True, slots=True)
 class Chart:
-    """The open chart, and who has it open. ``subject`` is that user's id in the EHR."""
+    """The open chart, and who has it open. ``subject`` is that user's ID in the EHR."""
 
     subject: str
     patient: JsonValue
@@ -109,9 +114,9 @@ class EhrClient:
         self._redirect_uri = f"{portal_url}/launch/back/{ehr.name}"
 
     async def authorization_url(self, keys: LaunchKeys, launch: str) -> str:
-        """Return where the browser asks for a code."""
-        async with self._http() as http:
-            endpoint = self._checked((await self._endpoints(http)).authorization_endpoint)
+        """Return the URL at which the browser requests an authorization code. ``launch`` is the EHR's launch token."""
+        async with self._create_http_client() as http:
+            endpoint = self._require_https((await self._fetch_endpoints(http)).authorization_endpoint)
         url: str = prepare_grant_uri(
             endpoint,
             self.ehr.client_id,
@@ -129,9 +134,9 @@ class EhrClient:
 
     async def chart(self, keys: LaunchKeys, code: str, now: datetime) -> Chart:
         """Exchange the code, check who the user is, and read both resources. The access token goes no further."""
-        async with self._http() as http:
-            endpoints = await self._endpoints(http)
-            tokens = await self._exchange(http, endpoints, code, keys.verifier)
+        async with self._create_http_client() as http:
+            endpoints = await self._fetch_endpoints(http)
+            tokens = await self._exchange_code(http, endpoints, code, keys.verifier)
             try:
                 return await self._read_chart(http, endpoints, tokens, keys.nonce, now)
             except EhrFailed as failure:
@@ -142,30 +147,33 @@ class EhrClient:
     async def _read_chart(
         self, http: httpx2.AsyncClient, endpoints: _Endpoints, tokens: _Tokens, nonce: str, now: datetime
     ) -> Chart:
+        """Verify the ID token, and fetch the patient and the practitioner."""
         if tokens.id_token is None:
             raise EhrFailed("The token response has no usable id_token.")
         if tokens.patient is None or not re.fullmatch(_FHIR_ID, tokens.patient):
             raise EhrFailed("The token response has no usable patient.")
-        id_token = _signed(tokens.id_token, await self._key_set(http, endpoints))
+        id_token = _verify_signature(tokens.id_token, await self._fetch_key_set(http, endpoints))
         self._check_issuer(id_token, endpoints)
         self._check_claims(id_token, tokens.access_token, nonce, now)
         practitioner_id = self._read_practitioner_id(id_token)
-        patient = await self._resource(http, "Patient", tokens.patient, tokens)
-        practitioner = await self._resource(http, "Practitioner", practitioner_id, tokens)
+        patient = await self._fetch_resource(http, "Patient", tokens.patient, tokens)
+        practitioner = await self._fetch_resource(http, "Practitioner", practitioner_id, tokens)
         return Chart(str(id_token.claims["sub"]), patient, practitioner)
 
-    def _http(self) -> httpx2.AsyncClient:
+    def _create_http_client(self) -> httpx2.AsyncClient:
         """Return a client for one step, so that no cookie of the EHR passes from one user to another."""
         headers = {"Accept": "application/json", "Accept-Encoding": "identity"}
         return httpx2.AsyncClient(verify=_tls_context(), headers=headers, follow_redirects=False, timeout=None)
 
-    async def _endpoints(self, http: httpx2.AsyncClient) -> _Endpoints:
+    async def _fetch_endpoints(self, http: httpx2.AsyncClient) -> _Endpoints:
         url = f"{self.ehr.fhir_url}/.well-known/smart-configuration"
         # An Epic site may have different endpoints for each client. Other servers ignore the header.
         headers = {"Epic-Client-ID": self.ehr.client_id}
-        return await self._read(http, url, _Endpoints, "The SMART configuration", headers)
+        return await self._fetch_document(http, url, _Endpoints, "The SMART configuration", headers)
 
-    async def _exchange(self, http: httpx2.AsyncClient, endpoints: _Endpoints, code: str, verifier: str) -> _Tokens:
+    async def _exchange_code(
+        self, http: httpx2.AsyncClient, endpoints: _Endpoints, code: str, verifier: str
+    ) -> _Tokens:
         """Exchange the code for tokens. If the server rejects the client, try the next way to send its secret."""
         url = endpoints.token_endpoint
         request = prepare_token_request("authorization_code", "", self._redirect_uri, code=code, code_verifier=verifier)
@@ -175,7 +183,7 @@ class EhrClient:
             content_type = {"Content-Type": "application/x-www-form-urlencoded"}
             _, headers, form = authentication.prepare("POST", url, content_type, request)
             try:
-                return await self._read(http, url, _Tokens, "The token response", headers, form)
+                return await self._fetch_document(http, url, _Tokens, "The token response", headers, form)
             except _ClientRejected as rejection:
                 rejections.append(rejection)
             except EhrFailed as failure:
@@ -185,12 +193,14 @@ class EhrClient:
                 raise EhrFailed(f"{rejections[0]} The secret was then sent in another way. {failure}") from None
         raise EhrFailed(f"{rejections[0]} Check client_id and client_secret.")
 
-    async def _key_set(self, http: httpx2.AsyncClient, endpoints: _Endpoints) -> _KeySet:
+    async def _fetch_key_set(self, http: httpx2.AsyncClient, endpoints: _Endpoints) -> _KeySet:
         url = endpoints.jwks_uri
         if url is None:  # SMART 1 names the keys only at the issuer
-            at_issuer = f"{self.ehr.issuer.rstrip('/')}/.well-known/openid-configuration"
-            url = (await self._read(http, at_issuer, _OpenIdEndpoints, "The OpenID configuration")).jwks_uri
-        return await self._read(http, url, _KeySet, "The key set")
+            discovery_url = f"{self.ehr.issuer.rstrip('/')}/.well-known/openid-configuration"
+            url = (
+                await self._fetch_document(http, discovery_url, _OpenIdEndpoints, "The OpenID configuration")
+            ).jwks_uri
+        return await self._fetch_document(http, url, _KeySet, "The key set")
 
     def _check_issuer(self, id_token: jwt.Token, endpoints: _Endpoints) -> None:
         """Accept the configured issuer, and the one in the SMART configuration, which also names the signing keys."""
@@ -215,63 +225,69 @@ class EhrClient:
             raise EhrFailed("The claim fhirUser names no Practitioner on the FHIR server.")
         return practitioner[1]
 
-    async def _resource(self, http: httpx2.AsyncClient, kind: str, resource_id: str, tokens: _Tokens) -> JsonValue:
+    async def _fetch_resource(
+        self, http: httpx2.AsyncClient, resource_type: str, resource_id: str, tokens: _Tokens
+    ) -> JsonValue:
         headers = {"Authorization": f"Bearer {tokens.access_token}", "Accept": "application/fhir+json"}
-        found = await self._read(http, f"{self.ehr.fhir_url}/{kind}/{resource_id}", _Resource, f"The {kind}", headers)
-        if (found.resourceType, found.id) != (kind, resource_id):
-            raise EhrFailed(f"The {kind} is not the one that was asked for.")
-        return found.model_dump()
+        resource = await self._fetch_document(
+            http, f"{self.ehr.fhir_url}/{resource_type}/{resource_id}", _Resource, f"The {resource_type}", headers
+        )
+        if (resource.resourceType, resource.id) != (resource_type, resource_id):
+            raise EhrFailed(f"The {resource_type} is not the one that was asked for.")
+        return resource.model_dump()
 
-    async def _read(
+    async def _fetch_document(
         self,
         http: httpx2.AsyncClient,
         url: str,
-        model: type[_D],
-        what: str,
+        model: type[_DocumentT],
+        description: str,
         headers: Mapping[str, str] | None = None,
         form: str | None = None,
-    ) -> _D:
+    ) -> _DocumentT:
+        """GET a JSON document, or POST ``form`` for it, and parse it. ``description`` names it in error messages."""
         try:
-            request = http.stream("POST" if form else "GET", self._checked(url), headers=headers, content=form)
+            request = http.stream("POST" if form else "GET", self._require_https(url), headers=headers, content=form)
             async with asyncio.timeout(_SECONDS_MAX), request as response:
                 if response.status_code != httpx2.codes.OK:
-                    raise await _explain_status(response, what)
-                body = await _read_body(response, what)
+                    raise await _explain_status(response, description)
+                body = await _read_body(response, description)
             return model.model_validate_json(body)
         except TimeoutError:
-            raise EhrFailed(f"{what} did not arrive within {_SECONDS_MAX:g} seconds.") from None
+            raise EhrFailed(f"{description} did not arrive within {_SECONDS_MAX:g} seconds.") from None
         except (httpx2.HTTPError, httpx2.InvalidURL) as error:
-            raise EhrFailed(f"{what} could not be read: {why_untrusted(error) or type(error).__name__}.") from None
+            reason = why_untrusted(error) or type(error).__name__  # A certificate problem gets an explanation.
+            raise EhrFailed(f"{description} could not be read: {reason}.") from None
         except ValidationError as error:
             field = next(iter(error.errors()[0]["loc"]), "JSON object")
-            raise EhrFailed(f"{what} has no usable {field}.") from None
+            raise EhrFailed(f"{description} has no usable {field}.") from None
 
-    def _checked(self, url: str) -> str:
-        """Return an address that the EHR names, if it has TLS. Only an EHR on this machine may name one without."""
+    def _require_https(self, url: str) -> str:
+        """Return a URL from the EHR if it uses HTTPS. Only an EHR on this machine may name a local HTTP URL."""
         with suppress(ValueError):
             parts = urlsplit(url)
-            is_here = is_loopback(parts.netloc) and is_loopback(urlsplit(self.ehr.fhir_url).netloc)
-            if parts.hostname and (parts.scheme == "https" or (parts.scheme == "http" and is_here)):
+            is_local = is_loopback(parts.netloc) and is_loopback(urlsplit(self.ehr.fhir_url).netloc)
+            if parts.hostname and (parts.scheme == "https" or (parts.scheme == "http" and is_local)):
                 return url
         raise EhrFailed("The configuration names an address without https.")
 
 
-async def _read_body(response: httpx2.Response, what: str) -> bytes:
+async def _read_body(response: httpx2.Response, description: str) -> bytes:
     """Return the body of a response without its byte order mark."""
     body = bytearray()
-    async for part in response.aiter_raw():
-        body += part
+    async for chunk in response.aiter_raw():
+        body += chunk
         if len(body) > _BYTES_MAX:
-            raise EhrFailed(f"{what} is larger than {_BYTES_MAX // 1024} KiB.")
+            raise EhrFailed(f"{description} is larger than {_BYTES_MAX // 1024} KiB.")
     return bytes(body).removeprefix(b"\xef\xbb\xbf")
 
 
-async def _explain_status(response: httpx2.Response, what: str) -> EhrFailed:
+async def _explain_status(response: httpx2.Response, description: str) -> EhrFailed:
     """Return the failure for an error response, with its OAuth error code if it has one."""
     error_code = None
     with suppress(EhrFailed, httpx2.HTTPError):  # The status is worth reporting even if the body is unreadable.
-        error_code = oauth.read_error_code(await _read_body(response, what))
-    text = f"{what} has the HTTP status {response.status_code}."
+        error_code = oauth.read_error_code(await _read_body(response, description))
+    text = f"{description} has the HTTP status {response.status_code}."
     if error_code:
         text += f" The EHR answered {error_code}."
     if error_code in ("invalid_client", "unauthorized_client") or response.status_code == httpx2.codes.UNAUTHORIZED:
@@ -279,7 +295,7 @@ async def _explain_status(response: httpx2.Response, what: str) -> EhrFailed:
     return EhrFailed(text)
 
 
-def _signed(id_token: str, key_set: _KeySet) -> jwt.Token:
+def _verify_signature(id_token: str, key_set: _KeySet) -> jwt.Token:
     """Return the token if a published key has signed it. Some tokens do not name their key, so each is tried."""
     registry = JWSRegistry(algorithms=["RS256"], strict_check_header=False)
     for key in key_set.keys:

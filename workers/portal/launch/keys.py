@@ -1,4 +1,8 @@
-"""Derive all secrets of a launch from its id and a cookie, so that each step may reach another process."""
+"""Derive all secrets of an EHR launch from its ID and a cookie, so that any portal process can serve each step.
+
+A launch opens the portal from a patient's chart in an electronic health record system (EHR), using OAuth 2. Its ID has
+the form ``<EHR name>.<Unix time>.<cookie tag><random part>``. The tag is a short hash of the cookie's secret.
+"""
 
 from __future__ import annotations
 
@@ -14,16 +18,16 @@ from starlette.responses import Response
 from workers.portal.cookies import BrowserSecret, cookie_name
 from workers.portal.site import PortalSettings, Site
 
-_COOKIE: Final = "pmp-launch-"
-"""A tag follows. Two charts that open at once in a new browser each set a cookie, and neither may replace the other."""
-_ID: Final = re.compile(r"(?P<ehr>[^.]+)\.(?P<begun_at>[0-9]{10})\.(?P<tag>[0-9a-f]{8})[0-9a-f]{24}")
-_AT_THE_EHR_SECONDS: Final = 600
-"""Enough to sign in there again."""
+_COOKIE_PREFIX: Final = "pmp-launch-"
+"""The tag follows. Two charts that open at once in a new browser each set a cookie, and neither may replace the other."""
+_LAUNCH_ID: Final = re.compile(r"(?P<ehr>[^.]+)\.(?P<begun_at>[0-9]{10})\.(?P<tag>[0-9a-f]{8})[0-9a-f]{24}")
+_AUTHORIZATION_SECONDS: Final = 600
+"""How long the browser may stay at the EHR. It is enough to sign in there again."""
 
 
 @dataclass(frozen=True, slots=True)
 class LaunchKeys:
-    """One launch in one browser. The id is no secret: it names the EHR, the time and the cookie."""
+    """One launch in one browser. The ID is no secret: it names the EHR, the time and the cookie."""
 
     id: str
     cookie: BrowserSecret
@@ -31,16 +35,20 @@ class LaunchKeys:
     @classmethod
     def new(cls, site: Site, request: Request, ehr_name: str) -> LaunchKeys:
         """Return the keys of a new launch. A cookie that the browser has is used again."""
-        prefix = cookie_name(_COOKIE, site.settings)
-        cookie = BrowserSecret.of(next((text for name, text in request.cookies.items() if name.startswith(prefix)), ""))
-        return cls(f"{ehr_name}.{int(site.clock().timestamp())}.{_tag(cookie)}{secrets.token_hex(12)}", cookie)
+        prefix = cookie_name(_COOKIE_PREFIX, site.settings)
+        existing_secret = next((text for name, text in request.cookies.items() if name.startswith(prefix)), "")
+        cookie = BrowserSecret.of(existing_secret)  # An empty text yields a new secret.
+        started_at = int(site.clock().timestamp())
+        return cls(f"{ehr_name}.{started_at}.{_derive_cookie_tag(cookie)}{secrets.token_hex(12)}", cookie)
 
     @classmethod
     def find(cls, site: Site, request: Request, launch_id: str) -> LaunchKeys | None:
         """Return the keys of a launch, or None if this browser lacks its cookie."""
-        parts = _ID.fullmatch(launch_id)
-        text = request.cookies.get(cookie_name(_COOKIE + parts["tag"], site.settings)) if parts else None
-        return cls(launch_id, BrowserSecret.of(text)) if text else None
+        match = _LAUNCH_ID.fullmatch(launch_id)
+        if match is None:
+            return None
+        secret = request.cookies.get(cookie_name(_COOKIE_PREFIX + match["tag"], site.settings))
+        return cls(launch_id, BrowserSecret.of(secret)) if secret else None
 
     @classmethod
     def of_state(cls, site: Site, request: Request, ehr_name: str) -> LaunchKeys | None:
@@ -49,17 +57,20 @@ class LaunchKeys:
         keys = cls.find(site, request, state.rpartition(".")[0])
         if keys is None or not hmac.compare_digest(state.encode(), keys.state.encode()):
             return None
-        name, begun_at, _ = keys.id.split(".")
-        return keys if name == ehr_name and site.clock().timestamp() - int(begun_at) <= _AT_THE_EHR_SECONDS else None
+        launch_ehr_name, started_at, _ = keys.id.split(".")
+        if launch_ehr_name != ehr_name:
+            return None
+        age_seconds = site.clock().timestamp() - int(started_at)
+        return keys if age_seconds <= _AUTHORIZATION_SECONDS else None
 
     @property
     def state(self) -> str:
-        """Return what ties the EHR's answer to this browser."""
+        """Return the OAuth ``state``, which ties the EHR's redirect to this browser."""
         return f"{self.id}.{self._derive('state')}"
 
     @property
     def nonce(self) -> str:
-        """Return what ties the ID token to this launch."""
+        """Return the OpenID Connect nonce, which ties the ID token to this launch."""
         return self._derive("nonce")
 
     @property
@@ -69,12 +80,12 @@ class LaunchKeys:
 
     @property
     def request_id(self) -> str:
-        """Return the id of the one request that this launch makes."""
+        """Return the ID of the only patient search that this launch makes."""
         return self._derive("request")[:32]
 
     @property
     def session(self) -> BrowserSecret:
-        """Return the secret of the launch's session. The browser never gets it."""
+        """Return the secret of the launch's session; the prefix "s" marks it as signed in. The browser never gets it."""
         return BrowserSecret(f"s{self._derive('session')}")
 
     @property
@@ -84,7 +95,7 @@ class LaunchKeys:
 
     def set_cookie(self, response: Response, settings: PortalSettings) -> None:
         """Set the cookie. In a frame of another site, browsers that block third-party cookies keep only partitioned ones."""
-        name = cookie_name(_COOKIE + _tag(self.cookie), settings)
+        name = cookie_name(_COOKIE_PREFIX + _derive_cookie_tag(self.cookie), settings)
         # Starlette writes `Partitioned` only from Python 3.14 on.
         response.headers.append(
             "set-cookie", f"{name}={self.cookie.text}; Path=/; SameSite=None; Secure; Partitioned; HttpOnly"
@@ -94,5 +105,5 @@ class LaunchKeys:
         return self.cookie.derive("launch", self.id, purpose).hex()
 
 
-def _tag(cookie: BrowserSecret) -> str:
+def _derive_cookie_tag(cookie: BrowserSecret) -> str:
     return cookie.derive("launch cookie").hex()[:8]

@@ -1,4 +1,7 @@
-"""One request inside a launch. It knows nothing of the portal's usual cookies."""
+"""Define the request context for a launch from an electronic health record system (EHR).
+
+It ignores the portal's usual cookies.
+"""
 
 from __future__ import annotations
 
@@ -16,7 +19,7 @@ from workers.portal.sending import Sender
 
 @dataclass(kw_only=True)
 class LaunchVisit(Visit):
-    """Each message names the launch's session, so that the workers hold it to its one request."""
+    """A context that adds the launch's session to each message, so that the back end limits it to one patient search."""
 
     keys: LaunchKeys
 

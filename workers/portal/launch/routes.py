@@ -1,4 +1,9 @@
-"""The three steps of a launch: to the EHR, back from it, and the page of the one request."""
+"""Serve the three steps of a SMART launch, which opens a patient report from an electronic health record system (EHR).
+
+First, ``/launch`` redirects the browser to the EHR for an OAuth code. Second, ``/launch/back`` exchanges the code,
+reads the patient and the user from the EHR, starts a session and searches. Third, ``/launch/{id}/report`` shows the
+result. The session is limited to that one search, which the back end calls a history request.
+"""
 
 from __future__ import annotations
 
@@ -35,53 +40,57 @@ from workers.server_common.guard import HEADERS
 
 log = structlog.get_logger("pmp.portal")
 
-_POLICY: Final = "Content-Security-Policy"
-_STEPS_PER_FORM: Final = 10
-"""How many more steps than public forms an address may send. A whole hospital may have one, with many launches under way."""
+_CSP_HEADER: Final = "Content-Security-Policy"
+_RATE_LIMIT_FACTOR: Final = 10
+"""The rate limit for launch steps, as a multiple of that for public forms. A whole hospital may share one IP address."""
 
 _Step = Callable[[Site, EhrClient, Request], Awaitable[Response]]
 
 
 def launch_routes(site: Site) -> list[Route]:
     """Return the addresses below ``/launch``."""
-    by_name = {ehr.name: EhrClient(ehr, site.settings.url) for ehr in site.settings.ehrs}
-    by_url = {client.ehr.fhir_url: client for client in by_name.values()}
-    per_minute = site.settings.forms_per_minute * _STEPS_PER_FORM
-    limit = RateLimit(per_minute / 60, per_minute)
+    clients_by_name = {ehr.name: EhrClient(ehr, site.settings.url) for ehr in site.settings.ehrs}
+    clients_by_url = {client.ehr.fhir_url: client for client in clients_by_name.values()}
+    per_minute = site.settings.forms_per_minute * _RATE_LIMIT_FACTOR
+    rate_limit = RateLimit(per_minute / 60, per_minute)
 
-    async def limited(step: _Step, client: EhrClient, request: Request) -> Response:
+    async def run_rate_limited(step: _Step, client: EhrClient, request: Request) -> Response:
         """Run a step with which anybody can make us call the EHR. A launch that ends in a session does not count."""
-        address = request.client.host if request.client else ""
-        if limit.wait_seconds(address):
+        ip_address = request.client.host if request.client else ""
+        if rate_limit.wait_seconds(ip_address):
             raise Failure("too_many_launches")
-        limit.count(address)
+        rate_limit.count(ip_address)
         response = await step(site, client, request)
-        if step is _come_back:
-            for _ in (_leave, _come_back):
-                limit.take_back(address)
+        if step is _handle_callback:
+            for _ in (_redirect_to_ehr, _handle_callback):  # Refund both steps of the successful launch.
+                rate_limit.take_back(ip_address)
         return response
 
-    async def answer(step: _Step, request: Request) -> Response:
-        if step is _leave:
-            client = by_url.get(request.query_params.get("iss", "").removesuffix("/"))
-        else:  # the id of a launch begins with the name
-            client = by_name.get(request.path_params["id"].partition(".")[0])
+    async def handle(step: _Step, request: Request) -> Response:
+        """Find the request's EHR, run the step, and turn a failure into an error page."""
+        if step is _redirect_to_ehr:
+            client = clients_by_url.get(request.query_params.get("iss", "").removesuffix("/"))
+        else:  # The path has the EHR's name, or a launch ID that begins with it.
+            client = clients_by_name.get(request.path_params["id"].partition(".")[0])
         if client is None:
-            return _framed(_failure_page(site, request, None, Failure("unknown_ehr")), site.settings.ehrs)
+            return _allow_framing(_render_failure(site, request, None, Failure("unknown_ehr")), site.settings.ehrs)
         try:
-            response = await (_page(site, client, request) if step is _page else limited(step, client, request))
+            if step is _handle_report_page:
+                response = await step(site, client, request)
+            else:
+                response = await run_rate_limited(step, client, request)
         except Failure as failure:
-            response = _failure_page(site, request, client.ehr, failure)
-        return _framed(response, [client.ehr])
+            response = _render_failure(site, request, client.ehr, failure)
+        return _allow_framing(response, [client.ehr])
 
     return [
-        Route("/launch", partial(answer, _leave)),
-        Route("/launch/back/{id}", partial(answer, _come_back)),
-        Route("/launch/{id}/report", partial(answer, _page), methods=["GET", "POST"]),
+        Route("/launch", partial(handle, _redirect_to_ehr)),
+        Route("/launch/back/{id}", partial(handle, _handle_callback)),
+        Route("/launch/{id}/report", partial(handle, _handle_report_page), methods=["GET", "POST"]),
     ]
 
 
-async def _leave(site: Site, client: EhrClient, request: Request) -> Response:
+async def _redirect_to_ehr(site: Site, client: EhrClient, request: Request) -> Response:
     """Send the browser to the EHR for a code."""
     with explained(NOT_SEARCHED):
         if not (launch := request.query_params.get("launch")):
@@ -92,22 +101,24 @@ async def _leave(site: Site, client: EhrClient, request: Request) -> Response:
         return response
 
 
-async def _come_back(site: Site, client: EhrClient, request: Request) -> Response:
+async def _handle_callback(site: Site, client: EhrClient, request: Request) -> Response:
     """Learn the user and the patient, begin the session, and search."""
     with explained(NOT_SEARCHED):
-        code, error = request.query_params.get("code"), request.query_params.get("error")
+        code = request.query_params.get("code")
+        error = request.query_params.get("error")
         if error or not code:
             raise Failure("ehr_refused", f"The EHR answered {error}." if error in ERROR_CODES else "")
         if (keys := LaunchKeys.of_state(site, request, client.ehr.name)) is None:
             raise Failure("wrong_state")
         chart = await client.chart(keys, code, site.clock())
-        question = _question(site, chart)
+        question = _parse_chart(site, chart)
         # The report is kept under the launch's own address, so that Back and reload never use the code again.
-        visit = LaunchVisit(site, Request({**request.scope, "path": keys.path, "query_string": b""}), keys=keys)
-        launched = await _begin_session(visit, client.ehr, chart, question)
-        visit.visitor = launched.user
+        report_request = Request({**request.scope, "path": keys.path, "query_string": b""})
+        context = LaunchVisit(site, report_request, keys=keys)
+        launched = await _begin_session(context, client.ehr, chart, question)
+        context.visitor = launched.user
     with explained(NO_REPORT):
-        answer = await visit.send(
+        answer = await context.send(
             HistoryRequested,
             on_behalf_of=launched.on_behalf_of,
             is_current_patient=True,
@@ -115,81 +126,88 @@ async def _come_back(site: Site, client: EhrClient, request: Request) -> Respons
             other_names=question.other_names or None,
             animal=question.animal,
         )
-        return await cached_pages.keep(visit, _show(visit, answer))
+        return await cached_pages.keep(context, _show_reply(context, answer))
 
 
-def _question(site: Site, chart: Chart) -> Question:
-    """Read both resources as ``$pdmp-history`` does."""
+def _parse_chart(site: Site, chart: Chart) -> Question:
+    """Extract the search criteria and the user from the FHIR resources, as our FHIR operation ``$pdmp-history`` does."""
     resources = {"patient": chart.patient, "authorized-practitioner": chart.practitioner}
     parameters = [{"name": name, "resource": resource} for name, resource in resources.items()]
     body = to_json({"resourceType": "Parameters", "parameter": parameters})
     return read_question(body, Policy(time_zone=str(site.settings.zone)))
 
 
-async def _begin_session(visit: LaunchVisit, ehr: Ehr, chart: Chart, question: Question) -> Launched:
+async def _begin_session(context: LaunchVisit, ehr: Ehr, chart: Chart, question: Question) -> Launched:
+    """Ask the back end to find the user's account by the EHR's identifiers, and to start a session for it."""
     (user,) = question.users
     fields = {
-        "session": visit.session,
-        "request_id": visit.keys.request_id,
+        "session": context.session,
+        "request_id": context.keys.request_id,
         "ehr": ehr.name,
         "subject": chart.subject,
         "identifiers": [{"system": identifier.system, "value": identifier.value} for identifier in user.identifiers],
         "last_names": [*dict.fromkeys(user.last_names)],
     }
     # Each callback gets a new message id. So a second one is refused, and does not pass as a duplicate.
-    return result_of(await Sender(visit.site, visit.secret).send(SessionLaunched, fields), Launched)
+    return result_of(await Sender(context.site, context.secret).send(SessionLaunched, fields), Launched)
 
 
-async def _page(site: Site, _: EhrClient, request: Request) -> Response:
-    """Show a kept page again, or take a form."""
+async def _handle_report_page(site: Site, _: EhrClient, request: Request) -> Response:
+    """Show the cached report again, or handle the form on which the user chooses a patient."""
     with explained(NO_REPORT):
         request, page_id = cached_pages.split_id(request)
         if (keys := LaunchKeys.find(site, request, request.path_params["id"])) is None:
             raise Failure("session_over")
-        visit = LaunchVisit(site, request, keys=keys)
-        await visit.check_session()
+        context = LaunchVisit(site, request, keys=keys)
+        await context.check_session()
         if request.method != "POST":
-            kept = await cached_pages.find(visit, page_id) if page_id else None
-            return kept.shown(visit) if kept and kept.is_for(visit.visitor) else await _request_page(visit)
-        visit.posted = await read_posted(request, 0)
-        if not visit.is_form_current:
+            cached_page = await cached_pages.find(context, page_id) if page_id else None
+            if cached_page and cached_page.is_for(context.visitor):
+                return cached_page.shown(context)
+            return await _show_request_status(context)
+        context.posted = await read_posted(request, file_bytes_max=0)
+        if not context.is_form_current:
             raise Failure("bad_form")
-        return await cached_pages.keep(visit, await _request_page(visit))
+        return await cached_pages.keep(context, await _show_request_status(context))
 
 
-async def _request_page(visit: LaunchVisit) -> Response:
+async def _show_request_status(context: LaunchVisit) -> Response:
     """Say what came of the request, and let the user choose or add a person."""
-    request = await read_request(visit, visit.keys.request_id)
-    choose = choosing(visit, request)
-    if answer := await choose.send(HistoryPersonChosen):
-        return _show(visit, answer)
+    request = await read_request(context, context.keys.request_id)
+    choice_form = choosing(context, request)
+    if answer := await choice_form.send(HistoryPersonChosen):
+        return _show_reply(context, answer)
     is_choosing = request.state == "choose" and bool(request.persons)
-    return visit.render(
+    if is_choosing:
+        title = "Which patient is it?"
+    else:
+        title, _tone = STATES[request.state]
+    return context.render(
         "launch/request.html",
-        "Which patient is it?" if is_choosing else STATES[request.state][0],
+        title,
         request=request,
         asked=asked_for(request),
-        choose=choose if is_choosing else None,
-        report=await cached_pages.bookmarked(visit, f"report {request.request_id}"),
+        choose=choice_form if is_choosing else None,
+        report=await cached_pages.bookmarked(context, f"report {request.request_id}"),
     )
 
 
-def _show(visit: LaunchVisit, answer: Answer) -> Response:
-    opened = result_of(answer, HistoryAnswer)
-    if opened.report is None:
-        return visit.redirect(visit.keys.path)
-    return show_report(visit, opened, opened.report, "launch/report.html")
+def _show_reply(context: LaunchVisit, answer: Answer) -> Response:
+    result = result_of(answer, HistoryAnswer)
+    if result.report is None:
+        return context.redirect(context.keys.path)
+    return show_report(context, result, result.report, "launch/report.html")
 
 
-def _failure_page(site: Site, request: Request, ehr: Ehr | None, failure: Failure) -> Response:
-    if failure.code != "session_over":  # every page that stays open ends so
+def _render_failure(site: Site, request: Request, ehr: Ehr | None, failure: Failure) -> Response:
+    if failure.code != "session_over":  # That is how every page that is left open ends, so it is not worth logging.
         log.warning("launch_failed", where=ehr.name if ehr else "", outcome=failure.code, reason=failure.detail)
     return Visit(site, request, status=failure.status).render("launch/failure.html", failure.title, failure=failure)
 
 
-def _framed(response: Response, ehrs: Iterable[Ehr]) -> Response:
+def _allow_framing(response: Response, ehrs: Iterable[Ehr]) -> Response:
     """Let these EHRs show the page in a frame."""
     origins = " ".join(origin for ehr in ehrs for origin in ehr.frame_origins) or "'none'"
-    policy = response.headers.get(_POLICY, HEADERS[_POLICY])
-    response.headers[_POLICY] = policy.replace("frame-ancestors 'none'", f"frame-ancestors {origins}")
+    policy = response.headers.get(_CSP_HEADER, HEADERS[_CSP_HEADER])
+    response.headers[_CSP_HEADER] = policy.replace("frame-ancestors 'none'", f"frame-ancestors {origins}")
     return response

@@ -1,4 +1,8 @@
-"""Administrators find a user, and decide about the account. Each decision has a page that says what it will do."""
+"""Let administrators find a user's account and act on it, for example by suspending it.
+
+Each action has a confirmation page that explains its effect, and sends one message to the back end. A *ground* is the
+coded reason for suspending or closing an account.
+"""
 
 from __future__ import annotations
 
@@ -30,22 +34,22 @@ from workers.portal.pages.administrators.changes import CORRECTION_REASON
 from workers.portal.request_context import Visit
 from workers.portal.routing import page
 
-_BREACHES: Final = {
+_VIOLATION_GROUNDS: Final = {
     "agreement_breach": "Broke the terms of use",
     "policy_breach": "Broke the program’s policy",
     "not_cooperating": "Did not cooperate with an investigation or audit",
     "credential_lost": "Lost a required license or registration",
     "other": "Another reason",
 }
-_DEPARTURES: Final = {
+_DEACTIVATION_GROUNDS: Final = {
     "on_request": "The user asked for it",
     "left_profession": "Left the profession",
     "not_eligible": "Is no longer eligible",
     "other": "Another reason",
 }
-_MAILED: Final = {ground: f"The e-mail says: “{text}”" for ground, text in GROUNDS.items()}
+_GROUND_HINTS: Final = {ground: f"The e-mail says: “{text}”" for ground, text in GROUNDS.items()}
 _REASON: Final = Text("reason", "Explanation", hint="The user reads this in the e-mail.", rows=4, is_optional=True)
-_NAME: Final = (Text("first_name", "First name"), Text("last_name", "Last name"), CORRECTION_REASON)
+_NAME_FIELDS: Final = (Text("first_name", "First name"), Text("last_name", "Last name"), CORRECTION_REASON)
 _UNTIL: Final = Date(
     "until",
     "Day on which access returns",
@@ -56,28 +60,32 @@ _UNTIL: Final = Date(
 
 
 @dataclass(frozen=True, slots=True)
-class _Act:
-    """What an administrator can do to an account: the words of its button, what it will do, and what it did."""
+class _Action:
+    """Something that an administrator can do to an account."""
 
     model: type[Message]
     label: str
+    """The text of the button, and the page's title."""
     warning: str
+    """Explains the effect before the administrator confirms."""
     done: str
+    """The confirmation that is shown afterward."""
     fields: tuple[Field, ...] = ()
     is_dangerous: bool = False
     errors: Mapping[str, str] = field(default_factory=dict)
+    """Error messages by the code of a rejection."""
     values: Mapping[str, bool] = field(default_factory=dict)
-    """What the message says besides the fields."""
+    """Fixed message fields, which the form does not ask for."""
 
 
-_ACTS: Final = {
-    "keep": _Act(
+_ACTIONS: Final = {
+    "keep": _Action(
         AccountEligibilityKept,
         "Keep account open",
         "You have checked that the user is still eligible. The account leaves today’s list.",
         "The account stays open.",
     ),
-    "confirm-numbers": _Act(
+    "confirm-numbers": _Action(
         AccountCorrected,
         "Confirm numbers",
         "A closed account has the same numbers. Confirm only if you have checked that they are this user’s.",
@@ -85,22 +93,22 @@ _ACTS: Final = {
         (CORRECTION_REASON,),
         values={"numbers_confirmed": True},
     ),
-    "confirm-name": _Act(
+    "confirm-name": _Action(
         AccountCorrected,
         "Confirm new name",
         "Check this name against an ID. From then on we compare it with prescriptions, in place of the registered name.",
         "The new name is confirmed.",
-        _NAME,
+        _NAME_FIELDS,
     ),
-    "name": _Act(
+    "name": _Action(
         AccountCorrected,
         "Correct name",
         "Check the name against an ID. It replaces the name on the approved form, which we compare with prescriptions.",
         "The name is corrected.",
-        _NAME,
+        _NAME_FIELDS,
         errors={"nothing_changed": "You have not changed the name."},
     ),
-    "address": _Act(
+    "address": _Action(
         AccountEmailChangeStarted,
         "Change e-mail address",
         "This is for users who cannot sign in. First make sure who is asking. The address changes when the user has "
@@ -119,7 +127,7 @@ _ACTS: Final = {
             Text("reason", "Why, and how you checked who asked", hint="This stays in the account’s history.", rows=3),
         ),
     ),
-    "training": _Act(
+    "training": _Action(
         ApprovalTrainingCompleted,
         "Record training",
         "The training in person gives the user full access. It cannot be taken back.",
@@ -130,7 +138,7 @@ _ACTS: Final = {
             ),
         ),
     ),
-    "reinstate": _Act(
+    "reinstate": _Action(
         AccountReinstated,
         "Reinstate account",
         "The user can sign in again, unless a required license or registration has expired.",
@@ -138,31 +146,31 @@ _ACTS: Final = {
         (_REASON,),
         errors={"address_in_use": "Another account or registration now uses this account’s e-mail address."},
     ),
-    "suspend": _Act(
+    "suspend": _Action(
         AccountSuspended,
         "Suspend account",
         "The user is signed out at once and cannot sign in. Delegates can no longer search in this user’s name.",
         "The account is suspended. The user gets an e-mail.",
-        (Choice("ground", "Reason", options=_BREACHES, hints=_MAILED), _REASON, _UNTIL),
+        (Choice("ground", "Reason", options=_VIOLATION_GROUNDS, hints=_GROUND_HINTS), _REASON, _UNTIL),
         is_dangerous=True,
     ),
-    "deactivate": _Act(
+    "deactivate": _Action(
         AccountDeactivated,
         "Deactivate account",
         "Close an account that is no longer needed. The user is signed out at once. The account’s records are kept.",
         "The account is deactivated. The user gets an e-mail.",
-        (Choice("ground", "Reason", options=_DEPARTURES, hints=_MAILED), _REASON),
+        (Choice("ground", "Reason", options=_DEACTIVATION_GROUNDS, hints=_GROUND_HINTS), _REASON),
         is_dangerous=True,
     ),
-    "revoke": _Act(
+    "revoke": _Action(
         AccountRevoked,
         "Revoke access",
         "Close the account because of a violation. The user is signed out at once. The account’s records are kept.",
         "Access is revoked. The user gets an e-mail.",
-        (Choice("ground", "Reason", options=_BREACHES, hints=_MAILED), _REASON),
+        (Choice("ground", "Reason", options=_VIOLATION_GROUNDS, hints=_GROUND_HINTS), _REASON),
         is_dangerous=True,
     ),
-    "remove-factor": _Act(
+    "remove-factor": _Action(
         AccountFactorRemoved,
         "Remove second factor",
         "First make sure who is asking: call the phone number in the account. "
@@ -174,12 +182,16 @@ _ACTS: Final = {
 }
 
 
-def _offered(account: ListedAccount) -> dict[str, str]:
-    """Return the label of each act that fits the account now."""
+def _list_available_actions(account: ListedAccount) -> dict[str, str]:
+    """Return the label of each action that applies to the account in its current state."""
     is_open = account.state in ("active", "suspended")
-    fits = {
-        "keep": account.in_question is not None or account.delisted_by is not None,
-        "confirm-numbers": is_open and any(not shared.is_other_open for shared in account.shared_numbers or ()),
+    # The user has reported a change that may end eligibility, or the user's agency has dropped them from its list.
+    is_eligibility_in_doubt = account.in_question is not None or account.delisted_by is not None
+    shares_number_with_closed_account = any(not shared.is_other_open for shared in account.shared_numbers or ())
+    # ``account.decisions`` lists the state changes that the back end allows now.
+    applies = {
+        "keep": is_eligibility_in_doubt,
+        "confirm-numbers": is_open and shares_number_with_closed_account,
         "confirm-name": account.registered_as != whole_name(account.first_name, account.last_name),
         "name": True,
         "address": is_open,
@@ -190,8 +202,8 @@ def _offered(account: ListedAccount) -> dict[str, str]:
         "revoke": "revoked" in account.decisions,
         "remove-factor": account.has_factor,
     }
-    labels = {name: act.label for name, act in _ACTS.items() if fits[name]}
-    if any(one.cause == "administrator" for one in account.causes):
+    labels = {name: action.label for name, action in _ACTIONS.items() if applies[name]}
+    if any(cause.cause == "administrator" for cause in account.causes):  # An administrator has already suspended it.
         labels["suspend"] = "Change suspension"
     return labels
 
@@ -214,8 +226,8 @@ async def find_accounts(visit: Visit) -> Response:
         initial={"state": "any"},
     )
     state = form.values.get("state")
-    found = await form.search("accounts", state=state if state in states else None)
-    return visit.render("accounts/find.html", "Accounts", form=form, found=found)
+    accounts = await form.search("accounts", state=state if state in states else None)
+    return visit.render("accounts/find.html", "Accounts", form=form, found=accounts)
 
 
 @page("/admin/accounts/{account_id}", "administer")
@@ -226,8 +238,8 @@ async def show_account(visit: Visit) -> Response:
         "accounts/one.html",
         f"{account.first_name} {account.last_name}",
         account=account,
-        acts=_offered(account),
-        grounds=_BREACHES | _DEPARTURES,
+        acts=_list_available_actions(account),
+        grounds=_VIOLATION_GROUNDS | _DEACTIVATION_GROUNDS,
         back=("Accounts", "/admin/accounts"),
     )
 
@@ -235,20 +247,31 @@ async def show_account(visit: Visit) -> Response:
 @page("/admin/accounts/{account_id}/{act}", "administer")
 async def decide(visit: Visit) -> Response:
     """Ask for the details of a decision, and for its confirmation."""
-    if (act := _ACTS.get(visit.path["act"])) is None:
+    if (action := _ACTIONS.get(visit.path["act"])) is None:
         raise HTTPException(404)
     account = await visit.read_one("accounts", ListedAccount, visit.path["account_id"])
-    home, name = f"/admin/accounts/{account.account_id}", f"{account.first_name} {account.last_name}"
+    account_path = f"/admin/accounts/{account.account_id}"
+    name = f"{account.first_name} {account.last_name}"
     form = Form(
-        visit, *act.fields, button=act.label, initial=dict(account), is_dangerous=act.is_dangerous, errors=act.errors
+        visit,
+        *action.fields,
+        button=action.label,
+        initial=dict(account),
+        is_dangerous=action.is_dangerous,
+        errors=action.errors,
     )
-    ids = {act.model.about: account.account_id}
-    if "change_id" in act.model.model_fields:
+    account_id_field = action.model.about  # Message types differ in what they call this field.
+    ids = {account_id_field: account.account_id}
+    if "change_id" in action.model.model_fields:
         ids["change_id"] = visit.new_id()
-    if not form.is_posted and visit.path["act"] not in _offered(account):
-        return visit.redirect(home, "This step does not apply to the account as it is now.")
-    if answer := await form.send(act.model, **ids, **act.values):
-        if act.model is AccountReinstated and (answer.result or {}).get("state") == "suspended":
-            return visit.redirect(home, "The account stays suspended until its license or registration is renewed.")
-        return visit.redirect(home, act.done)
-    return visit.render("accounts/decide.html", act.label, form=form, account=account, act=act, back=(name, home))
+    if not form.is_posted and visit.path["act"] not in _list_available_actions(account):
+        return visit.redirect(account_path, "This step does not apply to the account as it is now.")
+    if answer := await form.send(action.model, **ids, **action.values):
+        if action.model is AccountReinstated and (answer.result or {}).get("state") == "suspended":
+            return visit.redirect(
+                account_path, "The account stays suspended until its license or registration is renewed."
+            )
+        return visit.redirect(account_path, action.done)
+    return visit.render(
+        "accounts/decide.html", action.label, form=form, account=account, act=action, back=(name, account_path)
+    )

@@ -1,4 +1,4 @@
-"""The lists in which agencies name the people who may get an account."""
+"""Let administrators record the lists on which law enforcement agencies name the people who may get an account."""
 
 from __future__ import annotations
 
@@ -25,42 +25,55 @@ _LAYOUTS: Final = [
     for name in (("first name", "last name"), ("name",), ("full name",))
     for address in ("e-mail", "e-mail address")
 ]
+"""The header rows that are recognized in a pasted table: one or two name columns, and an email column."""
 _BACK: Final = ("Agencies", "/admin/agencies")
 
 
 @dataclass(frozen=True, kw_only=True)
-class _People(Text):
-    """One person a line, with name and address: typed, or pasted from an e-mail or a spreadsheet, also with its header."""
+class _PeopleField(Text):
+    """A text area with one name and email address per line. A table pasted with its header row works too."""
 
     def read(self, posted: Posted) -> Any:
-        lines = f"{posted.get(self.name)}\n".splitlines(keepends=True)  # Typed text is never cut off.
-        typed = [(number, line.strip()) for number, line in enumerate(lines, 1) if line.strip().strip(_SEPARATORS)]
+        """Return the people, or None if the field is empty."""
+        # The final newline tells the table reader that the last line was not cut off.
+        lines = f"{posted.get(self.name)}\n".splitlines(keepends=True)
+        numbered_lines = [
+            (line_number, line.strip()) for line_number, line in enumerate(lines, 1) if line.strip().strip(_SEPARATORS)
+        ]
         try:
             table = Table(lines, _LAYOUTS)
-        except Invalid:
-            return [_typed_person(number, line) for number, line in typed] or None
-        # The box starts with the present list, so people may stand above a pasted table.
-        people = [_typed_person(number, line) for number, line in typed if number < table.header_line and "@" in line]
+        except Invalid:  # There is no header row.
+            return [_parse_person_line(line_number, line) for line_number, line in numbered_lines] or None
+        # The field is prefilled with the current list, so there may be people above a pasted table.
+        people = [
+            _parse_person_line(line_number, line)
+            for line_number, line in numbered_lines
+            if line_number < table.header_line and "@" in line
+        ]
         try:
-            for number, (*name, address), is_whole in table:
-                people.append(_person(number, " ".join(name) if is_whole else "", address))
+            for line_number, (*name_cells, address), is_well_formed in table:
+                name = " ".join(name_cells) if is_well_formed else ""  # An empty name is reported as an error.
+                people.append(_build_person(line_number, name, address))
         except Invalid as error:
             raise Mistake(error.text.capitalize()) from None
         return people or None
 
 
-def _typed_person(number: int, line: str) -> ListedPerson:
+def _parse_person_line(line_number: int, line: str) -> ListedPerson:
+    """Parse a line with an email address, and a name either before or after it."""
     address = next((word for word in re.split(f"[{_SEPARATORS}]", line) if "@" in word), "")
     before, _, after = line.partition(address) if address else ("", "", "")
     names = [name for part in (before, after) if (name := part.strip(_SEPARATORS + '"'))]
     # Without a header, a third column has no meaning.
-    return _person(number, names[0] if len(names) == 1 else "", address)
+    return _build_person(line_number, names[0] if len(names) == 1 else "", address)
 
 
-def _person(number: int, name: str, address: str) -> ListedPerson:
+def _build_person(line_number: int, name: str, address: str) -> ListedPerson:
     name = " ".join(name.split())
-    mistake = Mistake(f"Line {number} needs a name and then one e-mail address, as in: Kim Lee, kim.lee@example.org")
-    if not name or "@" in name:  # a second person on the line would be lost
+    mistake = Mistake(
+        f"Line {line_number} needs a name and then one e-mail address, as in: Kim Lee, kim.lee@example.org"
+    )
+    if not name or "@" in name:  # A second person on the line would be lost.
         raise mistake
     try:
         return ListedPerson(name=name, email=address)
@@ -76,7 +89,7 @@ async def agencies(visit: Visit) -> Response:
 
 @page("/admin/agencies/new", "administer")
 async def first_list(visit: Visit) -> Response:
-    """Record the list of a further agency."""
+    """Record the first list of a new agency."""
     return await _record_list(visit, None)
 
 
@@ -89,17 +102,21 @@ async def one_agency(visit: Visit) -> Response:
 
 @page("/admin/agencies/{agency}/list", "administer")
 async def later_list(visit: Visit) -> Response:
-    """Record a newer list. The form begins with the present one."""
+    """Record a newer list. The form is prefilled with the current one."""
     return await _record_list(visit, await visit.read_one("agencies", ListedAgency, visit.path["agency"]))
 
 
-async def _record_list(visit: Visit, present: ListedAgency | None) -> Response:
-    name = Text("agency", "Name of the agency", hint="Its full name, as on its letterhead.")
+async def _record_list(context: Visit, current_agency: ListedAgency | None) -> Response:
+    """Show and send the form for a list. ``current_agency`` is None for an agency's first list."""
+    name_field = Text("agency", "Name of the agency", hint="Its full name, as on its letterhead.")
     form = Form(
-        visit,
-        *([] if present else [name]),
-        _People(
-            "persons", "People on the list", rows=10, is_optional=present is not None,
+        context,
+        *([] if current_agency else [name_field]),
+        _PeopleField(
+            "persons",
+            "People on the list",
+            rows=10,
+            is_optional=current_agency is not None,
             hint="One person a line: the name, then the e-mail address. You can paste from a spreadsheet, also with its header.",
         ),
         Group(
@@ -110,18 +127,23 @@ async def _record_list(visit: Visit, present: ListedAgency | None) -> Response:
         ),
         Checkbox("is_whole", "This is the whole list, and it replaces any earlier one", is_sent=False),
         button="Save list",
-        initial={"sent_on": visit.today} | (_answers(present) if present else {}),
-    )  # fmt: skip
-    known = {"agency": present.agency, "persons": form.values.get("persons") or ()} if present else {}
-    if await form.send(ApprovalAgencyListReceived, **known):
+        initial={"sent_on": context.today} | (_get_initial_values(current_agency) if current_agency else {}),
+    )
+    # An existing agency keeps its name, and its new list may be empty.
+    fixed_fields = (
+        {"agency": current_agency.agency, "persons": form.values.get("persons") or ()} if current_agency else {}
+    )
+    if await form.send(ApprovalAgencyListReceived, **fixed_fields):
         notice = (
             "The list is saved. Registrations that waited for it move on. Nobody loses an account by being left out."
         )
-        return visit.redirect(f"/admin/agencies/{present.agency_id}" if present else "/admin/agencies", notice)
-    title = f"Record a newer list of {present.agency}" if present else "Record an agency's list"
-    return visit.render("form.html", title, form=form, back=_BACK)
+        return context.redirect(
+            f"/admin/agencies/{current_agency.agency_id}" if current_agency else "/admin/agencies", notice
+        )
+    title = f"Record a newer list of {current_agency.agency}" if current_agency else "Record an agency's list"
+    return context.render("form.html", title, form=form, back=_BACK)
 
 
-def _answers(agency: ListedAgency) -> dict[str, str]:
-    people = "\n".join(f"{one.name}, {one.email}" for one in agency.members or () if one.dropped_on is None)
+def _get_initial_values(agency: ListedAgency) -> dict[str, str]:
+    people = "\n".join(f"{member.name}, {member.email}" for member in agency.members or () if member.dropped_on is None)
     return {"persons": people, "official_name": agency.official_name, "official_title": agency.official_title}

@@ -1,8 +1,14 @@
-"""Administrators load the registry's list of medical marijuana cards (rule 101)."""
+"""Let administrators load the registry's list of medical marijuana cards (rule 101).
+
+To *end* a card is to make it invalid. The back end rejects a list that would end many valid cards (``ends_many_cards``)
+until the administrator confirms it. Ending the cards that are absent from the list is a separate step. ``as_of``, the
+time of the upload, identifies a list.
+"""
 
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Iterable
 from typing import Final
 
 from starlette.responses import Response
@@ -19,10 +25,10 @@ from workers.portal.request_context import Visit, result_of
 from workers.portal.routing import page
 
 _BYTES_MAX: Final = 15 * 2**20
-"""What a proxy lets pass. A longer list fits as a workbook or in a ZIP archive."""
-_NAME_CHARS: Final = 100
-_NOTICE_CHARS: Final = 400
-"""A notice travels in a cookie."""
+"""The most that a reverse proxy lets through. A longer list fits as a workbook or in a ZIP archive."""
+_FILE_NAME_CHARS_MAX: Final = 100
+_NOTICE_CHARS_MAX: Final = 400
+"""Limits the ignored columns in the confirmation message, which travels in a cookie."""
 _FILE: Final = File(
     "file",
     "The registry's list",
@@ -37,18 +43,20 @@ _CONFIRMED: Final = Checkbox(
 
 @page("/admin/cards", "administer", file_bytes_max=lambda _: _BYTES_MAX)
 async def card_list(visit: Visit) -> Response:
-    """Say which list is loaded, take a new one, and end the cards that it lacks if the administrator says so."""
-    load = Form(visit, _CONFIRMED, _FILE, name="load", button="Load the list")
-    if notice := await _load(visit, load):
+    """Show which list is loaded, accept a new one, and offer to end the cards that are not on it."""
+    load_form = Form(visit, _CONFIRMED, _FILE, name="load", button="Load the list")
+    if notice := await _load_card_file(visit, load_form):
         return visit.redirect("/admin/cards", notice)
-    if not (load.values.get("is_confirmed") or (load.refusal and load.refusal.code == "ends_many_cards")):
-        load.parts = (_FILE,)  # nobody should confirm before they are warned
-    newest = next((row for row in (await visit.read_list("card_list")).items if isinstance(row, ListedCards)), None)
-    whole = "Confirm that the list is complete. Otherwise patients lose valid cards."
-    end = Form(
+    is_warned = load_form.refusal and load_form.refusal.code == "ends_many_cards"
+    if not (is_warned or load_form.values.get("is_confirmed")):
+        load_form.parts = (_FILE,)  # Hide the checkbox, so that nobody confirms before being warned.
+    loaded_lists = await visit.read_list("card_list")
+    newest = next((row for row in loaded_lists.items if isinstance(row, ListedCards)), None)
+    confirmation_error = "Confirm that the list is complete. Otherwise patients lose valid cards."
+    end_form = Form(
         visit,
         Hidden("as_of"),
-        Checkbox("is_whole", "This list has every valid card", is_sent=False, errors={"missing": whole}),
+        Checkbox("is_whole", "This list has every valid card", is_sent=False, errors={"missing": confirmation_error}),
         name="end",
         button="End these cards",
         initial={"as_of": newest and newest.as_of.isoformat()},
@@ -57,35 +65,48 @@ async def card_list(visit: Visit) -> Response:
         },
         is_dangerous=True,
     )
-    if answer := await end.send(CardUnlistedEnded):
-        return visit.redirect("/admin/cards", f"You ended {counted(result_of(answer, EndedCards).ended, 'card')}.")
-    return visit.render("patients/cards.html", "Medical marijuana cards", newest=newest, load=load, end=end)
+    if answer := await end_form.send(CardUnlistedEnded):
+        ended_count = result_of(answer, EndedCards).ended
+        return visit.redirect("/admin/cards", f"You ended {counted(ended_count, 'card')}.")
+    return visit.render("patients/cards.html", "Medical marijuana cards", newest=newest, load=load_form, end=end_form)
 
 
-async def _load(visit: Visit, form: Form) -> str | None:
-    """Send the cards of the posted file, and return what happened. Return None if the form has an error now."""
+async def _load_card_file(context: Visit, form: Form) -> str | None:
+    """Send the cards of the posted file in batches, and return a confirmation. Return None if the form has an error."""
     if not form.is_valid:
         return None
     upload = form.values["file"]
     try:
-        found = await asyncio.to_thread(read_cards, upload.content, today=visit.today)
+        card_file = await asyncio.to_thread(read_cards, upload.content, today=context.today)
     except (Invalid, Malformed) as error:
         form.fail(f"Nothing was loaded. {error.text[0].upper()}{error.text[1:]}", "file")
         return None
-    source = "".join(filter(str.isprintable, upload.name)).strip()[:_NAME_CHARS] or "Without a name"
-    about, ended = {"as_of": visit.sent_at, "source": source, "total": len(found.cards)}, 0
-    for start in range(0, len(found.cards), CARDS_PER_MESSAGE):
-        answer = await form.send(CardListLoaded, cards=found.cards[start : start + CARDS_PER_MESSAGE], **about)
+    source = "".join(filter(str.isprintable, upload.name)).strip()[:_FILE_NAME_CHARS_MAX] or "Without a name"
+    cards = card_file.cards
+    list_fields = {"as_of": context.sent_at, "source": source, "total": len(cards)}
+    ended_count = 0
+    for start in range(0, len(cards), CARDS_PER_MESSAGE):
+        answer = await form.send(CardListLoaded, cards=cards[start : start + CARDS_PER_MESSAGE], **list_fields)
         if answer is None:
-            if form.refusal and form.refusal.code == "ends_many_cards":
-                loaded = f"Only the first {start:,} cards were" if start else "Nothing was"
-                advice = "If that is right, check the box and choose the file again."
-                form.errors = {"file": f"{loaded} loaded. {form.refusal.text} {advice}"}
+            _explain_required_confirmation(form, loaded_count=start)
             return None
-        ended += result_of(answer, EndedCards).ended
-    valid = sum(card.valid_until >= visit.today for card in found.cards)
-    states = f"{valid:,} valid, {len(found.cards) - valid:,} expired or revoked"
-    effect = f" This list ended {counted(ended, 'card')} that had been valid until now." if ended else ""
-    ignored = ", ".join(found.left_out)[:_NOTICE_CHARS]
-    left_out = f" These columns or parts of the file were ignored: {ignored}." if ignored else ""
-    return f"You loaded {counted(len(found.cards), 'card')}: {states}.{effect}{left_out}"
+        ended_count += result_of(answer, EndedCards).ended
+    valid_count = sum(card.valid_until >= context.today for card in cards)
+    return _describe_load(len(cards), valid_count, ended_count, ignored_columns=card_file.left_out)
+
+
+def _explain_required_confirmation(form: Form, loaded_count: int) -> None:
+    """If a batch was rejected because it ends many cards, say how much was loaded and how to proceed."""
+    if form.refusal and form.refusal.code == "ends_many_cards":
+        loaded = f"Only the first {loaded_count:,} cards were" if loaded_count else "Nothing was"
+        advice = "If that is right, check the box and choose the file again."
+        form.errors = {"file": f"{loaded} loaded. {form.refusal.text} {advice}"}
+
+
+def _describe_load(total: int, valid_count: int, ended_count: int, ignored_columns: Iterable[str]) -> str:
+    text = f"You loaded {counted(total, 'card')}: {valid_count:,} valid, {total - valid_count:,} expired or revoked."
+    if ended_count:
+        text += f" This list ended {counted(ended_count, 'card')} that had been valid until now."
+    if ignored := ", ".join(ignored_columns)[:_NOTICE_CHARS_MAX]:
+        text += f" These columns or parts of the file were ignored: {ignored}."
+    return text

@@ -1,4 +1,9 @@
-"""Administrators decide on new roles, further DEA numbers and new addresses, and two of them correct an account's numbers."""
+"""Let administrators decide requested account changes, and correct an account's numbers.
+
+A change is a new role, an additional DEA number, a new email address or a correction of numbers. *Numbers* are
+professional identifiers such as the license, DEA, NPI and CSP (state controlled substance) numbers. A correction needs
+a second administrator's approval. An account has the same ID as the registration from which it was created.
+"""
 
 from __future__ import annotations
 
@@ -18,15 +23,16 @@ from workers.portal.pages.clinicians import role_requests
 from workers.portal.request_context import Visit
 from workers.portal.routing import page
 
-_LIST: Final = "/admin/changes"
-_CHECKED: Final = {
+_LIST_PATH: Final = "/admin/changes"
+_VERIFICATION_LABELS: Final = {
     "role": "I have verified that this user is eligible for the new role",
     "dea_number": "I have verified that this number is registered to this user",
     "address": "I have verified myself that this user asked for the new address",
     "numbers": "I have verified myself that the corrected numbers are right for this user",
 }
-_NUMBERS: Final = ("license_number", "dea_number", "csp_number", *get_args(RemovableNumber))
-_CONFIRMED: Final = "The numbers of the closed account belong to this person"
+"""The statement that the administrator must confirm, by the type of change."""
+_NUMBER_FIELDS: Final = ("license_number", "dea_number", "csp_number", *get_args(RemovableNumber))
+_NUMBERS_CONFIRMED_LABEL: Final = "The numbers of the closed account belong to this person"
 _NEEDS_SECOND: Final = (
     "The numbers change when a second administrator approves under “Account changes”. Then we tell the user."
 )
@@ -39,60 +45,67 @@ CORRECTION_REASON: Final = Text(
 )
 
 
-@page(_LIST, "administer")
+@page(_LIST_PATH, "administer")
 async def waiting_changes(visit: Visit) -> Response:
     """List all open requests."""
     return visit.render("accounts/changes.html", "Account changes", found=await visit.read_list("changes"))
 
 
-@page(_LIST + "/{account_id}", "administer", file_bytes_max=lambda _: documents.BYTES_MAX)
+@page(_LIST_PATH + "/{account_id}", "administer", file_bytes_max=lambda _: documents.BYTES_MAX)
 async def decide_changes(visit: Visit) -> Response:
     """Show the requests of one account, with all that can be done about them."""
     account = await visit.read_one("accounts", ListedAccount, visit.path["account_id"])
     registration = await visit.read_one("registrations", ListedRegistration, account.account_id)
-    requests, here = account.requests or (), visit.request.url.path
+    requests = account.requests or ()
+    current_path = visit.request.url.path
     lacks_documents = any(map(role_requests.lacks_documents, requests))
     upload = role_requests.upload_form(visit, registration, requests) if lacks_documents else None
     if await parts.is_uploaded(visit, upload, registration):
-        return visit.redirect(here, "The document is added. Now accept it, or report a problem.")
-    acts = [act for request in requests for act in _decisions(visit, request)]
-    for form, kind, fields, notice in verdicts(visit, parts.current_documents(registration), "user"):
-        acts.append((form, kind, fields | {"registration_id": registration.registration_id}, notice))
-    for form, kind, fields, notice in acts:
-        if await form.send(kind, **fields):
-            is_last = kind is AccountChangeDecided and len(requests) == 1
-            return visit.redirect(_LIST if is_last else here, notice)
+        return visit.redirect(current_path, "The document is added. Now accept it, or report a problem.")
+    # Each action is a form, its message class, additional message fields, and the confirmation to show.
+    actions = [action for request in requests for action in _build_decision_actions(visit, request)]
+    for form, message_class, fields, notice in verdicts(visit, parts.current_documents(registration), "user"):
+        actions.append((form, message_class, fields | {"registration_id": registration.registration_id}, notice))
+    for form, message_class, fields, notice in actions:
+        if await form.send(message_class, **fields):
+            is_last = message_class is AccountChangeDecided and len(requests) == 1
+            return visit.redirect(_LIST_PATH if is_last else current_path, notice)
+    # A form was posted, but it neither took effect nor failed. So it is no longer on the page.
     if visit.posted.get("_form") and not any(form.errors for form in visit.forms):
-        return visit.redirect(here, "That request was decided, withdrawn or replaced. This is what waits now.")
+        return visit.redirect(current_path, "That request was decided, withdrawn or replaced. This is what waits now.")
     return visit.render(
         "accounts/decide_changes.html",
         f"Changes for {account.first_name} {account.last_name}",
         account=account,
         registration=registration,
-        forms={form.name: form for form, *_ in acts},
+        forms={form.name: form for form, *_ in actions},
         lacks_documents=lacks_documents,
         upload=upload,
         parts=parts,
-        back=("Account changes", _LIST),
+        back=("Account changes", _LIST_PATH),
     )
 
 
-def _decisions(visit: Visit, request: ListedChange) -> list[Act]:
-    checks: list[Field] = [Checkbox("checked", _CHECKED[request.what], is_sent=False)]
+def _build_decision_actions(context: Visit, request: ListedChange) -> list[Act]:
+    """Return the actions that approve and reject one change."""
+    checks: list[Field] = [Checkbox("checked", _VERIFICATION_LABELS[request.what], is_sent=False)]
     if any(warning.code == "closed_account" for warning in request.warnings):
-        checks.append(Checkbox("numbers_confirmed", _CONFIRMED))
-    approve = Form(visit, *checks, name=f"approve-{request.change_id}", button="Approve")
+        checks.append(Checkbox("numbers_confirmed", _NUMBERS_CONFIRMED_LABEL))
+    approve = Form(context, *checks, name=f"approve-{request.change_id}", button="Approve")
     if request.what == "numbers":
-        hint, approved, rejected = "This stays in the account’s history.", "The numbers are corrected.", "Rejected."
+        hint = "This stays in the account’s history."
+        approved_notice = "The numbers are corrected."
+        rejected_notice = "Rejected."
     else:
-        hint, approved = "The user reads this in the e-mail.", "Approved. The user gets an e-mail."
-        rejected = "Rejected. The user gets your reason by e-mail."
+        hint = "The user reads this in the e-mail."
+        approved_notice = "Approved. The user gets an e-mail."
+        rejected_notice = "Rejected. The user gets your reason by e-mail."
     reason = Text("reason", "Reason", hint=hint, rows=3, errors={"missing": "Say why you reject the change."})
-    reject = Form(visit, reason, name=f"reject-{request.change_id}", button="Reject change", is_dangerous=True)
-    about = {"account_id": request.account_id, "change_id": request.change_id}
+    reject = Form(context, reason, name=f"reject-{request.change_id}", button="Reject change", is_dangerous=True)
+    ids = {"account_id": request.account_id, "change_id": request.change_id}
     return [
-        (approve, AccountChangeDecided, about | {"decision": "approve"}, approved),
-        (reject, AccountChangeDecided, about | {"decision": "reject"}, rejected),
+        (approve, AccountChangeDecided, ids | {"decision": "approve"}, approved_notice),
+        (reject, AccountChangeDecided, ids | {"decision": "reject"}, rejected_notice),
     ]
 
 
@@ -100,29 +113,61 @@ def _decisions(visit: Visit, request: ListedChange) -> list[Act]:
 async def correct_numbers(visit: Visit) -> Response:
     """Ask a second administrator to correct or remove the numbers of an account."""
     account = await visit.read_one("accounts", ListedAccount, visit.path["account_id"])
-    approved = (await visit.read_one("registrations", ListedRegistration, account.account_id)).form
-    held = {f"{number.credential}_number": number.number for number in account.credentials if not number.is_further}
-    known = {name: getattr(approved, name) or held.get(name) for name in _NUMBERS}
+    registration = await visit.read_one("registrations", ListedRegistration, account.account_id)
+    current_numbers = _get_current_numbers(account, registration)
+    form = _build_numbers_form(visit, account, current_numbers)
+    removed = [name for name, number in current_numbers.items() if number and not form.values.get(name)]
+    # Send only the numbers that have changed.
+    form.values = {
+        name: value
+        for name, value in form.values.items()
+        if name not in current_numbers or value != current_numbers[name]
+    }
+    account_path = f"/admin/accounts/{account.account_id}"
+    if answer := await form.send(AccountCorrected, account_id=account.account_id, removed=removed):
+        if not answer.result:  # No change awaits approval: the administrator only confirmed the current numbers.
+            return visit.redirect(account_path, "The numbers are confirmed.")
+        return visit.redirect(f"{_LIST_PATH}/{account.account_id}", f"Nothing has changed yet. {_NEEDS_SECOND}")
+    name = f"{account.first_name} {account.last_name}"
+    lead = (
+        f"The numbers decide which prescriptions count as those of {name}, and who can search in that name from a "
+        f"health record system. {_NEEDS_SECOND} To remove an optional number, empty its field."
+    )
+    if any(request.what == "numbers" for request in account.requests or ()):
+        lead += " Another correction is waiting, and yours replaces it."
+    return visit.render("form.html", "Correct numbers", form=form, lead=lead, back=(name, account_path))
+
+
+def _get_current_numbers(account: ListedAccount, registration: ListedRegistration) -> dict[str, str | None]:
+    """Return each number as the approved registration form has it, or else from the account's main credentials."""
+    main_numbers = {
+        f"{credential.credential}_number": credential.number
+        for credential in account.credentials
+        if not credential.is_further  # An additional DEA number.
+    }
+    return {name: getattr(registration.form, name) or main_numbers.get(name) for name in _NUMBER_FIELDS}
+
+
+def _build_numbers_form(context: Visit, account: ListedAccount, current_numbers: dict[str, str | None]) -> Form:
     errors = {
         "number_in_use": "Another open account has this number. Correct or close that account first.",
         "missing": "This number cannot be removed. Enter the right one, or close the account.",
     }
-    fields: list[Field] = [
-        Text(
-            name,
-            parts.LABELS[name],
-            is_short=True,
-            is_optional=not value or name in get_args(RemovableNumber),
-            errors=errors,
-        )
-        for name, value in known.items()
-    ]
-    if further := {number.number: number.number for number in account.credentials if number.is_further}:
+    fields: list[Field] = []
+    for name, number in current_numbers.items():
+        is_optional = not number or name in get_args(RemovableNumber)
+        fields.append(Text(name, parts.LABELS[name], is_short=True, is_optional=is_optional, errors=errors))
+    additional_numbers = {
+        credential.number: credential.number for credential in account.credentials if credential.is_further
+    }
+    if additional_numbers:
         label = "Further DEA numbers to remove"
-        fields.append(Choice("removed_dea_numbers", label, options=further, is_multiple=True, is_optional=True))
+        fields.append(
+            Choice("removed_dea_numbers", label, options=additional_numbers, is_multiple=True, is_optional=True)
+        )
     unconfirmed = "A closed account under another name had this number. Check whose it is, then confirm it here."
-    form = Form(
-        visit,
+    return Form(
+        context,
         *fields,
         Checkbox(
             "numbers_confirmed",
@@ -132,21 +177,6 @@ async def correct_numbers(visit: Visit) -> Response:
         ),
         CORRECTION_REASON,
         button="Send for approval",
-        initial=known,
+        initial=current_numbers,
         errors={"nothing_changed": "You have not changed a number."},
     )
-    removed = [name for name, value in known.items() if value and not form.values.get(name)]
-    form.values = {name: value for name, value in form.values.items() if name not in known or value != known[name]}
-    home = f"/admin/accounts/{account.account_id}"
-    if answer := await form.send(AccountCorrected, account_id=account.account_id, removed=removed):
-        if not answer.result:
-            return visit.redirect(home, "The numbers are confirmed.")
-        return visit.redirect(f"{_LIST}/{account.account_id}", f"Nothing has changed yet. {_NEEDS_SECOND}")
-    name = f"{account.first_name} {account.last_name}"
-    lead = (
-        f"The numbers decide which prescriptions count as those of {name}, and who can search in that name from a "
-        f"health record system. {_NEEDS_SECOND} To remove an optional number, empty its field."
-    )
-    if any(request.what == "numbers" for request in account.requests or ()):
-        lead += " Another correction is waiting, and yours replaces it."
-    return visit.render("form.html", "Correct numbers", form=form, lead=lead, back=(name, home))

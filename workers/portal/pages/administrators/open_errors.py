@@ -1,4 +1,9 @@
-"""Administrators close open errors that will get no correction, or record that nothing was dispensed."""
+"""Let administrators close open errors that will not be corrected, or record that a pharmacy dispensed nothing.
+
+An *open error* is a problem with a pharmacy's submission that awaits a correction: rejected records, a failed file, or
+skipped days (a *gap*). An ``UncorrectedFile`` groups the open errors of one pharmacy in one file. Its ``file`` is the
+file's ID, and its ``number`` is the pharmacy's DEA, NPI or NCPDP number.
+"""
 
 from __future__ import annotations
 
@@ -19,28 +24,28 @@ from workers.portal.request_context import Visit
 from workers.portal.routing import page
 
 _CAUSES = {"R21": "The pharmacy was not registered.", "R21.submitter": "This sender was not allowed to report for it."}
-"""The causes that the program office repairs itself. The others are in the pharmacy's report."""
+"""The causes that the program office fixes itself, by validation check. The pharmacy's status report has the others."""
 
 
 @page("/admin/pharmacies/files/{file}", "administer")
 async def errors_of_file(visit: Visit) -> Response:
     """Show the open errors of one file, by pharmacy."""
-    return await _close(visit, only=visit.path["file"])
+    return await _close_errors(visit, only=visit.path["file"])
 
 
 @page("/admin/pharmacies/{number}/errors", "administer")
 async def errors_of_pharmacy(visit: Visit) -> Response:
     """Show the open errors of one number, by file. The number need not be registered."""
-    return await _close(visit, search=visit.path["number"])
+    return await _close_errors(visit, search=visit.path["number"])
 
 
 @page("/admin/pharmacies/{number}/nothing-dispensed", "administer")
 async def nothing_dispensed(visit: Visit) -> Response:
     """Record that a pharmacy dispensed nothing on the days that it skipped."""
     pharmacy = await visit.read_one("dispensers", ListedDispenser, visit.path["number"])
-    home = f"/admin/pharmacies/{pharmacy.number}"
+    pharmacy_path = f"/admin/pharmacies/{pharmacy.number}"
     if not pharmacy.gaps:
-        return visit.redirect(home, "This pharmacy has no skipped days.")
+        return visit.redirect(pharmacy_path, "This pharmacy has no skipped days.")
     gaps_by_error: dict[str, list[ListedGap]] = defaultdict(list)
     for gap in pharmacy.gaps:
         gaps_by_error[f"{gap.file} {gap.number}"].append(gap)
@@ -64,31 +69,35 @@ async def nothing_dispensed(visit: Visit) -> Response:
         initial={"errors": list(gaps_by_error)} if len(gaps_by_error) == 1 else {},
         is_dangerous=True,
     )
-    chosen = [gaps_by_error[key][0].model_dump(include={"file", "number"}) for key in form.values.get("errors") or ()]
+    chosen = []
+    for key in form.values.get("errors") or ():
+        first_gap = gaps_by_error[key][0]  # All gaps under one key have the same file and number.
+        chosen.append(first_gap.model_dump(include={"file", "number"}))
     if await form.send(DispenserErrorsClosed, errors=chosen, nothing_dispensed=True):
-        return visit.redirect(home, "We recorded that nothing was dispensed on those days.")
+        return visit.redirect(pharmacy_path, "We recorded that nothing was dispensed on those days.")
     return visit.render(
         "dispensers/nothing_dispensed.html",
         "Record that nothing was dispensed",
         form=form,
         pharmacy=pharmacy,
-        back=(pharmacy.name, home),
+        back=(pharmacy.name, pharmacy_path),
     )
 
 
-async def _close(visit: Visit, **which: str) -> Response:
+async def _close_errors(context: Visit, **filters: str) -> Response:
+    """Show the open errors that match the filters, and close those that the administrator selects."""
     try:
-        found = await visit.read_list("uncorrected_files", **which)
+        rows = await context.read_list("uncorrected_files", **filters)
     except Invalid:
         raise HTTPException(404) from None
-    files = {_make_key(item): item for item in found.items if isinstance(item, UncorrectedFile)}
+    files = {_make_key(item): item for item in rows.items if isinstance(item, UncorrectedFile)}
     form = Form(
-        visit,
+        context,
         Choice(
             "errors",
             "Errors to close",
-            options={key: _label(file) for key, file in files.items()},
-            hints={key: _hint(file) for key, file in files.items()},
+            options={key: _format_label(file) for key, file in files.items()},
+            hints={key: _format_hint(file) for key, file in files.items()},
             is_multiple=True,
             errors={"missing": "Choose the errors to close."},
         ),
@@ -104,28 +113,30 @@ async def _close(visit: Visit, **which: str) -> Response:
         is_dangerous=True,
     )
     if not files:
-        return visit.redirect("/admin/today", "These records are corrected or closed. Nothing is left to do.")
+        return context.redirect("/admin/today", "These records are corrected or closed. Nothing is left to do.")
     chosen = [files[key].model_dump(include={"file", "number", "problem"}) for key in form.values.get("errors") or ()]
     if await form.send(DispenserErrorsClosed, errors=chosen):
-        return visit.redirect("/admin/today", "The errors are closed. Nobody is reminded of them any more.")
-    return visit.render(
+        return context.redirect("/admin/today", "The errors are closed. Nobody is reminded of them any more.")
+    return context.render(
         "dispensers/errors.html",
         "Open errors",
         form=form,
-        pharmacy=await _only_pharmacy(visit, list(files.values())),
+        pharmacy=await _load_single_pharmacy(context, list(files.values())),
         files=files.values(),
-        has_more=found.next is not None,
+        has_more=rows.next is not None,
         back=("Pharmacies", "/admin/pharmacies"),
     )
 
 
-async def _only_pharmacy(visit: Visit, files: Sequence[UncorrectedFile]) -> ListedDispenser | None:
+async def _load_single_pharmacy(context: Visit, files: Sequence[UncorrectedFile]) -> ListedDispenser | None:
+    """Return the pharmacy if all the errors belong to the same registered one."""
     if files[0].dispenser is None or len({file.dispenser for file in files}) > 1:
         return None
-    return await visit.read_one("dispensers", ListedDispenser, files[0].dispenser)
+    return await context.read_one("dispensers", ListedDispenser, files[0].dispenser)
 
 
 def _make_key(file: UncorrectedFile) -> str:
+    """Return the value of the checkbox that selects these errors."""
     key = f"{file.file} {file.number}"
     return key if file.problem == "records" else f"{key} {file.problem}"
 
@@ -134,18 +145,23 @@ def _describe_gaps(gaps: Sequence[ListedGap]) -> str:
     return describe_periods((gap.missing_from, gap.missing_to) for gap in gaps)
 
 
-def _label(file: UncorrectedFile) -> str:
-    whose = file.name or (f"the number {file.number}" if file.number else "a pharmacy without a valid number")
+def _format_label(file: UncorrectedFile) -> str:
+    if file.name:
+        owner = file.name
+    elif file.number:
+        owner = f"the number {file.number}"
+    else:
+        owner = "a pharmacy without a valid number"
     if file.problem == "missing_days":
-        return f"Missing days of {whose}: {_describe_gaps(file.gaps)}"
+        return f"Missing days of {owner}: {_describe_gaps(file.gaps)}"
     if file.problem == "failed_file":
         return f"Failed file of {file.name or 'an unknown pharmacy'}"
-    return f"{counted(file.errors, 'record')} of {whose}"
+    return f"{counted(file.errors, 'record')} of {owner}"
 
 
-def _hint(file: UncorrectedFile) -> str:
+def _format_hint(file: UncorrectedFile) -> str:
     if file.problem == "missing_days":
         return f"Open since {wording.day(file.reported_on)}."
     name = file.file_name or file.transaction or "without a name"
-    sent = f"File {name} from {file.sender}, open since {wording.day(file.reported_on)}."
-    return " ".join([sent, *(_CAUSES[check] for check in file.checks if check in _CAUSES)])
+    origin = f"File {name} from {file.sender}, open since {wording.day(file.reported_on)}."
+    return " ".join([origin, *(_CAUSES[check] for check in file.checks if check in _CAUSES)])

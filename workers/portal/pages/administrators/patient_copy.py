@@ -1,4 +1,4 @@
-"""Administrators make the patient's own copy, with the list of who looked (rule 104)."""
+"""Let administrators produce the *patient's copy*: the report that a patient may request, with its access log (rule 104)."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ from workers.portal.request_context import Visit, result_of
 from workers.portal.routing import page
 
 _TITLE: Final = "Make a patient's own copy"
-_DOCUMENTS: Final = {
+_ID_TYPES: Final = {
     "drivers_license": "Driver's license",
     "state_id": "State ID card",
     "passport": "Passport",
@@ -30,33 +30,42 @@ _DOCUMENTS: Final = {
 
 @page("/admin/copy", "administer", file_bytes_max=lambda _: documents.BYTES_MAX)
 async def make_copy(visit: Visit) -> Response:
-    """Answer the form with the copy. The ID never leaves this request: only its hash is sent."""
-    again = visit.request.query_params.get("again")
+    """Search for the patient and show the copy. The scan of the ID is never stored: only its hash is sent.
+
+    ``?again=`` in the URL prefills the form from an earlier request.
+    """
+    earlier_request_id = visit.request.query_params.get("again")
     form = Form(
         visit,
         *PATIENT,
         Group("Add details or change the period", *DETAILS, *PERIOD, is_folded=True),
         Choice(
-            "kind", "Which ID did you check?", options=_DOCUMENTS, is_sent=False,
+            "kind",
+            "Which ID did you check?",
+            options=_ID_TYPES,
+            is_sent=False,
             errors={"missing": "Choose the ID that you checked."},
         ),
         File(
-            "document", "Scan or photo of the ID", bytes_max=documents.BYTES_MAX,
+            "document",
+            "Scan or photo of the ID",
+            bytes_max=documents.BYTES_MAX,
             hint="Only a fingerprint of the file is stored. Keep the file itself with the patient's request.",
             errors={"missing": "Choose the scan or photo of the ID."},
         ),
         button="Make the copy",
-        initial=values_of(await read_request(visit, again)) if again else None,
+        initial=values_of(await read_request(visit, earlier_request_id)) if earlier_request_id else None,
         errors={"too_old": "The search took too long. Send it again."},
-    )  # fmt: skip
+    )
     period = period_of(visit, form)
     if form.is_valid:
-        proof = {"kind": form.values["kind"], "sha256": sha256(form.values["document"].content).hexdigest()}
-        request_id = visit.new_id(repr((form.values, proof)))
+        identity_document = {"kind": form.values["kind"], "sha256": sha256(form.values["document"].content).hexdigest()}
+        # A double click gets the same ID, and a changed form gets a new one.
+        request_id = visit.new_id(repr((form.values, identity_document)))
         if answer := await form.send(
-            HistoryCopyRequested, request_id=request_id, identity_document=proof, period=period
+            HistoryCopyRequested, request_id=request_id, identity_document=identity_document, period=period
         ):
-            return _show(visit, answer)
+            return _show_copy(visit, answer)
     lead = "Check the patient's ID first. The copy has their prescriptions and who looked at them. Print it for the patient."
     return visit.render("form.html", _TITLE, form=form, lead=lead)
 
@@ -65,20 +74,24 @@ async def make_copy(visit: Visit) -> Response:
 async def choose_patient(visit: Visit) -> Response:
     """Ask which person is meant, or say why there is no copy."""
     request = await read_request(visit, visit.path["id"])
-    if not request.is_copy:  # a choice would give a report that is not for patients
+    if not request.is_copy:  # Choosing here would produce a report that is not meant for patients.
         return visit.redirect(f"/requests/{request.request_id}")
     form = choosing(visit, request)
     if answer := await form.send(HistoryPersonChosen, request_id=request.request_id):
-        return _show(visit, answer)
+        return _show_copy(visit, answer)
     if request.report_ids:
         return visit.redirect(f"/requests/{request.request_id}")
     return visit.render(
-        "patients/copy.html", "Which patient is it?" if request.persons else "No copy was made", request=request,
-        asked=asked_for(request), form=form, back=(_TITLE, "/admin/copy"),
-    )  # fmt: skip
+        "patients/copy.html",
+        "Which patient is it?" if request.persons else "No copy was made",
+        request=request,
+        asked=asked_for(request),
+        form=form,
+        back=(_TITLE, "/admin/copy"),
+    )
 
 
-def _show(visit: Visit, answer: Answer) -> Response:
-    """Return the copy. Without one, stay on these pages: a search from the others gives a report that is not for patients."""
-    opened = result_of(answer, HistoryAnswer)
-    return show_answer(visit, answer) if opened.report else visit.redirect(f"/admin/copy/{opened.request_id}")
+def _show_copy(context: Visit, answer: Answer) -> Response:
+    """Show the copy. If there is none, stay on these pages, because the regular search makes reports for clinicians."""
+    result = result_of(answer, HistoryAnswer)
+    return show_answer(context, answer) if result.report else context.redirect(f"/admin/copy/{result.request_id}")

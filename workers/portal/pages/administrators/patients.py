@@ -1,4 +1,10 @@
-"""Administrators compare patients' records, merge or separate them, and take such decisions back (rules 117 to 119)."""
+"""Let administrators merge or separate patients' records, and reverse those decisions (rules 117 to 119).
+
+A *proposal* has one of two kinds. A possible match (kind "merge") suggests that two patients are one person. A possible
+mix-up suggests that one patient's records belong to several people; to *tell apart* is to separate those records.
+``proposal.no`` is its number, ``persons`` are the people that it compares, and ``merges`` are earlier merges of their
+records.
+"""
 
 from __future__ import annotations
 
@@ -30,15 +36,17 @@ from workers.portal.request_context import Visit, result_of
 from workers.portal.routing import page
 
 _TITLE: Final = "Merge or separate patients"
-_KEY_DIGITS: Final = 32
-"""A longer id is that of a person who was told apart already."""
+_PATIENT_KEY_LENGTH: Final = 32
+"""The length of an ordinary patient ID. A longer ID belongs to a person who has already been separated."""
 
 
 class _Decision(NamedTuple):
     model: type[FromAdministrator]
     finding: str
+    """The conclusion that the administrator selects."""
     button: str
     notice: str
+    """The confirmation that is shown afterward."""
 
 
 _MERGED: Final = "The records are merged. From now on this patient has one history."
@@ -46,21 +54,29 @@ _TOLD_APART: Final = "The people are told apart. From now on each has a report o
 _DECISIONS: Final = {
     "merge": _Decision(PatientMerged, "They are one person", "Merge the records", _MERGED),
     "decline": _Decision(
-        PatientMergeDeclined, "They are two people", "Decline the merge",
+        PatientMergeDeclined,
+        "They are two people",
+        "Decline the merge",
         "The records stay separate. They are proposed again only if there is new evidence.",
     ),
     "merge_after_all": _Decision(PatientMerged, "They are one person after all", "Merge the records", _MERGED),
     "undo": _Decision(
-        PatientMergeUndone, "They are two people after all", "Undo the merge",
+        PatientMergeUndone,
+        "They are two people after all",
+        "Undo the merge",
         "The merge is undone. Each person has their own fills again.",
     ),
     "tell_apart": _Decision(PatientToldApart, "They are different people", "Tell them apart", _TOLD_APART),
     "close": _Decision(
-        PatientMergeDeclined, "It is one person", "Close the report",
+        PatientMergeDeclined,
+        "It is one person",
+        "Close the report",
         "The report is closed. These records count as one person.",
     ),
     "corrected": _Decision(
-        PatientMergeDeclined, "A pharmacy has corrected the fills", "Close as corrected",
+        PatientMergeDeclined,
+        "A pharmacy has corrected the fills",
+        "Close as corrected",
         "The report is closed. The remaining records count as one person.",
     ),
     "reopen": _Decision(
@@ -70,11 +86,13 @@ _DECISIONS: Final = {
         PatientToldApart, "They are different people after all", "Tell them apart", _TOLD_APART
     ),
     "rejoin": _Decision(
-        PatientRejoined, "It is one person after all", "Join the records again",
+        PatientRejoined,
+        "It is one person after all",
+        "Join the records again",
         "The records are joined again, and count as one person.",
     ),
     "moved": _Decision(PatientMerged, "One of them has moved", "Merge these records", _MERGED),
-}  # fmt: skip
+}
 """A decision that reverses another has a name of its own, so that a stale form cannot overrule a colleague."""
 _TOO_LATE: Final = "Your decision was not saved, because this proposal has changed. Check what it says now."
 _REFUSALS: Final = dict.fromkeys(("not_open", "not_merged", "not_closed"), _TOO_LATE) | {
@@ -92,8 +110,9 @@ _EVIDENCE: Final = {
 @page("/admin/patients", "administer")
 async def waiting(visit: Visit) -> Response:
     """List what waits for a decision, without names."""
-    mixes, pairs = await visit.read_list("mixed_patients"), await visit.read_list("duplicate_patients")
-    return visit.render("patients/waiting.html", _TITLE, mixes=mixes, pairs=pairs, evidence=_evidence)
+    mix_ups = await visit.read_list("mixed_patients")
+    matches = await visit.read_list("duplicate_patients")
+    return visit.render("patients/waiting.html", _TITLE, mixes=mix_ups, pairs=matches, evidence=_describe_evidence)
 
 
 @page("/admin/patients/decided", "administer")
@@ -101,28 +120,39 @@ async def decided(visit: Visit) -> Response:
     """List the latest decisions, or all proposals about one patient."""
     form = Form(visit, *PATIENT, button="Find decisions", name="find")
     if answer := await form.send(PatientProposalsListed):
-        found: object = result_of(answer, HistoryAnswer).proposals or ()
+        proposals: object = result_of(answer, HistoryAnswer).proposals or ()
     else:
-        found = await visit.read_list("decided_proposals")
+        proposals = await visit.read_list("decided_proposals")
     return visit.render(
-        "patients/decided.html", "Earlier decisions", form=form, found=found, is_search=answer is not None,
+        "patients/decided.html",
+        "Earlier decisions",
+        form=form,
+        found=proposals,
+        is_search=answer is not None,
         back=(_TITLE, "/admin/patients"),
-    )  # fmt: skip
+    )
 
 
 @page("/admin/patients/{no}", "administer")
 async def compare(visit: Visit) -> Response:
     """Show the records side by side, and offer the decisions that are possible now."""
-    proposal = await _read(visit)
-    here, possible, posted = f"/admin/patients/{proposal.no}", _possible(proposal), visit.posted.get("_form")
-    forms = {name: _form(visit, name, proposal) for name in _DECISIONS if name in possible or name == posted}
-    if form := forms.get(posted):
-        decision = _DECISIONS[posted]
-        if posted in possible:
-            if await form.send(decision.model, **_subject(decision.model, proposal, form)):
-                return visit.redirect(here, decision.notice)
+    proposal = await _load_proposal(visit)
+    proposal_path = f"/admin/patients/{proposal.no}"
+    possible_names = _list_possible_decisions(proposal)
+    posted_name = visit.posted.get("_form")
+    # The posted form is built even if its decision is no longer possible, so that it can show an error.
+    forms = {
+        name: _build_decision_form(visit, name, proposal)
+        for name in _DECISIONS
+        if name in possible_names or name == posted_name
+    }
+    if form := forms.get(posted_name):
+        decision = _DECISIONS[posted_name]
+        if posted_name in possible_names:
+            if await form.send(decision.model, **_identify_patients(decision.model, proposal, form)):
+                return visit.redirect(proposal_path, decision.notice)
         elif _is_second_click(visit, proposal, form):
-            return visit.redirect(here, "You have decided this already.")
+            return visit.redirect(proposal_path, "You have decided this already.")
         else:
             form.fail(_TOO_LATE)
     return visit.render(
@@ -130,82 +160,96 @@ async def compare(visit: Visit) -> Response:
         "Are they one person?" if proposal.kind == "merge" else "Does one report show two people?",
         proposal=proposal,
         facts=side_by_side(proposal),
-        evidence=_evidence,
-        reported=await _reported(visit, proposal),
+        evidence=_describe_evidence,
+        reported=await _load_reporting_requests(visit, proposal),
         choices=[(_DECISIONS[name].finding, form) for name, form in forms.items()],
         back=(_TITLE, "/admin/patients"),
     )
 
 
-async def _read(visit: Visit) -> Proposal:
-    no = visit.path["no"]
-    if no.isdecimal() and len(no) < 19:
-        for proposal in (await visit.read(PatientProposalsListed, HistoryAnswer, only=int(no))).proposals or ():
-            return proposal
+async def _load_proposal(context: Visit) -> Proposal:
+    number = context.path["no"]
+    if number.isdecimal() and len(number) < 19:  # It must fit into a 64-bit integer.
+        result = await context.read(PatientProposalsListed, HistoryAnswer, only=int(number))
+        if result.proposals:
+            return result.proposals[0]
     raise HTTPException(404)
 
 
-async def _reported(visit: Visit, proposal: Proposal) -> list[ListedRequest]:
+async def _load_reporting_requests(context: Visit, proposal: Proposal) -> list[ListedRequest]:
     """Return the requests in whose reports a user saw two people, oldest first."""
-    found = []
-    for fact in proposal.evidence:
-        if request_id := fact.partition("two persons in one report: request ")[2]:
+    requests = []
+    for evidence in proposal.evidence:
+        if request_id := evidence.partition("two persons in one report: request ")[2]:
             with suppress(HTTPException):
-                found.append(await read_request(visit, request_id))
-    return sorted(found, key=lambda request: request.no)
+                requests.append(await read_request(context, request_id))
+    return sorted(requests, key=lambda request: request.no)
 
 
-def _possible(proposal: Proposal) -> list[str]:
+def _list_possible_decisions(proposal: Proposal) -> list[str]:
+    """Return the keys of the decisions that the proposal's state allows."""
     if proposal.kind == "merge":
         by_state = {"open": ["merge", "decline"], "declined": ["merge_after_all"], "merged": ["undo"]}
         return by_state.get(proposal.state, [])
     if proposal.state == "told_apart":
-        can_merge = len(proposal.persons) > 2 and len({person.patient_id for person in proposal.persons} - {None}) > 1
-        return [*([] if proposal.merges else ["rejoin"]), *(["moved"] if can_merge else [])]
-    can_separate = len(proposal.persons) > 1 and not proposal.merges and len(proposal.patient_ids[0]) == _KEY_DIGITS
+        return _list_decisions_after_separation(proposal)
+    has_several_persons = len(proposal.persons) > 1
+    can_separate = has_several_persons and not proposal.merges and len(proposal.patient_ids[0]) == _PATIENT_KEY_LENGTH
     if proposal.state == "open":
-        # Closing joins records that still differ, so that must be a finding about the person.
-        return (
-            ["tell_apart", "close"]
-            if can_separate
-            else ["close", *(["corrected"] if len(proposal.persons) < 2 else [])]
-        )
-    return [*(["tell_apart_after_all"] if can_separate else []), *(["reopen"] if proposal.state == "declined" else [])]
+        if can_separate:
+            return ["tell_apart", "close"]
+        # Closing joins any records that still differ, so "corrected" is offered only once none do.
+        return ["close"] if has_several_persons else ["close", "corrected"]
+    decisions = ["tell_apart_after_all"] if can_separate else []
+    if proposal.state == "declined":
+        decisions.append("reopen")
+    return decisions
 
 
-def _form(visit: Visit, name: str, proposal: Proposal) -> Form:
-    hint, missing = "For example, what the pharmacy told you. It is stored.", "Say how you know."
+def _list_decisions_after_separation(proposal: Proposal) -> list[str]:
+    """Offer to rejoin all records, and, if there are more than two persons, to merge some of them."""
+    decisions = [] if proposal.merges else ["rejoin"]
+    mergeable_ids = {person.patient_id for person in proposal.persons} - {None}
+    if len(proposal.persons) > 2 and len(mergeable_ids) > 1:
+        decisions.append("moved")
+    return decisions
+
+
+def _build_decision_form(context: Visit, name: str, proposal: Proposal) -> Form:
+    hint = "For example, what the pharmacy told you. It is stored."
+    missing = "Say how you know."
     fields: list[Field] = [Text("reason", "How do you know?", hint=hint, rows=2, errors={"missing": missing})]
-    if name == "moved":  # chosen by ZIP code, because a new fill changes the order of the records
+    if name == "moved":  # Records are selected by ZIP code, because a new fill can change their order.
         options = {
-            person.zip[:5]: f"Record {no}, ZIP code {person.zip[:5]}"
-            for no, person in enumerate(proposal.persons, start=1)
+            person.zip[:5]: f"Record {position}, ZIP code {person.zip[:5]}"
+            for position, person in enumerate(proposal.persons, start=1)
             if person.patient_id
         }
         fields.insert(0, Choice("records", "Records of one person", options=options, is_multiple=True, is_sent=False))
-    return Form(visit, *fields, name=name, button=_DECISIONS[name].button, errors=_REFUSALS)
+    return Form(context, *fields, name=name, button=_DECISIONS[name].button, errors=_REFUSALS)
 
 
-def _subject(model: type[FromAdministrator], proposal: Proposal, form: Form) -> Mapping[str, Any]:
-    """Return the fields by which a decision names its patients. The browser never gets their ids."""
+def _identify_patients(model: type[FromAdministrator], proposal: Proposal, form: Form) -> Mapping[str, Any]:
+    """Return the fields by which a decision names its patients. The browser never gets their IDs."""
     if "proposal" in model.model_fields:
         return {"proposal": proposal.no}
     ids: Iterable[str | None] = proposal.patient_ids
-    if chosen := form.values.get("records"):
-        ids = dict.fromkeys(person.patient_id for person in proposal.persons if person.zip[:5] in chosen)
+    if chosen_zips := form.values.get("records"):
+        ids = dict.fromkeys(person.patient_id for person in proposal.persons if person.zip[:5] in chosen_zips)
     first, *others = ids
-    if chosen and not others:
+    if chosen_zips and not others:
         form.fail("Choose two or more records that are not merged yet.", "records")
     return {"patient_id": first, "same_as": others or None}
 
 
-def _is_second_click(visit: Visit, proposal: Proposal, form: Form) -> bool:
-    is_own = normalise_address(proposal.decided_by or "") == normalise_address(visit.user.address)
+def _is_second_click(context: Visit, proposal: Proposal, form: Form) -> bool:
+    """Return whether this user has just made the decision with the same reason, as in a double click."""
+    is_own = normalise_address(proposal.decided_by or "") == normalise_address(context.user.address)
     return is_own and proposal.reason == form.values["reason"]
 
 
-def _evidence(facts: Iterable[str]) -> str:
-    """Return why something was proposed. The details behind a colon are ids."""
-    kinds = dict.fromkeys(fact.partition(":")[0] for fact in sorted(facts, key=str.casefold))
+def _describe_evidence(evidence: Iterable[str]) -> str:
+    """Return why something was proposed. The details behind a colon are IDs."""
+    kinds = dict.fromkeys(text_with_ids.partition(":")[0] for text_with_ids in sorted(evidence, key=str.casefold))
     text = ", ".join(_EVIDENCE.get(kind, kind) for kind in kinds) or "merged without a proposal"
     return text[0].upper() + text[1:]

@@ -1,4 +1,9 @@
-"""Administrators keep the register of dispensers: they find, add, change, exempt and close them."""
+"""Let administrators maintain the register of dispensers: find, add, change, exempt and close them.
+
+A *dispenser* is a pharmacy or practice that must report what it dispenses. It is identified by a DEA, NPI or NCPDP
+number. Its *contacts* are email addresses that may report through the portal. A *sender* or *submitter* is the login of
+a system that may submit files for it; the portal's own login is one of them.
+"""
 
 from __future__ import annotations
 
@@ -49,13 +54,14 @@ _EXEMPTIONS: Final = {
     "sample": "Dispenses only samples",
 }
 _FIELD_BY_LENGTH: Final = {9: "dea", 10: "npi", 7: "ncpdp"}
+"""The length of a dispenser's number shows which type it is."""
 _NUMBER: Final = re.compile(r"[A-Z0-9]{7,10}")
 _EMAIL: Final = TypeAdapter[str](Email)
 
 
 @dataclass(frozen=True, kw_only=True)
-class _Addresses(Text):
-    """Several e-mail addresses, on separate lines or between commas."""
+class _AddressesField(Text):
+    """Several email addresses, on separate lines or between commas."""
 
     def read(self, posted: Posted) -> list[str] | None:
         """Return the addresses."""
@@ -74,13 +80,13 @@ class _Addresses(Text):
         return [(self.name, "\n".join(value))]
 
 
-def _number(name: str, label: str, advice: str) -> Text:
+def _build_number_field(name: str, label: str, advice: str) -> Text:
     taken = f"Another pharmacy has this {label}, or had it before. Search for it under Pharmacies."
     errors = dict.fromkeys(("not_valid", "too_short", "too_long"), advice) | {"number_taken": taken}
     return Text(name, label, is_optional=True, is_short=True, errors=errors)
 
 
-_PARTICULARS: Final[Sequence[Field | Group]] = (
+_DETAIL_FIELDS: Final[Sequence[Field | Group]] = (
     Text("name", "Name", errors={"missing": "Enter the name of the pharmacy or practice."}),
     Choice("dispenser_kind", "Type", options=_KINDS, errors={"missing": "Choose the type of dispenser."}),
     Choice(
@@ -92,9 +98,11 @@ _PARTICULARS: Final[Sequence[Field | Group]] = (
     ),
     Group(
         "Numbers (at least one)",
-        _number("dea", "DEA number", "Check the DEA number. It has 2 letters and 7 digits, like AB1234563."),
-        _number("npi", "NPI", "Check the NPI. It has 10 digits, like 1234567893."),
-        _number("ncpdp", "NCPDP number", "Check the NCPDP number. It has 7 digits, like 0700004."),
+        _build_number_field(
+            "dea", "DEA number", "Check the DEA number. It has 2 letters and 7 digits, like AB1234563."
+        ),
+        _build_number_field("npi", "NPI", "Check the NPI. It has 10 digits, like 1234567893."),
+        _build_number_field("ncpdp", "NCPDP number", "Check the NCPDP number. It has 7 digits, like 0700004."),
     ),
     Group(
         "Contacts",
@@ -107,7 +115,7 @@ _PARTICULARS: Final[Sequence[Field | Group]] = (
                 ("missing", "not_valid", "too_short"), "Enter an e-mail address, like name@example.org."
             ),
         ),
-        _Addresses(
+        _AddressesField(
             "further_contacts",
             "Further contacts",
             hint="One e-mail address on each line. Anyone you remove loses access at once.",
@@ -119,8 +127,8 @@ _PARTICULARS: Final[Sequence[Field | Group]] = (
 )
 
 
-def _checked_particulars(form: Form) -> dict[str, Any]:
-    """Ask for a number if none was typed. Return the fields that the message has in another form."""
+def _validate_details(form: Form) -> dict[str, Any]:
+    """Require at least one number. Return the message fields whose values differ from the form's."""
     if form.is_posted and not any(form.values[name] for name in _FIELD_BY_LENGTH.values()):
         form.fail("Enter a DEA number, an NPI or an NCPDP number.", "dea")
     facility = form.values.get("facility")
@@ -137,22 +145,24 @@ async def find_pharmacies(visit: Visit) -> Response:
     form = Form(visit, search, button="Search", name="search")
     state = visit.request.query_params.get("state")
     state = state if state in _STATES and not form.values.get("search") else "all"
-    found = await form.search("dispensers", state=None if state == "all" else state)
+    rows = await form.search("dispensers", state=None if state == "all" else state)
     return visit.render(
-        "dispensers/find.html", "Pharmacies", form=form, found=found, states=_STATES, state=state, kinds=_KINDS
+        "dispensers/find.html", "Pharmacies", form=form, found=rows, states=_STATES, state=state, kinds=_KINDS
     )
 
 
 @page("/admin/pharmacies/new", "administer")
 async def add_pharmacy(visit: Visit) -> Response:
-    """Register a dispenser. The form starts with the answers in a ticket, or the number and senders of refused records."""
+    """Register a dispenser. The form is prefilled from a help desk ticket, or from rejected records with its number."""
     number = visit.request.query_params.get("number", "")
-    refused = [file for file in await _files_of(visit, number) if file.dispenser is None]
-    waiting = [file.sender for file in refused]
-    known = [item.sender for item in (await visit.read_list("senders")).items if isinstance(item, ListedSender)]
-    portal = visit.site.publisher.user
-    options = {name: name for name in (*waiting, *known) if name != portal}
-    senders = Choice(
+    files = await _load_uncorrected_files(visit, number)
+    unregistered_files = [file for file in files if file.dispenser is None]
+    rejected_senders = [file.sender for file in unregistered_files]
+    sender_rows = await visit.read_list("senders")
+    existing_senders = [row.sender for row in sender_rows.items if isinstance(row, ListedSender)]
+    portal_login = visit.site.publisher.user
+    options = {name: name for name in (*rejected_senders, *existing_senders) if name != portal_login}
+    senders_field = Choice(
         "submitters",
         "Who else may send its reports",
         hint="Each is the login of a system that sends files. Its contacts can always report on this portal.",
@@ -160,21 +170,22 @@ async def add_pharmacy(visit: Visit) -> Response:
         is_multiple=True,
         is_optional=True,
     )
-    initial: dict[str, Any] = {"facility": "none", "submitters": waiting, _FIELD_BY_LENGTH.get(len(number), ""): number}
+    number_field = _FIELD_BY_LENGTH.get(len(number), "")
+    initial: dict[str, Any] = {"facility": "none", "submitters": rejected_senders, number_field: number}
     ticket = None
     if ticket_number := visit.request.query_params.get("ticket"):
         ticket = await visit.read_one("open_tickets", ListedTicket, ticket_number, acting="staff")
         initial |= read_registration_request(ticket)
-    form = Form(visit, *_PARTICULARS, *([senders] if options else []), button="Add pharmacy", initial=initial)
-    submitters = [portal, *(form.values.get("submitters") or ())]
-    if answer := await form.send(DispenserRegistered, **_checked_particulars(form), submitters=submitters, is_new=True):
+    form = Form(visit, *_DETAIL_FIELDS, *([senders_field] if options else []), button="Add pharmacy", initial=initial)
+    submitters = [portal_login, *(form.values.get("submitters") or ())]
+    if answer := await form.send(DispenserRegistered, **_validate_details(form), submitters=submitters, is_new=True):
         notice = "It is registered. Each contact gets an e-mail on how to report."
         return visit.redirect(f"/admin/pharmacies/{(answer.result or {})['dispenser']}", notice)
     return visit.render(
         "dispensers/new.html",
         "Add a pharmacy or practice",
         form=form,
-        refused=refused,
+        refused=unregistered_files,
         number=number,
         ticket=ticket,
         back=_BACK,
@@ -185,9 +196,9 @@ async def add_pharmacy(visit: Visit) -> Response:
 async def show_pharmacy(visit: Visit) -> Response:
     """Show all about one dispenser. A number that has only refused records leads to the form that registers it."""
     number = visit.path["number"]
-    files = await _files_of(visit, number)
+    files = await _load_uncorrected_files(visit, number)
     try:
-        pharmacy = await _pharmacy(visit)
+        pharmacy = await _load_pharmacy(visit)
     except HTTPException:
         if files:
             return visit.redirect(f"/admin/pharmacies/new?number={number}")
@@ -207,20 +218,21 @@ async def show_pharmacy(visit: Visit) -> Response:
 @page("/admin/pharmacies/{number}/change", "administer")
 async def change_pharmacy(visit: Visit) -> Response:
     """Change name, numbers and contacts, and undo a closing."""
-    pharmacy = await _pharmacy(visit)
+    pharmacy = await _load_pharmacy(visit)
     is_closed = pharmacy.closed_on is not None and pharmacy.closed_on <= visit.today
     label = "It is open again, and must report from today on" if is_closed else "It stays open: cancel its closing"
-    reopens = [Checkbox("reopens", label, is_optional=True)] if pharmacy.closed_on else []
-    first, *further = pharmacy.contacts or ("",)
+    reopen_fields = [Checkbox("reopens", label, is_optional=True)] if pharmacy.closed_on else []
+    main_contact, *additional_contacts = pharmacy.contacts or ("",)
     initial = dict(pharmacy) | {
         "facility": pharmacy.facility or "none",
-        "contact_email": first,
-        "further_contacts": further,
+        "contact_email": main_contact,
+        "further_contacts": additional_contacts,
         "reopens": "reopens" in visit.request.query_params,
         "shown_contacts": _join_addresses(pharmacy.contacts),
     }
+    # The form carries the contacts that it showed, so that a concurrent change can be detected.
     shown_contacts = Hidden("shown_contacts", is_optional=True, is_sent=False)
-    form = Form(visit, *reopens, *_PARTICULARS, shown_contacts, button="Save changes", initial=initial)
+    form = Form(visit, *reopen_fields, *_DETAIL_FIELDS, shown_contacts, button="Save changes", initial=initial)
     if form.is_posted and _has_outdated_contacts(form, pharmacy):
         form.fail(
             "The contacts were changed after you opened this page. It now shows them. Check them, and save again."
@@ -228,12 +240,14 @@ async def change_pharmacy(visit: Visit) -> Response:
         form.show(
             form.values | {name: initial[name] for name in ("contact_email", "further_contacts", "shown_contacts")}
         )
-    if await form.send(DispenserChanged, **_checked_particulars(form), dispenser=pharmacy.number):
+    if await form.send(DispenserChanged, **_validate_details(form), dispenser=pharmacy.number):
         number = form.values["dea"] or form.values["npi"] or form.values["ncpdp"]
         changed = await visit.read_one("dispensers", ListedDispenser, number)
-        return _done(visit, changed, "The changes are saved. A new contact gets an e-mail on how to report.")
+        return _redirect_to_pharmacy(
+            visit, changed, "The changes are saved. A new contact gets an e-mail on how to report."
+        )
     advice = "If you change the contacts, we email all previous contacts. Who may send its reports stays as it is."
-    return _ask(visit, pharmacy, form, "Change details", advice)
+    return _render_action_form(visit, pharmacy, form, "Change details", advice)
 
 
 def _has_outdated_contacts(form: Form, pharmacy: ListedDispenser) -> bool:
@@ -253,7 +267,7 @@ def _join_addresses(addresses: Sequence[str]) -> str:
 @page("/admin/pharmacies/{number}/exempt", "administer")
 async def exempt_pharmacy(visit: Visit) -> Response:
     """Declare an exemption. It begins with the first missing day, unless the administrator says otherwise."""
-    pharmacy = await _pharmacy(visit)
+    pharmacy = await _load_pharmacy(visit)
     form = Form(
         visit,
         Choice("exemption", "Reason", options=_EXEMPTIONS, errors={"missing": "Choose why it need not report."}),
@@ -272,66 +286,76 @@ async def exempt_pharmacy(visit: Visit) -> Response:
     if form.is_valid and not form.values["to_on"] and form.values["exemption"] == "temporarily_closed":
         form.fail("Enter the last day on which it is closed.", "to_on")
     if await form.send(DispenserExemptionDeclared, dispenser=pharmacy.number):
-        return _done(visit, pharmacy, "The exemption is recorded.")
+        return _redirect_to_pharmacy(visit, pharmacy, "The exemption is recorded.")
     advice = "While it is exempt, it owes no reports and gets no reminders. It can still report."
-    return _ask(visit, pharmacy, form, "Exempt or close temporarily", advice)
+    return _render_action_form(visit, pharmacy, form, "Exempt or close temporarily", advice)
 
 
 @page("/admin/pharmacies/{number}/end-exemption", "administer")
 async def end_exemption(visit: Visit) -> Response:
     """End the exemptions of a dispenser."""
-    pharmacy = await _pharmacy(visit)
+    pharmacy = await _load_pharmacy(visit)
     errors = {"missing": "Enter the last day of the exemption.", "no_exemption": "No exemption lasts beyond this day."}
-    day = Date("ended_on", "Last day of the exemption", hint="", errors=errors)
-    form = Form(visit, day, button="End exemption", initial={"ended_on": visit.today})
+    last_day_field = Date("ended_on", "Last day of the exemption", hint="", errors=errors)
+    form = Form(visit, last_day_field, button="End exemption", initial={"ended_on": visit.today})
     if await form.send(DispenserExemptionEnded, dispenser=pharmacy.number):
-        return _done(visit, pharmacy, f"It must report again after {wording.day(form.values['ended_on'])}.")
-    return _ask(visit, pharmacy, form, "End exemption", "It must report what it dispenses after this day.")
+        return _redirect_to_pharmacy(
+            visit, pharmacy, f"It must report again after {wording.day(form.values['ended_on'])}."
+        )
+    return _render_action_form(
+        visit, pharmacy, form, "End exemption", "It must report what it dispenses after this day."
+    )
 
 
 @page("/admin/pharmacies/{number}/close", "administer")
 async def close_pharmacy(visit: Visit) -> Response:
     """Record or correct the day on which a dispenser closes."""
-    pharmacy = await _pharmacy(visit)
+    pharmacy = await _load_pharmacy(visit)
     errors = {
         "missing": "Enter the last day on which it dispenses.",
         "in_the_future": "To stop asking for reports, enter today or an earlier day.",
     }
-    stops = Checkbox(
+    stop_reminders_field = Checkbox(
         "stops_reminders",
         "Stop asking for the missing reports",
         hint="Choose this if nobody is left to send them. Those fills stay missing from histories.",
         is_optional=True,
     )
-    day = Date("closed_on", "Last day of dispensing", hint="", errors=errors)
-    is_owing = pharmacy.missing_from is not None or pharmacy.stops_reminders
+    last_day_field = Date("closed_on", "Last day of dispensing", hint="", errors=errors)
+    has_missing_reports = pharmacy.missing_from is not None or pharmacy.stops_reminders
     form = Form(
-        visit, day, *([stops] if is_owing else []), button="Close pharmacy", initial=dict(pharmacy), is_dangerous=True
+        visit,
+        last_day_field,
+        *([stop_reminders_field] if has_missing_reports else []),
+        button="Close pharmacy",
+        initial=dict(pharmacy),
+        is_dangerous=True,
     )
     if await form.send(DispenserClosed, dispenser=pharmacy.number):
-        return _done(visit, pharmacy, "The closing is recorded.")
+        return _redirect_to_pharmacy(visit, pharmacy, "The closing is recorded.")
     advice = (
         "This is for a pharmacy that closes for good. For a break, go back and choose “Exempt or close temporarily”. "
         "It must report up to its last day. Its records are kept, and its contacts can still report."
     )
-    return _ask(visit, pharmacy, form, "Close pharmacy", advice)
+    return _render_action_form(visit, pharmacy, form, "Close pharmacy", advice)
 
 
-async def _pharmacy(visit: Visit) -> ListedDispenser:
-    return await visit.read_one("dispensers", ListedDispenser, visit.path["number"])
+async def _load_pharmacy(context: Visit) -> ListedDispenser:
+    return await context.read_one("dispensers", ListedDispenser, context.path["number"])
 
 
-async def _files_of(visit: Visit, number: str) -> Sequence[UncorrectedFile]:
+async def _load_uncorrected_files(context: Visit, number: str) -> Sequence[UncorrectedFile]:
+    """Return the files that have open errors under this dispenser number."""
     if not _NUMBER.fullmatch(number):
         return ()
-    found = await visit.read_list("uncorrected_files", search=number)
-    return [item for item in found.items if isinstance(item, UncorrectedFile)]
+    rows = await context.read_list("uncorrected_files", search=number)
+    return [item for item in rows.items if isinstance(item, UncorrectedFile)]
 
 
-def _ask(visit: Visit, pharmacy: ListedDispenser, form: Form, title: str, advice: str) -> Response:
+def _render_action_form(context: Visit, pharmacy: ListedDispenser, form: Form, title: str, advice: str) -> Response:
     back = (pharmacy.name, f"/admin/pharmacies/{pharmacy.number}")
-    return visit.render("dispensers/act.html", title, form=form, pharmacy=pharmacy, advice=advice, back=back)
+    return context.render("dispensers/act.html", title, form=form, pharmacy=pharmacy, advice=advice, back=back)
 
 
-def _done(visit: Visit, pharmacy: ListedDispenser, notice: str) -> Response:
-    return visit.redirect(f"/admin/pharmacies/{pharmacy.number}", notice)
+def _redirect_to_pharmacy(context: Visit, pharmacy: ListedDispenser, notice: str) -> Response:
+    return context.redirect(f"/admin/pharmacies/{pharmacy.number}", notice)

@@ -1,4 +1,4 @@
-"""Administrators find a registration, and take it from the documents to the decision on one page."""
+"""Let administrators find a registration (an application for an account), review its documents and decide it."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from workers.portal.request_context import Visit
 from workers.portal.routing import page
 from workers.server_common.guard import EMBEDDED, EMBEDDING
 
-_VIEWS: Final = {
+_FILTERS: Final = {
     "": (
         "Waiting for us",
         "No registration waits for a decision. Those that wait for the applicant are under “All open”.",
@@ -29,15 +29,15 @@ _VIEWS: Final = {
     "rejected": ("Rejected", "No registration has been rejected."),
     "all": ("All", "Nobody has registered yet."),
 }
-"""The label of each filter, and what it says when it is empty."""
+"""The label of each filter, and the text to show if it finds nothing."""
 _CHANGED: Final = "The applicant has just changed the details. Read them again before you approve."
-_LIST: Final = "/admin/registrations"
+_LIST_PATH: Final = "/admin/registrations"
 
 Act = tuple[Form, type[Message], dict[str, Any], str]
-"""A form, the kind and further fields of its message, and the notice after it."""
+"""An action: a form, its message class, additional message fields, and the confirmation to show afterward."""
 
 
-@page(_LIST, "administer")
+@page(_LIST_PATH, "administer")
 async def find(visit: Visit) -> Response:
     """List the registrations that wait, or search all of them."""
     form = Form(
@@ -45,27 +45,41 @@ async def find(visit: Visit) -> Response:
     )
     search = " ".join((form.values.get("search") or "").split())[:200]
     state = visit.request.query_params.get("state", "")
-    state = "all" if search else state if state in _VIEWS else ""
-    found = await visit.read_list("registrations", state=state or None, search=search or None)
-    empty = "No registration matches. Try a part of the last name." if search else _VIEWS[state][1]
-    facts = {"form": form, "found": found, "views": _VIEWS, "state": state, "empty": empty}
-    return visit.render("registration/admin_list.html", "Registrations", **facts)
+    if search:
+        state = "all"
+    elif state not in _FILTERS:
+        state = ""
+    registrations = await visit.read_list("registrations", state=state or None, search=search or None)
+    _label, empty_text = _FILTERS[state]
+    if search:
+        empty_text = "No registration matches. Try a part of the last name."
+    return visit.render(
+        "registration/admin_list.html",
+        "Registrations",
+        form=form,
+        found=registrations,
+        views=_FILTERS,
+        state=state,
+        empty=empty_text,
+    )
 
 
-@page(_LIST + "/{reference}", "administer", file_bytes_max=lambda _: documents.BYTES_MAX)
+@page(_LIST_PATH + "/{reference}", "administer", file_bytes_max=lambda _: documents.BYTES_MAX)
 async def decide(visit: Visit) -> Response:
     """Show a registration with all that can be done about it."""
     registration = await visit.read_one("registrations", ListedRegistration, visit.path["reference"])
     upload = parts.upload_form(visit, registration, "Add document")
     if await parts.is_uploaded(visit, upload, registration):
         return visit.redirect(visit.request.url.path, "The document is added. Now accept it, or report a problem.")
-    anchors = {held.document_id: f"document-{no}" for no, held in enumerate(registration.documents, 1)}
-    acts = [*_decisions(visit, registration), *verdicts(visit, registration.documents, "applicant")]
-    for form, kind, fields, notice in acts:
-        if await form.send(kind, registration_id=registration.registration_id, **fields):
-            place = f"#{anchors[fields['document_id']]}" if "document_id" in fields else ""
-            return visit.redirect(visit.request.url.path + place, notice)
-    forms = {form.name: form for form, *_ in acts}
+    anchors = {
+        uploaded.document_id: f"document-{position}" for position, uploaded in enumerate(registration.documents, 1)
+    }
+    actions = [*_build_decision_actions(visit, registration), *verdicts(visit, registration.documents, "applicant")]
+    for form, message_class, fields, notice in actions:
+        if await form.send(message_class, registration_id=registration.registration_id, **fields):
+            fragment = f"#{anchors[fields['document_id']]}" if "document_id" in fields else ""
+            return visit.redirect(visit.request.url.path + fragment, notice)
+    forms = {form.name: form for form, *_ in actions}
     response = visit.render(
         "registration/admin_one.html",
         f"Registration of {registration.form.first_name} {registration.form.last_name}",
@@ -75,22 +89,24 @@ async def decide(visit: Visit) -> Response:
         upload=upload,
         anchors=anchors,
         parts=parts,
-        back=("Registrations", _LIST),
+        back=("Registrations", _LIST_PATH),
     )
-    response.headers.update(EMBEDDING)
+    response.headers.update(EMBEDDING)  # These headers let the page show the documents' previews.
     return response
 
 
-def _decisions(visit: Visit, registration: ListedRegistration) -> list[Act]:
+def _build_decision_actions(context: Visit, registration: ListedRegistration) -> list[Act]:
+    """Return the actions that approve, question, reject or authorize a registration."""
     checks: list[Field] = [Checkbox("checked", "I have verified this person’s identity and eligibility", is_sent=False)]
-    if any(one.code == "closed_account" for one in registration.warnings or ()):
+    if any(warning.code == "closed_account" for warning in registration.warnings or ()):
         checks.append(Checkbox("numbers_confirmed", "The numbers of the closed account belong to this person"))
+    # These agencies list the applicant's address, but the form names none of them, so the administrator must pick one.
     if listed_by := registration.listed_by:
         hint = "If it is not listed here, ask the applicant a question, or reject."
         options = {agency: agency for agency in listed_by}
         checks.insert(0, Choice("agency_confirmed", "Applicant’s agency", options=options, hint=hint))
     approve = Form(
-        visit,
+        context,
         Hidden("form_version"),
         *checks,
         name="approve",
@@ -100,18 +116,24 @@ def _decisions(visit: Visit, registration: ListedRegistration) -> list[Act]:
     )
     if approve.is_posted and approve.values["form_version"] != registration.form_version:
         # The page shows the new details now, so it asks for the confirmations again.
-        approve.errors, approve.typed = {"": _CHANGED}, ImmutableMultiDict(form_version=registration.form_version)
-    told = "We send this text to the applicant by e-mail."
-    ask = Form(visit, Text("question", "Your question", hint=told, rows=3), name="ask", button="Send question")
-    reason = Text("reason", "Reason", hint=f"{told} A rejection cannot be undone.", rows=3)
-    reject = Form(visit, reason, name="reject", button="Reject registration", is_dangerous=True)
-    decided = ApprovalAdministratorDecided
+        approve.errors = {"": _CHANGED}
+        approve.typed = ImmutableMultiDict(form_version=registration.form_version)
+    email_hint = "We send this text to the applicant by e-mail."
+    ask = Form(context, Text("question", "Your question", hint=email_hint, rows=3), name="ask", button="Send question")
+    reason = Text("reason", "Reason", hint=f"{email_hint} A rejection cannot be undone.", rows=3)
+    reject = Form(context, reason, name="reject", button="Reject registration", is_dangerous=True)
+    decision_message = ApprovalAdministratorDecided
     return [
-        (approve, decided, {"decision": "approve"}, "Approved. The account is open, and its user gets an e-mail."),
-        (ask, decided, {"decision": "want_information"}, "The applicant gets your question by e-mail."),
-        (reject, decided, {"decision": "reject"}, "Rejected. The applicant gets your reason by e-mail."),
         (
-            Form(visit, name="authorize"),
+            approve,
+            decision_message,
+            {"decision": "approve"},
+            "Approved. The account is open, and its user gets an e-mail.",
+        ),
+        (ask, decision_message, {"decision": "want_information"}, "The applicant gets your question by e-mail."),
+        (reject, decision_message, {"decision": "reject"}, "Rejected. The applicant gets your reason by e-mail."),
+        (
+            Form(context, name="authorize"),
             ApprovalAdminAuthorised,
             {},
             "Authorized. The registration can be approved now.",
@@ -120,8 +142,8 @@ def _decisions(visit: Visit, registration: ListedRegistration) -> list[Act]:
 
 
 def verdicts(visit: Visit, judged: Iterable[ListedDocument], whose: str) -> list[Act]:
-    """Return the forms that accept each document, or ask the applicant or user for a new one."""
-    acts: list[Act] = []
+    """Return the actions that accept each document or request a new one. ``whose`` is "applicant" or "user"."""
+    actions: list[Act] = []
     problems = Choice(
         "deficiencies",
         "What is wrong?",
@@ -129,34 +151,33 @@ def verdicts(visit: Visit, judged: Iterable[ListedDocument], whose: str) -> list
         is_multiple=True,
         errors={"missing": "Choose what is wrong with the document."},
     )
-    for one in judged:
-        about = {"document_id": one.document_id}
-        accept = Form(visit, name=f"accept-{one.document_id}")
-        refuse = Form(visit, problems, name=f"refuse-{one.document_id}", button="Ask for a new one")
-        acts += [
-            (accept, ApprovalDocumentJudged, about | {"verdict": "accepted"}, "The document is accepted."),
+    for uploaded in judged:
+        ids = {"document_id": uploaded.document_id}
+        accept = Form(visit, name=f"accept-{uploaded.document_id}")
+        refuse = Form(visit, problems, name=f"refuse-{uploaded.document_id}", button="Ask for a new one")
+        actions += [
+            (accept, ApprovalDocumentJudged, ids | {"verdict": "accepted"}, "The document is accepted."),
             (
                 refuse,
                 ApprovalDocumentJudged,
-                about | {"verdict": "deficient"},
+                ids | {"verdict": "deficient"},
                 f"The {whose} is asked for a new document.",
             ),
         ]
-    return acts
+    return actions
 
 
-@page(_LIST + "/{reference}/documents/{document}", "administer")
+@page(_LIST_PATH + "/{reference}/documents/{document}", "administer")
 async def document(visit: Visit) -> Response:
     """Return a document of a registration in any state."""
-    return await parts.download(
-        visit, await visit.read_one("registrations", ListedRegistration, visit.path["reference"])
-    )
+    registration = await visit.read_one("registrations", ListedRegistration, visit.path["reference"])
+    return await parts.download(visit, registration)
 
 
-@page(_LIST + "/{reference}/documents/{document}/preview", "administer")
-async def _preview(visit: Visit) -> Response:
+@page(_LIST_PATH + "/{reference}/documents/{document}/preview", "administer")
+async def _preview(context: Visit) -> Response:
     """Return a document for the registration's page. Only a file that begins like a PDF, JPEG or PNG is shown."""
-    response = await document(visit)
+    response = await document(context)
     if response.media_type in documents.EXTENSIONS:
         disposition = response.headers["Content-Disposition"].replace("attachment", "inline", 1)
         response.headers.update(EMBEDDED | {"Content-Disposition": disposition})

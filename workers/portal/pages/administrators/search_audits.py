@@ -1,4 +1,8 @@
-"""Audit the searches of one user, or those for one patient, and print them for a referral."""
+"""Let administrators audit the searches by one user, or those for one patient, and print them for a referral.
+
+An audit may start from a complaint about misuse, whose reference is then in ``?case=``. A *delegate* searches on behalf
+of a supervising prescriber.
+"""
 
 from __future__ import annotations
 
@@ -22,9 +26,9 @@ from workers.portal.pages.clinicians.search import PATIENT
 from workers.portal.request_context import Visit, result_of
 from workers.portal.routing import page
 
-_USUAL_PERIOD: Final = timedelta(days=365)
-_CASE: Final = re.compile(r"C[0-9-]{4,20}")
-_ACTS: Final = {
+_DEFAULT_PERIOD: Final = timedelta(days=365)
+_COMPLAINT_REFERENCE: Final = re.compile(r"C[0-9-]{4,20}")
+_ACTION_LABELS: Final = {
     "search": "Search",
     "activity": "List of fills",
     "copy": "Patient's own copy",
@@ -73,9 +77,14 @@ async def find_user(visit: Visit) -> Response:
     missing = {"missing": "Enter a name, an e-mail address or a number."}
     search = Text("search", "Name, e-mail address or number", hint="Part of a name is enough.", errors=missing)
     form = Form(visit, search, button="Find the user", name="search")
-    found = await form.search("accounts") if form.is_valid else None
+    accounts = await form.search("accounts") if form.is_valid else None
     return visit.render(
-        "searches/users.html", "Searches by one user", form=form, found=found, case=_case(visit), back=_back(visit)
+        "searches/users.html",
+        "Searches by one user",
+        form=form,
+        found=accounts,
+        case=_get_complaint_reference(visit),
+        back=_build_back_link(visit),
     )
 
 
@@ -87,43 +96,56 @@ async def user_searches(visit: Visit) -> Response:
         paragraphs = ["Another administrator must do it. Your own searches are under “Earlier requests”."]
         link = ("Earlier requests", "/requests")
         return visit.render(
-            "message.html", "You cannot audit yourself", paragraphs=paragraphs, link=link, back=_back(visit)
+            "message.html", "You cannot audit yourself", paragraphs=paragraphs, link=link, back=_build_back_link(visit)
         )
-    who = await _user(visit, account_id)
-    form = _form(visit)
-    if answer := await form.send(HistoryUserAudited, account_id=account_id, before=_before(visit)):
-        return _show(visit, "Searches by one user", answer, user_audited=who, account_id=account_id)
-    lead = f"See the searches by this user, and those that delegates made for them: {who}."
-    return visit.render("form.html", "Searches by one user", form=form, lead=lead, back=_back(visit))
+    user_description = await _describe_user(visit, account_id)
+    form = _build_audit_form(visit)
+    if answer := await form.send(HistoryUserAudited, account_id=account_id, before=_get_page_cursor(visit)):
+        return _render_audit(
+            visit, "Searches by one user", answer, user_audited=user_description, account_id=account_id
+        )
+    lead = f"See the searches by this user, and those that delegates made for them: {user_description}."
+    return visit.render("form.html", "Searches by one user", form=form, lead=lead, back=_build_back_link(visit))
 
 
 @page("/admin/searches/patient", "administer")
 async def patient_searches(visit: Visit) -> Response:
-    """Ask for patient, period and reason, and show who looked. The buttons of a choice post the form again with a ``person``."""
-    form = _form(visit, *PATIENT)
+    """Ask for a patient, a period and a reason, and show who accessed the patient's records.
+
+    If several patients match, each has a button that posts the form again with its ID in ``person``, or with "none".
+    """
+    form = _build_audit_form(visit, *PATIENT)
     person = visit.posted.get("person")
-    patient_ids = [] if person == "none" else [person] if person else None
-    if answer := await form.send(HistoryPatientAudited, patient_ids=patient_ids, before=_before(visit)):
+    patient_ids: list[str] | None = None  # No choice has been made yet.
+    if person == "none":
+        patient_ids = []
+    elif person:
+        patient_ids = [person]
+    if answer := await form.send(HistoryPatientAudited, patient_ids=patient_ids, before=_get_page_cursor(visit)):
+        # The result page posts these inputs again to choose a patient or to get the next page.
         typed = dict(visit.posted.without_secrets("_token", "_form", "_id", "_list", "_after", "person"))
-        return _show(visit, "Who looked at one patient", answer, asked=form.message_fields()["patient"], typed=typed)
+        return _render_audit(
+            visit, "Who looked at one patient", answer, asked=form.message_fields()["patient"], typed=typed
+        )
     lead = "See who got this patient's records, and who searched for the name."
-    return visit.render("form.html", "Who looked at one patient", form=form, lead=lead, back=_back(visit))
+    return visit.render("form.html", "Who looked at one patient", form=form, lead=lead, back=_build_back_link(visit))
 
 
-def _form(visit: Visit, *fields: Field) -> Form:
-    case = _case(visit)
-    last_day = {
+def _build_audit_form(context: Visit, *fields: Field) -> Form:
+    """Return a form with these fields, followed by the period and the reason."""
+    case = _get_complaint_reference(context)
+    last_day_errors = {
         "missing": "Enter the last day.",
         "not_valid": "The last day cannot be before the first.",
         "period_not_possible": "The last day cannot be in the future.",
     }
     form = Form(
-        visit,
+        context,
         *fields,
         Group(
             "When the searches were made",
             Date("period.from_on", "First day", hint="", errors={"missing": "Enter the first day."}),
-            Date("period.to_on", "Last day", hint="", errors=last_day),
+            Date("period.to_on", "Last day", hint="", errors=last_day_errors),
         ),
         Text(
             "reason",
@@ -135,37 +157,38 @@ def _form(visit: Visit, *fields: Field) -> Form:
         button="Show the searches",
         name="search",
         initial={
-            "period.from_on": visit.today - _USUAL_PERIOD,
-            "period.to_on": visit.today,
+            "period.from_on": context.today - _DEFAULT_PERIOD,
+            "period.to_on": context.today,
             "reason": f"Report of misuse {case}" if case else None,
         },
         errors={"own_account": "This was your own account. Another administrator must audit it."},
     )
-    first, last = form.values.get("period.from_on"), form.values.get("period.to_on")
-    if first and last and last < first:
-        form.fail(last_day["not_valid"], "period.to_on")
+    first_day = form.values.get("period.from_on")
+    last_day = form.values.get("period.to_on")
+    if first_day and last_day and last_day < first_day:
+        form.fail(last_day_errors["not_valid"], "period.to_on")
     return form
 
 
-def _case(visit: Visit) -> str:
-    """Return the reference of the misconduct case whose page led here, if one did."""
-    reference = visit.request.query_params.get("case", "")
-    return reference if _CASE.fullmatch(reference) else ""
+def _get_complaint_reference(context: Visit) -> str:
+    """Return the reference of the complaint whose page linked here, or an empty string."""
+    reference = context.request.query_params.get("case", "")
+    return reference if _COMPLAINT_REFERENCE.fullmatch(reference) else ""
 
 
-def _back(visit: Visit) -> tuple[str, str]:
-    case = _case(visit)
+def _build_back_link(context: Visit) -> tuple[str, str]:
+    case = _get_complaint_reference(context)
     return (f"Back to report {case}", f"/admin/conduct/{case}") if case else ("Who looked", "/admin/searches")
 
 
-def _before(visit: Visit) -> str | None:
-    return visit.posted.get("_after") or None
+def _get_page_cursor(context: Visit) -> str | None:
+    return context.posted.get("_after") or None
 
 
-async def _user(visit: Visit, account_id: str) -> str:
-    """Return who has this id. A refused stranger has no account, and is recorded under the number that was sent."""
+async def _describe_user(context: Visit, account_id: str) -> str:
+    """Return a user's name, role and email. A rejected search without an account is logged under the number that it sent."""
     try:
-        account = await visit.read_one("accounts", ListedAccount, account_id)
+        account = await context.read_one("accounts", ListedAccount, account_id)
     except HTTPException:
         if not re.fullmatch(r"[A-Za-z0-9][\w.:-]{0,63}", account_id, re.ASCII):
             raise
@@ -173,25 +196,31 @@ async def _user(visit: Visit, account_id: str) -> str:
     return f"{account.first_name} {account.last_name}, {role_title(account.role)}, {account.email}"
 
 
-def _show(visit: Visit, title: str, answer: Answer, **facts: Any) -> Response:
-    opened = result_of(answer, HistoryAnswer)
-    is_choosing = opened.outcome == "choose"
-    return visit.render(
+def _render_audit(context: Visit, title: str, answer: Answer, **variables: Any) -> Response:
+    result = result_of(answer, HistoryAnswer)
+    is_choosing = result.outcome == "choose"
+    return context.render(
         "searches/choose.html" if is_choosing else "searches/audit.html",
         "Which patient is it?" if is_choosing else title,
-        audit=opened.audit,
-        warning=opened.text,
+        audit=result.audit,
+        warning=result.text,
         is_choosing=is_choosing,
-        is_continued=bool(_before(visit)),
-        what_happened=_what_happened,
+        is_continued=bool(_get_page_cursor(context)),
+        what_happened=_describe_search,
         words=words,
-        case=_case(visit),
-        back=_back(visit),
-        **facts,
+        case=_get_complaint_reference(context),
+        back=_build_back_link(context),
+        **variables,
     )
 
 
-def _what_happened(search: AuditedSearch) -> str:
-    outcome = search.outcome or ""
-    result = REFUSALS.get(outcome) if search.act == "refused" else outcome and STATES[outcome][0].lower()
-    return f"{_ACTS[search.act]}: {result}" if result else _ACTS[search.act]
+def _describe_search(search: AuditedSearch) -> str:
+    """Describe an audit entry. Its outcome is the code of a rejection, or else the state of the request."""
+    action = _ACTION_LABELS[search.act]
+    if not search.outcome:
+        return action
+    if search.act == "refused":
+        reason = REFUSALS.get(search.outcome)
+        return f"{action}: {reason}" if reason else action
+    state_label, _tone = STATES[search.outcome]
+    return f"{action}: {state_label.lower()}"

@@ -1,4 +1,7 @@
-"""Administrators decide who may send a dispenser's reports, and who gets a sender's reports."""
+"""Let administrators decide who may submit files for a pharmacy, and who gets the status reports on a sender's files.
+
+A *sender* is the SFTP or API login of a system that submits files, such as a pharmacy chain or a software vendor.
+"""
 
 from __future__ import annotations
 
@@ -16,34 +19,38 @@ from workers.portal.routing import page
 async def choose_senders(visit: Visit) -> Response:
     """Allow or stop one sender at a time, so that a page that is out of date changes no other."""
     pharmacy = await visit.read_one("dispensers", ListedDispenser, visit.path["number"])
-    home = f"/admin/pharmacies/{pharmacy.number}"
+    pharmacy_path = f"/admin/pharmacies/{pharmacy.number}"
     errors = {
         "missing": "Enter the name of the login.",
         "sender_unknown": "No login has this name. Check it, or ask your operator to add it.",
     }
-    login = Text(
+    login_field = Text(
         "sender", "Name of the login", hint="As it signs in for SFTP or the API.", is_short=True, errors=errors
     )
-    typed = Form(visit, login, button="Allow this login", name="login")
-    allow, stop = (Form(visit, Hidden("sender"), name=name) for name in ("allow", "stop"))
-    for form in (typed, allow, stop):
-        if await form.send(DispenserSenderDecided, dispenser=pharmacy.number, is_allowed=form is not stop):
-            notice = "This sender’s reports are refused from now on." if form is stop else "This sender may now report."
-            return visit.redirect(f"{home}/senders", notice)
-    known = [item.sender for item in (await visit.read_list("senders")).items if isinstance(item, ListedSender)]
+    login_form = Form(visit, login_field, button="Allow this login", name="login")
+    allow_form = Form(visit, Hidden("sender"), name="allow")
+    stop_form = Form(visit, Hidden("sender"), name="stop")
+    for form in (login_form, allow_form, stop_form):
+        if await form.send(DispenserSenderDecided, dispenser=pharmacy.number, is_allowed=form is not stop_form):
+            notice = (
+                "This sender’s reports are refused from now on." if form is stop_form else "This sender may now report."
+            )
+            return visit.redirect(f"{pharmacy_path}/senders", notice)
+    sender_rows = await visit.read_list("senders")
+    existing_senders = [row.sender for row in sender_rows.items if isinstance(row, ListedSender)]
     return visit.render(
         "dispensers/senders.html",
         "Who may send its reports",
-        form=typed,
+        form=login_form,
         pharmacy=pharmacy,
-        senders=sorted({*known, *pharmacy.submitters}),
-        back=(pharmacy.name, home),
+        senders=sorted({*existing_senders, *pharmacy.submitters}),
+        back=(pharmacy.name, pharmacy_path),
     )
 
 
 @page("/admin/pharmacies/senders/{sender:path}", "administer")
 async def sender_contact(visit: Visit) -> Response:
-    """Name who gets the reports on a sender's files that would reach nobody."""
+    """Set or remove the address that gets a sender's file status reports when no pharmacy contact would."""
     sender = await visit.read_one("senders", ListedSender, visit.path["sender"])
     errors = dict.fromkeys(("missing", "not_valid", "too_short"), "Enter an e-mail address, like name@example.org.")
     address = Text("contact_email", "E-mail address", type="email", errors=errors)

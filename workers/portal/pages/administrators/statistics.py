@@ -1,4 +1,4 @@
-"""The figures of the last quarters, for administrators (rule 128)."""
+"""Show administrators the program's statistics for recent quarters (rule 128). A *measure* is one statistic."""
 
 from __future__ import annotations
 
@@ -14,16 +14,17 @@ from workers.portal.trends import build_trend, figure_text
 @page("/admin/figures", "administer")
 async def figures(visit: Visit) -> Response:
     """Show each measure as a chart and in a table, and when each quarter was computed."""
-    listed = await visit.read_one("figures", ListedFigures)
-    has_figures = any(quarter.all for quarter in listed.quarters)
-    trends = [build_trend(measure, listed.quarters) for measure in listed.measures] if has_figures else []
-    return visit.render("figures.html", "Figures", listed=listed, trends=trends, figure_text=figure_text)
+    statistics = await visit.read_one("figures", ListedFigures)
+    has_figures = any(quarter.all for quarter in statistics.quarters)  # ``all`` has the values for all patients.
+    trends = [build_trend(measure, statistics.quarters) for measure in statistics.measures] if has_figures else []
+    return visit.render("figures.html", "Figures", listed=statistics, trends=trends, figure_text=figure_text)
 
 
 @page("/admin/figures/{quarter}", "administer")
 async def download(visit: Visit) -> Response:
     """Return a quarter's figures as CSV."""
-    for quarter in (await visit.read_one("figures", ListedFigures)).quarters:
+    statistics = await visit.read_one("figures", ListedFigures)
+    for quarter in statistics.quarters:
         if quarter.quarter == visit.path["quarter"] and quarter.csv is not None:
             disposition = f'attachment; filename="measures-{quarter.quarter}.csv"'
             return Response(quarter.csv, media_type="text/csv", headers={"Content-Disposition": disposition})

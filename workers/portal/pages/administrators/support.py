@@ -1,4 +1,8 @@
-"""The queue of the help desk, and the page on which staff work on a ticket."""
+"""Show the help desk's ticket queue, and the page on which staff work on a ticket.
+
+A ``Step`` is one action on a ticket, with its message class and form. A ticket's ``next_acts`` names the steps that its
+state allows. ``acting="staff"`` makes a query as support staff, who see all tickets, and not as a requester.
+"""
 
 from __future__ import annotations
 
@@ -25,21 +29,22 @@ from workers.portal.routing import page
 from workers.portal.steps import Step, Steps
 
 _QUEUES: Final = {"open": "Open", "urgent": "Critical and high", "resolved": "Resolved", "closed": "Closed"}
-_TARGETS: Final = {"vendor": "The system's vendor", "state_bureau": "The state's IT bureau"}
-_PUBLIC, _INTERNAL = "The requester will read this.", "Only staff can read this."
-_SAME: Final = {"same_category": "The ticket has this priority already."}
+_ESCALATION_TARGETS: Final = {"vendor": "The system's vendor", "state_bureau": "The state's IT bureau"}
+_PUBLIC_HINT: Final = "The requester will read this."
+_INTERNAL_HINT: Final = "Only staff can read this."
+_SAME_PRIORITY_ERROR: Final = {"same_category": "The ticket has this priority already."}
 _STEPS: Final = {
     "answered": Step(
         TicketAnswered,
         "Answer",
-        (Text("answer", "Your answer", rows=5, hint=_PUBLIC),),
+        (Text("answer", "Your answer", rows=5, hint=_PUBLIC_HINT),),
         button="Send answer",
         notice="Your answer is saved. The requester gets an e-mail within ten minutes.",
     ),
     "resolved": Step(
         TicketResolved,
         "Resolve",
-        (Text("resolution", "How was it solved?", rows=4, hint=_PUBLIC),),
+        (Text("resolution", "How was it solved?", rows=4, hint=_PUBLIC_HINT),),
         button="Resolve ticket",
         notice="The ticket is resolved. It opens again if the requester replies.",
     ),
@@ -47,8 +52,13 @@ _STEPS: Final = {
         TicketEscalated,
         "Escalate",
         (
-            Choice("target", "Who takes it over?", options=_TARGETS, hint="Contact them yourself. They get no e-mail."),
-            Text("reason", "Why is it escalated?", rows=3, hint=_INTERNAL),
+            Choice(
+                "target",
+                "Who takes it over?",
+                options=_ESCALATION_TARGETS,
+                hint="Contact them yourself. They get no e-mail.",
+            ),
+            Text("reason", "Why is it escalated?", rows=3, hint=_INTERNAL_HINT),
         ),
         button="Escalate ticket",
         notice="The escalation is recorded, and the requester will be told. Now contact those who take it over.",
@@ -57,8 +67,8 @@ _STEPS: Final = {
         TicketRecategorised,
         "Change the priority",
         (
-            Choice("category", "New priority", options=CATEGORIES, hints=CATEGORY_HINTS, errors=_SAME),
-            Text("reason", "Why does it change?", rows=3, hint=_INTERNAL),
+            Choice("category", "New priority", options=CATEGORIES, hints=CATEGORY_HINTS, errors=_SAME_PRIORITY_ERROR),
+            Text("reason", "Why does it change?", rows=3, hint=_INTERNAL_HINT),
         ),
         button="Save priority",
         notice="The priority is changed. Its deadlines begin now.",
@@ -73,14 +83,14 @@ _STEPS: Final = {
     "closed": Step(
         TicketClosed,
         "Close",
-        (Text("reason", "Closing remark", rows=3, hint=f"{_PUBLIC} They can no longer reply.", is_optional=True),),
+        (Text("reason", "Closing remark", rows=3, hint=f"{_PUBLIC_HINT} They can no longer reply.", is_optional=True),),
         button="Close ticket",
         notice="The ticket is closed.",
     ),
     "reopened": Step(
         TicketReopened,
         "Reopen",
-        (Text("reason", "Why is it reopened?", rows=3, hint=_PUBLIC),),
+        (Text("reason", "Why is it reopened?", rows=3, hint=_PUBLIC_HINT),),
         button="Reopen ticket",
         notice="The ticket is open again, with new deadlines.",
     ),
@@ -90,18 +100,26 @@ _STEPS: Final = {
 @page("/admin/tickets", "support")
 async def queue(visit: Visit) -> Response:
     """List the tickets of one state, or those that a search finds in any state."""
-    state = wanted if (wanted := visit.request.query_params.get("state", "")) in _QUEUES else "open"
-    search = Form(visit, Text("search", "Ticket number or requester's e-mail address"), button="Find", name="search")
-    filters = search.message_fields() if search.is_valid else {"state": state}
+    state = visit.request.query_params.get("state", "")
+    if state not in _QUEUES:
+        state = "open"
+    search_form = Form(
+        visit, Text("search", "Ticket number or requester's e-mail address"), button="Find", name="search"
+    )
+    filters = search_form.message_fields() if search_form.is_valid else {"state": state}
     try:
         tickets = await visit.read_list("open_tickets", acting="staff", **filters)
     except Invalid:
-        search.fail("Enter one ticket number or one e-mail address.", "search")
+        search_form.fail("Enter one ticket number or one e-mail address.", "search")
         tickets = await visit.read_list("open_tickets", acting="staff", state=state, after=None)
     return visit.render(
-        "help_desk/queue.html", "Help desk", tickets=tickets, search=search, queues=_QUEUES,
-        state=None if search.is_valid else state,
-    )  # fmt: skip
+        "help_desk/queue.html",
+        "Help desk",
+        tickets=tickets,
+        search=search_form,
+        queues=_QUEUES,
+        state=None if search_form.is_valid else state,
+    )
 
 
 @page("/admin/tickets/{number}", "support")
@@ -112,6 +130,10 @@ async def work_on_ticket(visit: Visit) -> Response:
     if notice := await steps.send(ticket_id=ticket.ticket_id):
         return visit.redirect(f"/admin/tickets/{ticket.number}", notice)
     return visit.render(
-        "help_desk/work.html", f"Ticket {ticket.number}", ticket=ticket, steps=steps, targets=_TARGETS,
+        "help_desk/work.html",
+        f"Ticket {ticket.number}",
+        ticket=ticket,
+        steps=steps,
+        targets=_ESCALATION_TARGETS,
         back=("Help desk", "/admin/tickets"),
-    )  # fmt: skip
+    )

@@ -1,4 +1,4 @@
-"""Administrators publish the terms of use."""
+"""Let administrators publish the terms of use."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ async def publish(visit: Visit) -> Response:
         button="Publish these terms",
         initial={
             "effective_on": visit.today,
-            "text": next((one.text for one in in_force if isinstance(one, ListedTerms)), None),
+            "text": next((terms.text for terms in in_force if isinstance(terms, ListedTerms)), None),
         },
     )
     if await form.send(AccountTermsPublished):

@@ -1,4 +1,4 @@
-"""A user's own account: profile, employment and e-mail address."""
+"""Let users manage their own account: profile, employment and email address."""
 
 from __future__ import annotations
 
@@ -26,8 +26,9 @@ async def account(visit: Visit) -> Response:
 @page("/account/details", "account")
 async def change_details(visit: Visit) -> Response:
     """Report a new name, phone number, workplace, job or specialty."""
-    known = (await visit.read_one("account", ListedAccount)).model_dump()
-    is_prescriber = known["can_add_dea_number"] or known["specialty"]
+    own_account = await visit.read_one("account", ListedAccount)
+    profile = own_account.model_dump()
+    is_prescriber = profile["can_add_dea_number"] or profile["specialty"]
     form = Form(
         visit,
         Text("first_name", "First name", autocomplete="given-name"),
@@ -37,15 +38,16 @@ async def change_details(visit: Visit) -> Response:
             "Phone number",
             type="tel",
             autocomplete="tel",
-            is_optional=not known["phone"],
+            is_optional=not profile["phone"],
         ),
-        Text("facility", "Workplace", autocomplete="organization", is_optional=not known["facility"]),
-        Text("job", "Job title", autocomplete="organization-title", is_optional=not known["job"]),
-        *([replace(SPECIALTY, is_optional=not known["specialty"])] if is_prescriber else ()),
+        Text("facility", "Workplace", autocomplete="organization", is_optional=not profile["facility"]),
+        Text("job", "Job title", autocomplete="organization-title", is_optional=not profile["job"]),
+        *([replace(SPECIALTY, is_optional=not profile["specialty"])] if is_prescriber else ()),
         button="Save changes",
-        initial=known,
+        initial=profile,
     )
-    form.values = {name: value for name, value in form.values.items() if value != known[name]}
+    # Send only the values that have changed.
+    form.values = {name: value for name, value in form.values.items() if value != profile[name]}
     if form.is_valid and (not form.values or await form.send(AccountProfileChanged)):
         return visit.redirect("/account", "Your details are saved. You need not tell the program office separately.")
     lead = "The terms of use ask you to report a new name, workplace or job. The program office sees what you change."
@@ -65,10 +67,11 @@ async def change_employment(visit: Visit) -> Response:
     }
     form = Form(visit, Choice("now", "What is true now?", options=options, is_sent=False), button="Report this change")
     chosen = form.values.get("now")
-    if answer := await form.send(AccountProfileChanged, **{"role" if chosen == "given_up" else "employment": chosen}):
-        is_checked = (answer.result or {}).get("before_administrators")
-        then = "We will e-mail you if your access changes." if is_checked else "Your access stays as it is."
-        return visit.redirect("/account", f"The program office has your report. {then}")
+    change = {"role": chosen} if chosen == "given_up" else {"employment": chosen}
+    if answer := await form.send(AccountProfileChanged, **change):
+        is_under_review = (answer.result or {}).get("before_administrators")
+        next_step = "We will e-mail you if your access changes." if is_under_review else "Your access stays as it is."
+        return visit.redirect("/account", f"The program office has your report. {next_step}")
     lead = "If your work has ended, the program office decides whether your account stays open."
     return visit.render("form.html", "Report a change in employment", form=form, lead=lead, back=_BACK)
 
@@ -92,8 +95,8 @@ async def change_address(visit: Visit) -> Response:
         button="Send the link",
     )
     if await form.send(AccountEmailChangeRequested):
-        sent = f"We sent a link to {form.values['new_email']}. Your address changes when you open it."
-        return visit.redirect("/account", sent)
+        notice = f"We sent a link to {form.values['new_email']}. Your address changes when you open it."
+        return visit.redirect("/account", notice)
     lead = f"Your address is {visit.user.address}. We send a link to the new one, to check that it is yours."
     return visit.render("form.html", "Change your e-mail address", form=form, lead=lead, back=_BACK)
 
@@ -110,8 +113,10 @@ async def confirm_address(visit: Visit) -> Response:
     )
     if answer := await form.send(AccountEmailChangeConfirmed, change_id=visit.path["change_id"]):
         if (answer.result or {}).get("needs_approval"):
-            then = "The program office must still approve the change. We will e-mail you at this address when it has."
-            return visit.redirect("/sign-in", f"Your new address is confirmed. {then}")
+            next_step = (
+                "The program office must still approve the change. We will e-mail you at this address when it has."
+            )
+            return visit.redirect("/sign-in", f"Your new address is confirmed. {next_step}")
         visit.forget_session()
         return visit.redirect("/sign-in", "Your e-mail address is changed. Sign in with the new one.")
     lead = "When the change is complete, you sign in with the new address, and our e-mails go there."

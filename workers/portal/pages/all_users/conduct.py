@@ -1,4 +1,8 @@
-"""Report misuse, also without a name, and follow each report to its outcome."""
+"""Let anyone file a complaint about misuse, even anonymously, and let administrators work on it.
+
+A complaint opens a *conduct case*. A ``Step`` is one action on a case, with its message class and form, and a case's
+``next_acts`` names the steps that its state allows.
+"""
 
 from __future__ import annotations
 
@@ -7,7 +11,8 @@ from typing import Final
 from starlette.exceptions import HTTPException
 from starlette.responses import Response
 
-from messages.conduct import WHAT_NAMES, ConductNoted, ConductOutcomeRecorded, ConductReferred, ConductReported
+from messages.conduct import WHAT_NAMES as COMPLAINT_TYPES
+from messages.conduct import ConductNoted, ConductOutcomeRecorded, ConductReferred, ConductReported
 from messages.list import ConductCase
 from messages.results import NewConductCase
 from workers.portal.fields import Checkbox, Choice, Group, Text
@@ -16,7 +21,7 @@ from workers.portal.request_context import Visit, result_of
 from workers.portal.routing import page
 from workers.portal.steps import Step, Steps
 
-_KIND_HINTS: Final = {
+_COMPLAINT_TYPE_HINTS: Final = {
     "unauthorised_use": "Someone used an account that is not theirs, or security was breached.",
     "suspected_misuse": "Someone looked up or shared a patient's records without a proper reason.",
     "policy_violation": "Someone broke another rule of the program.",
@@ -67,13 +72,16 @@ _STEPS: Final = {
 
 @page("/misuse", "anyone")
 async def report_misuse(visit: Visit) -> Response:
-    """Take a report. It names its reporter only if they fill that in, even while they are signed in."""
+    """Accept a complaint. It names its reporter only if they fill that in, even if they are signed in."""
     form = Form(
         visit,
-        Choice("what", "What do you want to report?", options=WHAT_NAMES, hints=_KIND_HINTS),
+        Choice("what", "What do you want to report?", options=COMPLAINT_TYPES, hints=_COMPLAINT_TYPE_HINTS),
         Text("text", "What happened?", rows=6, hint="Say who, what and when. Do not include a password."),
         Text(
-            "account_email", "E-mail address of the person involved", type="email", is_optional=True,
+            "account_email",
+            "E-mail address of the person involved",
+            type="email",
+            is_optional=True,
             hint="If that is an administrator, giving the address keeps your report from them.",
         ),
         Group(
@@ -82,7 +90,7 @@ async def report_misuse(visit: Visit) -> Response:
             Text("reporter_email", "Your e-mail address", type="email", autocomplete="email", is_optional=True),
         ),
         button="Send report",
-    )  # fmt: skip
+    )
     if answer := await form.send(ConductReported, case_id=visit.new_id()):
         return visit.redirect("/misuse/sent", f"Your reference is {result_of(answer, NewConductCase).reference}.")
     lead = "Your report goes to the program's administrators at once. You need not give your name."
@@ -105,7 +113,9 @@ async def reports(visit: Visit) -> Response:
     """List the cases without an outcome, or the closed ones."""
     is_closed = visit.request.query_params.get("state") == "closed"
     cases = await visit.read_list("conduct_cases", state="closed" if is_closed else None)
-    return visit.render("help_desk/cases.html", "Reports of misuse", cases=cases, is_closed=is_closed, kinds=WHAT_NAMES)
+    return visit.render(
+        "help_desk/cases.html", "Reports of misuse", cases=cases, is_closed=is_closed, kinds=COMPLAINT_TYPES
+    )
 
 
 @page("/admin/conduct/{reference}", "administer")
@@ -122,6 +132,10 @@ async def work_on_case(visit: Visit) -> Response:
     if notice := await steps.send(case_id=case.case_id):
         return visit.redirect(f"/admin/conduct/{case.reference}", notice)
     return visit.render(
-        "help_desk/case.html", f"Report {case.reference}", case=case, steps=steps, kinds=WHAT_NAMES,
+        "help_desk/case.html",
+        f"Report {case.reference}",
+        case=case,
+        steps=steps,
+        kinds=COMPLAINT_TYPES,
         back=("Reports of misuse", "/admin/conduct"),
-    )  # fmt: skip
+    )

@@ -1,6 +1,8 @@
-"""Set up an authenticator app, and show the recovery codes once.
+"""Set up multi-factor authentication (MFA) with an authenticator app, and show the recovery codes once.
 
-Seed and codes are derived from the browser's secret. So a reload shows the same QR code, and no process keeps a draft.
+The TOTP seed and the recovery codes are derived from the secret in the browser's cookie, so a reload shows the same QR
+code and no process stores a draft. A *setup ID* in a hidden field selects the seed: it is fixed for the first setup,
+and random for each replacement.
 """
 
 from __future__ import annotations
@@ -22,8 +24,8 @@ from workers.portal.pages.all_users.sign_in import explain_lock
 from workers.portal.request_context import Visit
 from workers.portal.routing import page
 
-_FIRST = "first"
-"""Names the seed of a first setup. It is never shown again once the account has a factor."""
+_FIRST_SETUP = "first"
+"""The setup ID of a first setup. Its seed is never shown again once the account has MFA."""
 _CODE = Text(
     "code",
     "Code from the app",
@@ -39,26 +41,41 @@ _CODE = Text(
 
 @page("/account/factor", "account", is_gated=False)
 async def second_factor(visit: Visit) -> Response:
-    """Show the state of the second factor, or add or replace it."""
+    """Show whether MFA is set up, or add the authenticator app. With ``?new``, replace it."""
     has_factor = visit.user.factor == "enrolled"
-    setup = visit.posted.get("setup") or visit.unsent.get("setup") or (secrets.token_hex(16) if has_factor else _FIRST)
-    proof = () if setup == _FIRST else (CURRENT_PASSWORD,)
-    form = Form(visit, Hidden("setup", is_sent=False), _CODE, *proof, button="Add the app", initial={"setup": setup})
-    seed = base64.b32encode(visit.secret.derive("seed", setup)[:20]).decode()
-    codes = ["-".join(wrap(visit.new_id(f"recovery code {n}")[:20].upper(), 5)) for n in range(RECOVERY_CODES)]
+    setup_id = visit.posted.get("setup") or visit.unsent.get("setup")  # Continue the setup of a posted or saved form.
+    if not setup_id:
+        setup_id = secrets.token_hex(16) if has_factor else _FIRST_SETUP
+    password_fields = () if setup_id == _FIRST_SETUP else (CURRENT_PASSWORD,)
+    form = Form(
+        visit,
+        Hidden("setup", is_sent=False),
+        _CODE,
+        *password_fields,
+        button="Add the app",
+        initial={"setup": setup_id},
+    )
+    seed = base64.b32encode(visit.secret.derive("seed", setup_id)[:20]).decode()  # 160 bits, as RFC 4226 recommends.
+    codes = [_derive_recovery_code(visit, index) for index in range(RECOVERY_CODES)]
     if await form.send(AccountFactorAdded, seed=seed, recovery_codes=" ".join(codes), session=visit.session):
-        await cached_pages.forget(visit)  # A form with an error shows the key, which is now in use.
+        await cached_pages.forget(visit)  # A cached page with a form error would show the seed, which is now in use.
         return visit.render("sessions/recovery_codes.html", "Save your recovery codes", codes=codes)
-    if has_factor and (setup == _FIRST or "new" not in visit.request.query_params):
-        visit.forms = []
+    if has_factor and (setup_id == _FIRST_SETUP or "new" not in visit.request.query_params):
+        visit.forms = []  # This page has no form, so it must not list the form's errors.
         return visit.render("sessions/factor.html", "Your authenticator app", back=("My account", "/account"))
     explain_lock(visit, form)
-    address = setup_address(seed, account=visit.user.address, issuer=visit.site.settings.programme_name)
-    picture = segno.make_qr(address).svg_inline(light="#fff", omitsize=True)
+    otpauth_uri = setup_address(seed, account=visit.user.address, issuer=visit.site.settings.programme_name)
+    qr_code = segno.make_qr(otpauth_uri).svg_inline(light="#fff", omitsize=True)
     return visit.render(
         "sessions/add_factor.html",
         "Set up an authenticator app",
         form=form,
-        picture=picture,
+        picture=qr_code,
         key=" ".join(wrap(seed, 4)),
     )
+
+
+def _derive_recovery_code(context: Visit, index: int) -> str:
+    """Return a code of four groups of five characters. A double click gets the same codes."""
+    characters = context.new_id(f"recovery code {index}")[:20].upper()
+    return "-".join(wrap(characters, 5))

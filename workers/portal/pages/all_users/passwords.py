@@ -1,4 +1,4 @@
-"""Reset a forgotten password, and change a known one."""
+"""Let users reset a forgotten password, or change their current one."""
 
 from __future__ import annotations
 
@@ -24,12 +24,12 @@ _USERNAME = Text(
     is_optional=True,
     is_sent=False,
 )
-"""A link does not tell the portal whose it is."""
+"""For password managers. The portal cannot fill it in, because a reset link does not reveal its account."""
 
 
 @page("/forgot-password", "anyone")
 async def forgot_password(visit: Visit) -> Response:
-    """E-mail a link for a new password. The page is the same for known and unknown addresses."""
+    """Email a link for a new password. The page is the same for known and unknown addresses."""
     form = Form(visit, ADDRESS, button="Send the link")
     if await form.send(AccountPasswordResetRequested):
         return visit.render("sessions/reset_sent.html", "Check your e-mail", address=form.values["address"])
@@ -39,8 +39,8 @@ async def forgot_password(visit: Visit) -> Response:
 
 @page("/reset/{id}", "anyone")
 async def reset_password(visit: Visit) -> Response:
-    """Set a new password with the link from the e-mail."""
-    form = await _password_form(visit, LinkSecret("token"), _USERNAME, button="Set the password")
+    """Set a new password with the link from the email."""
+    form = await _build_password_form(visit, LinkSecret("token"), _USERNAME, button="Set the password")
     if await form.send(AccountPasswordReset, reset_id=visit.path["id"]):
         return _sign_in_again(visit)
     if form.refusal is not None and form.refusal.code == "link_not_valid":
@@ -51,7 +51,7 @@ async def reset_password(visit: Visit) -> Response:
 @page("/account/password", "account")
 async def change_password(visit: Visit) -> Response:
     """Set a new password with the current one."""
-    form = await _password_form(visit, CURRENT_PASSWORD, button="Change the password")
+    form = await _build_password_form(visit, CURRENT_PASSWORD, button="Change the password")
     if await form.send(AccountPasswordSet):
         return _sign_in_again(visit)
     explain_lock(visit, form)
@@ -59,13 +59,15 @@ async def change_password(visit: Visit) -> Response:
     return visit.render("form.html", "Change your password", form=form, lead=lead, back=("My account", "/account"))
 
 
-async def _password_form(visit: Visit, *first: Field, button: str) -> Form:
-    *needs, last = (await visit.read_one("programme", ListedProgramme)).password.needs
+async def _build_password_form(context: Visit, *leading_fields: Field, button: str) -> Form:
+    """Return a form with these fields, then the new password and its confirmation."""
+    programme = await context.read_one("programme", ListedProgramme)
+    *requirements, last_requirement = programme.password.needs
     errors = {"password_unchanged": "This is your current password. Choose another one."}
-    hint = f"It needs {', '.join(needs)} and {last}."
+    hint = f"It needs {', '.join(requirements)} and {last_requirement}."
     form = Form(
-        visit,
-        *first,
+        context,
+        *leading_fields,
         Password("password", "New password", hint=hint, autocomplete="new-password", errors=errors),
         Password("again", "Confirm new password", autocomplete="new-password", is_sent=False),
         button=button,
@@ -75,6 +77,6 @@ async def _password_form(visit: Visit, *first: Field, button: str) -> Form:
     return form
 
 
-def _sign_in_again(visit: Visit) -> Response:
-    visit.forget_session()
-    return visit.redirect("/sign-in", "Your password is changed. Sign in with the new one.")
+def _sign_in_again(context: Visit) -> Response:
+    context.forget_session()
+    return context.redirect("/sign-in", "Your password is changed. Sign in with the new one.")

@@ -1,7 +1,13 @@
-"""Sign in with a password and a code, or with a one-time link. Sign out."""
+"""Sign in with a password and an MFA code, or with a one-time link, and sign out.
+
+A user's ``holder`` says how they are signed in: with an "account", as an "applicant", or through a one-time "link". A
+form is *stale* (not current) if another tab has signed in or out since it was shown. ``form.refusal`` is the back end's
+reply if it rejected the form.
+"""
 
 from __future__ import annotations
 
+import math
 from dataclasses import replace
 
 from starlette.responses import Response
@@ -29,7 +35,7 @@ ADDRESS = Text(
     autocomplete="username",
     errors={"too_many_requests": "This address has asked too often. Use the newest e-mail, or try again in an hour."},
 )
-_FEW_CODES = 3
+_LOW_RECOVERY_CODES = 3
 
 
 @page("/sign-in", "anyone", takes_stale_forms=True)
@@ -50,26 +56,28 @@ async def sign_in(visit: Visit) -> Response:
         return visit.redirect(visit.next_page)
     if answer := await form.send(AccountLoginAttempted, session=visit.new_session):
         visit.begin_session()
-        return _welcome(visit, answer)
+        return _redirect_after_sign_in(visit, answer)
     if form.refusal is not None and form.refusal.code == "code_required":
-        visit.begin_session()
+        visit.begin_session()  # The password was right. The session has no user until the MFA code is entered.
         return visit.redirect(visit.with_next("/sign-in/code"))
     explain_lock(visit, form)
-    return visit.render("sessions/sign_in.html", "Sign in", form=form, enter=_enter(visit))
+    return visit.render("sessions/sign_in.html", "Sign in", form=form, enter=_build_link_request_url(visit))
 
 
-def _is_signed_in_already(visit: Visit, form: Form) -> bool:
-    user = visit.visitor
+def _is_signed_in_already(context: Visit, form: Form) -> bool:
+    """Return whether to skip the sign-in, because the same user is already signed in, perhaps from another tab."""
+    user = context.visitor
     if user is None or user.holder == "link":
         return False
     if not form.is_posted:
         return user.holder == "account"
-    return not visit.is_form_current and (form.values["address"] or user.address).casefold() == user.address.casefold()
+    entered_address = form.values["address"] or user.address
+    return not context.is_form_current and entered_address.casefold() == user.address.casefold()
 
 
-def _enter(visit: Visit) -> str:
+def _build_link_request_url(context: Visit) -> str:
     """Return where to ask for a one-time link. Only pages that such a link opens may follow it."""
-    return visit.with_next("/enter") if visit.next_page.startswith(("/tickets", "/reports")) else "/enter"
+    return context.with_next("/enter") if context.next_page.startswith(("/tickets", "/reports")) else "/enter"
 
 
 @page("/sign-in/code", "anyone", takes_stale_forms=True)
@@ -84,11 +92,12 @@ async def enter_code(visit: Visit) -> Response:
     }
     hint = "Open your authenticator app, and enter the 6 digits that it shows."
     code = Text("code", "Code", hint=hint, autocomplete="one-time-code", is_numeric=True, errors=errors)
-    if is_recovery := "recovery" in visit.request.query_params:  # A phone's number pad lacks its letters.
+    is_recovery = "recovery" in visit.request.query_params
+    if is_recovery:  # A recovery code has letters, which a phone's number pad lacks.
         code = replace(code, label="Recovery code", hint="Enter one of the codes that you saved.", is_numeric=False)
     form = Form(visit, code, button="Sign in")
     if answer := await form.send(SessionCodeEntered, session=visit.session):
-        return _welcome(visit, answer)
+        return _redirect_after_sign_in(visit, answer)
     if not visit.secret.is_session or (form.refusal is not None and form.refusal.code == "session_over"):
         visit.forget_session()
         return visit.redirect(visit.with_next("/sign-in"), "Your sign-in has ended. Start again.")
@@ -96,15 +105,16 @@ async def enter_code(visit: Visit) -> Response:
     return visit.render("sessions/code.html", "Enter your code", form=form, is_recovery=is_recovery)
 
 
-def _welcome(visit: Visit, answer: Answer) -> Response:
-    user, reminders = result_of(answer, LoginResult).user, []
+def _redirect_after_sign_in(context: Visit, answer: Answer) -> Response:
+    user = result_of(answer, LoginResult).user
     assert user is not None
-    if user.remind:
+    reminders = []
+    if user.remind:  # The password expires soon.
         when = "tomorrow" if user.days_left == 1 else f"in {user.days_left} days"
         reminders.append(f"Your password expires {when}. Change it under “My account”.")
-    if user.recovery_codes_left is not None and user.recovery_codes_left <= _FEW_CODES:
+    if user.recovery_codes_left is not None and user.recovery_codes_left <= _LOW_RECOVERY_CODES:
         reminders.append(f"Recovery codes left: {user.recovery_codes_left}. Get new ones under “My account”.")
-    return visit.redirect(visit.next_page, " ".join(reminders))
+    return context.redirect(context.next_page, " ".join(reminders))
 
 
 def explain_lock(visit: Visit, form: Form) -> None:
@@ -113,8 +123,14 @@ def explain_lock(visit: Visit, form: Form) -> None:
         return
     until = result_of(form.refusal, RefusedLogin).locked_until
     assert until is not None
-    minutes = max(1, -int((visit.site.clock() - until).total_seconds() // 60))
-    wait = "1 minute" if minutes == 1 else f"{minutes} minutes" if minutes <= 120 else f"{-(-minutes // 60)} hours"
+    seconds_left = (until - visit.site.clock()).total_seconds()
+    minutes = max(1, math.ceil(seconds_left / 60))
+    if minutes == 1:
+        wait = "1 minute"
+    elif minutes <= 120:
+        wait = f"{minutes} minutes"
+    else:
+        wait = f"{math.ceil(minutes / 60)} hours"
     form.errors.clear()
     form.fail(f"There were too many wrong tries. Wait {wait}, or reset your password.")
 
@@ -131,7 +147,7 @@ async def sign_out(visit: Visit) -> Response:
 
 @page("/enter", "anyone")
 async def ask_for_link(visit: Visit) -> Response:
-    """E-mail a one-time link to someone who cannot sign in."""
+    """Email a one-time link to someone who cannot sign in."""
     form = Form(visit, ADDRESS, button="Send the link")
     if await form.send(SessionLinkRequested):
         paragraphs = [
@@ -152,15 +168,16 @@ async def open_link(visit: Visit) -> Response:
         advice = "To work as an administrator, sign out and create an account with the role Admin."
         return visit.redirect(visit.remembered_page, advice if result_of(answer, SignedIn).needs_admin_account else "")
     if form.refusal is not None and form.refusal.code == "link_not_valid":
-        if visit.visitor is not None and not visit.is_form_current:  # another tab has used it
+        if visit.visitor is not None and not visit.is_form_current:  # Another tab has used it.
             return visit.redirect("/")
         return link_is_over(visit, "/enter")
     return visit.render("form.html", "Continue without a password", form=form, lead="Your link works once.")
 
 
 def link_is_over(visit: Visit, asks_again: str) -> Response:
-    """Return the page for a link that was used, was replaced or is too old."""
-    visit.forms, visit.status = [], 410
+    """Return the page for a link that was used, was replaced or has expired. ``asks_again`` is the path for a new link."""
+    visit.forms = []
+    visit.status = 410
     paragraphs = ["It was used, it is too old, or we have sent a newer one."]
     return visit.render(
         "message.html", "This link no longer works", paragraphs=paragraphs, link=("Get a new link", asks_again)

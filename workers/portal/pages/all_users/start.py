@@ -1,4 +1,4 @@
-"""The pages about the service, the address with which the script keeps a session alive, and the one for monitors."""
+"""Serve the public pages about the service, the session keep-alive and the health check."""
 
 from __future__ import annotations
 
@@ -42,13 +42,17 @@ async def stay_signed_in(visit: Visit) -> Response:
 
 @page("/health", "anyone")
 async def health(visit: Visit) -> Response:
-    """Answer 200 if the workers answer and documents can be kept, and otherwise 503. The question stores nothing."""
+    """Return 200 if the back end replies and documents can be stored, and otherwise 503. The check stores nothing."""
     try:
         await visit.send(SessionChecked, session=visit.session)
     except Refused as refused:
-        if refused.answer.code != "session_over":
+        if refused.answer.code != "session_over":  # A monitor has no session, so this is the normal reply.
             return JSONResponse({"status": "failing"}, 503)
-    folder = await asyncio.to_thread(documents.condition_of, visit.site.settings.documents)
-    if not folder.can_keep:
-        return JSONResponse({"status": "failing", "cause": "disk_full" if folder.disk_fault else "documents"}, 503)
-    return JSONResponse({"status": "ok"} | ({"warning": "disk_full"} if folder.disk_fault else {}))
+    folder_health = await asyncio.to_thread(documents.condition_of, visit.site.settings.documents)
+    if not folder_health.can_keep:
+        return JSONResponse(
+            {"status": "failing", "cause": "disk_full" if folder_health.disk_fault else "documents"}, 503
+        )
+    if folder_health.disk_fault:  # The disk is nearly full.
+        return JSONResponse({"status": "ok", "warning": "disk_full"})
+    return JSONResponse({"status": "ok"})

@@ -1,4 +1,8 @@
-"""What waits for the user: the subjects of the morning's e-mail, as they stand now."""
+"""List the user's pending tasks: the topics of the morning email, as they stand now.
+
+A *delegate* looks up patients on behalf of a supervising prescriber, and a *link* is that relationship. A *review* is a
+prescriber's periodic check of a patient's prescription history.
+"""
 
 from __future__ import annotations
 
@@ -25,7 +29,7 @@ _CREDENTIALS: Final = {
     "license": "state license",
 }
 _SOON: Final = timedelta(days=90)
-"""How far ahead the page looks for credentials. The e-mails begin later."""
+"""How far ahead the page looks for credentials. The emails begin later."""
 
 
 class Task(NamedTuple):
@@ -38,101 +42,115 @@ class Task(NamedTuple):
 
 @page("/to-do", "signed_in")
 async def to_do(visit: Visit) -> Response:
-    """List what waits for the user. What could not be read is named, so that it does not look done."""
-    has = {visit.user.holder, *visit.user.rights}
+    """List the user's tasks. A source that could not be read is named, so that its tasks do not look done."""
+    audiences = {visit.user.holder, *visit.user.rights}  # The type of user, such as "applicant", and the permissions.
     tasks: list[Task] = []
-    unread = []
-    for needs, subject, find in _SOURCES:
+    unavailable_sources = []
+    for audience, source_name, find_tasks in _SOURCES:
+        if audience not in audiences:
+            continue
         try:
-            tasks += [task async for task in find(visit)] if needs in has else []
+            tasks += [task async for task in find_tasks(visit)]
         except Refused:
-            unread.append(subject)
-    return visit.render("to_do.html", "To do", tasks=tasks, unread=unread)
+            unavailable_sources.append(source_name)
+    return visit.render("to_do.html", "To do", tasks=tasks, unread=unavailable_sources)
 
 
-async def _patients(visit: Visit) -> AsyncIterator[Task]:
-    is_delegate = "delegate" in visit.user.rights
-    supervisors = await supervisors_of(visit)
-    if is_delegate and not supervisors:
+async def _find_patient_tasks(context: Visit) -> AsyncIterator[Task]:
+    """Yield the due reviews and recent alerts of the user's patients, or of each supervisor's patients."""
+    is_delegate = "delegate" in context.user.rights
+    supervisor_names = await supervisors_of(context)
+    if is_delegate and not supervisor_names:
         yield Task("Find a supervisor", "/delegates", "Without one, you cannot look up patients.")
-    for supervisor in supervisors if is_delegate else [None]:
-        whose, query = (f" for {supervisors[supervisor]}", f"?for={supervisor}") if supervisor else ("", "")
-        due = await visit.read_list("reviews_due", on_behalf_of=supervisor, state="open")
+    for supervisor_id in supervisor_names if is_delegate else [None]:
+        for_whom = f" for {supervisor_names[supervisor_id]}" if supervisor_id else ""
+        query = f"?for={supervisor_id}" if supervisor_id else ""
+        due = await context.read_list("reviews_due", on_behalf_of=supervisor_id, state="open")
         if due.items:
-            yield Task(f"Review patients{whose}", f"/reviews{query}", f"{_number(due, 'review')} due soon or overdue.")
-        raised = await visit.read_list("alerts", on_behalf_of=supervisor)
-        if raised.items:
-            yield Task(f"Read the alerts{whose}", f"/alerts{query}", f"{_number(raised, 'recent alert')}.")
+            yield Task(
+                f"Review patients{for_whom}", f"/reviews{query}", f"{_format_count(due, 'review')} due soon or overdue."
+            )
+        alerts = await context.read_list("alerts", on_behalf_of=supervisor_id)
+        if alerts.items:
+            yield Task(f"Read the alerts{for_whom}", f"/alerts{query}", f"{_format_count(alerts, 'recent alert')}.")
 
 
-async def _delegates(visit: Visit) -> AsyncIterator[Task]:
-    links = await links_of(visit)
+async def _find_delegate_tasks(context: Visit) -> AsyncIterator[Task]:
+    links = await links_of(context)
     for link in links:
         if link.state == "asked":
             path = f"/delegates/requests/{link.delegate.id}"
             yield Task(f"Approve or refuse {link.delegate.name}", path, "This person wants to be your delegate.")
-    if any(link.roster_due_on and link.roster_due_on <= visit.today for link in links):
+    if any(link.roster_due_on and link.roster_due_on <= context.today for link in links):
         yield Task("Confirm your list of delegates", "/delegates", "Remove everyone who no longer works for you.")
 
 
-async def _account(visit: Visit) -> AsyncIterator[Task]:
-    user = visit.user
+async def _find_account_tasks(context: Visit) -> AsyncIterator[Task]:
+    user = context.user
     if user.remind and user.password_expires_on:
         yield Task("Change your password", "/account/password", f"It expires on {day(user.password_expires_on)}.")
     if user.is_limited:
         yield Task("Book your training", "/help", "You need it before you can ask for a patient's history.")
     if user.recovery_codes_left == 0:
         yield Task("Set up new recovery codes", "/account/factor", "You have used them all.")
-    for one in (await visit.read_one("account", ListedAccount)).credentials:
-        if one.lapses_on and one.lapses_on <= visit.today + _SOON and not one.is_further:
+    account = await context.read_one("account", ListedAccount)
+    for credential in account.credentials:
+        # Access does not depend on an additional DEA number (``is_further``).
+        if credential.lapses_on and credential.lapses_on <= context.today + _SOON and not credential.is_further:
             yield Task(
-                f"Renew your {_CREDENTIALS[one.credential]}", "/account", f"It is not valid from {day(one.lapses_on)}."
+                f"Renew your {_CREDENTIALS[credential.credential]}",
+                "/account",
+                f"It is not valid from {day(credential.lapses_on)}.",
             )
 
 
-async def _requests(visit: Visit) -> AsyncIterator[Task]:
-    for one in (await visit.read(HistoryRequestsListed, HistoryAnswer)).requests or ():
-        if one.state == "approved":
+async def _find_request_tasks(context: Visit) -> AsyncIterator[Task]:
+    result = await context.read(HistoryRequestsListed, HistoryAnswer)
+    for request in result.requests or ():
+        if request.state == "approved":
             yield Task(
-                f"Collect the report for case {one.case_number}", f"/requests/{one.request_id}", "It is approved."
+                f"Collect the report for case {request.case_number}",
+                f"/requests/{request.request_id}",
+                "It is approved.",
             )
 
 
-async def _pharmacy(visit: Visit) -> AsyncIterator[Task]:
-    if (errors := await visit.read_list("open_errors")).items:
-        yield Task("Correct rejected records", "/reports", f"{_number(errors, 'record')} not stored yet.")
-    if (late := await visit.read_list("missing_days")).items:
-        yield Task("Send the missing reports", "/reports", f"{_number(late, 'report')} overdue.")
+async def _find_pharmacy_tasks(context: Visit) -> AsyncIterator[Task]:
+    if (errors := await context.read_list("open_errors")).items:
+        yield Task("Correct rejected records", "/reports", f"{_format_count(errors, 'record')} not stored yet.")
+    if (late := await context.read_list("missing_days")).items:
+        yield Task("Send the missing reports", "/reports", f"{_format_count(late, 'report')} overdue.")
 
 
-async def _registration(visit: Visit) -> AsyncIterator[Task]:
-    own = await visit.read_one("registration", ListedRegistration)
-    if own.expires_on:
-        detail = f"{'. '.join(own.missing)}. It expires on {day(own.expires_on)}."
-        yield Task("Complete your registration", f"/registrations/{own.registration_id}", detail)
+async def _find_registration_tasks(context: Visit) -> AsyncIterator[Task]:
+    registration = await context.read_one("registration", ListedRegistration)
+    if registration.expires_on:
+        detail = f"{'. '.join(registration.missing)}. It expires on {day(registration.expires_on)}."
+        yield Task("Complete your registration", f"/registrations/{registration.registration_id}", detail)
 
 
-async def _administration(_: Visit) -> AsyncIterator[Task]:
+async def _find_administrator_tasks(_: Visit) -> AsyncIterator[Task]:
     yield Task("Go through today's list", "/admin/today", "It has everything that waits for administrators.")
 
 
-async def _help_desk(visit: Visit) -> AsyncIterator[Task]:
-    if (tickets := await visit.read_list("open_tickets", acting="administrator")).items:
-        yield Task("Answer the help desk's tickets", "/admin/tickets", f"{_number(tickets, 'open ticket')}.")
+async def _find_help_desk_tasks(context: Visit) -> AsyncIterator[Task]:
+    if (tickets := await context.read_list("open_tickets", acting="administrator")).items:
+        yield Task("Answer the help desk's tickets", "/admin/tickets", f"{_format_count(tickets, 'open ticket')}.")
 
 
-def _number(found: ListPage, thing: str) -> str:
-    return ("More than " if found.next else "") + count(len(found.items), thing)
+def _format_count(rows: ListPage, noun: str) -> str:
+    """Return a text such as "3 reviews", or "More than 50 reviews" if the list has another page."""
+    return ("More than " if rows.next else "") + count(len(rows.items), noun)
 
 
 _SOURCES: Final[tuple[tuple[str, str, Callable[[Visit], AsyncIterator[Task]]], ...]] = (
-    ("reviews", "your reviews and alerts", _patients),
-    ("supervise", "your delegates", _delegates),
-    ("cases", "your requests", _requests),
-    ("pharmacy", "your dispensing reports", _pharmacy),
-    ("applicant", "your registration", _registration),
-    ("administer", "today's list", _administration),
-    ("support", "the help desk", _help_desk),
-    ("account", "your credentials", _account),
+    ("reviews", "your reviews and alerts", _find_patient_tasks),
+    ("supervise", "your delegates", _find_delegate_tasks),
+    ("cases", "your requests", _find_request_tasks),
+    ("pharmacy", "your dispensing reports", _find_pharmacy_tasks),
+    ("applicant", "your registration", _find_registration_tasks),
+    ("administer", "today's list", _find_administrator_tasks),
+    ("support", "the help desk", _find_help_desk_tasks),
+    ("account", "your credentials", _find_account_tasks),
 )
-"""The right or sort of user that each source is for, its name, and the function that reads it."""
+"""The permission or type of user that each source is for, its name, and the function that finds its tasks."""

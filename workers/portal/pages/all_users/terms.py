@@ -1,4 +1,4 @@
-"""Read the terms of use, and accept new ones."""
+"""Show the terms of use, and let users accept a new version."""
 
 from __future__ import annotations
 
@@ -20,8 +20,10 @@ from workers.portal.sending import Refused
 async def terms_of_use(visit: Visit) -> Response:
     """Show a version, by default the one in force. A user who has not accepted that one gets the form."""
     version = visit.path.get("version")
-    in_force = [one for one in (await visit.read_list("terms", state="in_force")).items if isinstance(one, ListedTerms)]
-    if in_force and version in (None, in_force[0].version):  # `only` cannot name every version
+    terms_page = await visit.read_list("terms", state="in_force")
+    in_force = [row for row in terms_page.items if isinstance(row, ListedTerms)]
+    # Use the current terms directly if possible, because not every version name is valid as a lookup key.
+    if in_force and version in (None, in_force[0].version):
         terms = in_force[0]
     elif version:
         terms = await visit.read_one("terms", ListedTerms, version)
@@ -30,19 +32,20 @@ async def terms_of_use(visit: Visit) -> Response:
     form = Form(visit, Checkbox("agrees", "I have read these terms and accept them", is_sent=False), button="Accept")
     must_accept = visit.visitor is not None and visit.visitor.terms_to_accept == terms.version
     if must_accept and await form.send(AccountTermsAccepted, version=terms.version, accepted_at=visit.sent_at):
-        # A link that the user followed comes first.
-        if visit.next_page in ("/", "/account", home_of(visit.visitor)) and await _lacks_phone(visit):
+        # Ask for a missing phone number, unless the user was on the way to a specific page.
+        has_no_destination = visit.next_page in ("/", "/account", home_of(visit.visitor))
+        if has_no_destination and await _lacks_phone(visit):
             return visit.redirect("/account/details", "You accepted the terms of use. Please add your phone number.")
         return visit.redirect(visit.next_page, "You accepted the terms of use.")
-    if form.is_posted and not must_accept:  # the second click of a double click, or a session that has ended
+    if form.is_posted and not must_accept:  # The second click of a double click, or a session that has ended.
         return visit.redirect(visit.next_page)
     title = "Accept the terms of use" if must_accept else "Terms of use"
     return visit.render("sessions/terms.html", title, terms=terms, form=form, must_accept=must_accept)
 
 
-async def _lacks_phone(visit: Visit) -> bool:
+async def _lacks_phone(context: Visit) -> bool:
     """Return whether the account came from an earlier system without a phone number."""
     try:
-        return not (await visit.read_one("account", ListedAccount)).phone
+        return not (await context.read_one("account", ListedAccount)).phone
     except Refused:  # The user has something more urgent to do first, such as changing the password.
         return False

@@ -1,4 +1,4 @@
-"""Report a problem, also without an account, and follow one's own tickets."""
+"""Let anyone open a help desk ticket, even without an account, and let users follow their own tickets."""
 
 from __future__ import annotations
 
@@ -26,9 +26,9 @@ _NO_PATIENTS: Final = "Do not include a password or a patient's name."
 
 @page("/help", "anyone")
 async def open_ticket(visit: Visit) -> Response:
-    """Open a ticket. A user who can read tickets here is its requester."""
+    """Open a ticket. A signed-in user who may read tickets is its requester; anyone else enters an email address."""
     user = visit.visitor if visit.visitor is not None and "tickets" in visit.visitor.rights else None
-    address = Text(
+    email_field = Text(
         "requester_email", "E-mail address", type="email", autocomplete="email", hint="We write to you here."
     )
     form = Form(
@@ -39,14 +39,14 @@ async def open_ticket(visit: Visit) -> Response:
         Group(
             "How we reach you",
             Text("requester_name", "Your name", autocomplete="name"),
-            *([] if user else [address]),
+            *([] if user else [email_field]),
             Text("requester_phone", "Phone number", type="tel", autocomplete="tel", is_optional=True, is_short=True),
         ),
         button="Send to the help desk",
         initial={"requester_name": user and user.name},
     )
-    known = {"requester_email": user.address} if user else {}
-    if answer := await form.send(TicketOpened, ticket_id=visit.new_id(), **known):
+    requester_fields = {"requester_email": user.address} if user else {}
+    if answer := await form.send(TicketOpened, ticket_id=visit.new_id(), **requester_fields):
         number = result_of(answer, NewTicket).number
         if user:
             return visit.redirect(f"/tickets/{number}", "We have your ticket. We will e-mail you when we answer.")

@@ -1,4 +1,8 @@
-"""An applicant's own registration: what is still needed, documents, answers, supervisors, corrections and withdrawal."""
+"""Serve an applicant's own registration: its status, documents, questions, supervisors, corrections and withdrawal.
+
+A *registration* is an application for an account. The applicant can sign in while it is pending. Its ``needs`` are the
+requirements that are still unmet. The *programme* holds the monitoring program's public settings, such as its roles.
+"""
 
 from __future__ import annotations
 
@@ -20,31 +24,33 @@ from workers.portal.request_context import Visit
 from workers.portal.routing import page
 
 
-async def _own(visit: Visit) -> ListedRegistration:
-    if visit.user.id != visit.path["reference"]:
+async def _load_own_registration(context: Visit) -> ListedRegistration:
+    if context.user.id != context.path["reference"]:
         raise NotAllowed
-    return await visit.read_one("registration", ListedRegistration, acting="applicant")
+    return await context.read_one("registration", ListedRegistration, acting="applicant")
 
 
-def _home(registration: ListedRegistration) -> str:
+def _build_status_path(registration: ListedRegistration) -> str:
     return f"/registrations/{registration.registration_id}"
 
 
-def _render(visit: Visit, template: str, title: str, registration: ListedRegistration, **facts: object) -> Response:
-    """Show a step. After the decision, links in old e-mails lead to the registration itself."""
+def _render_step(
+    context: Visit, template: str, title: str, registration: ListedRegistration, **variables: object
+) -> Response:
+    """Show a step. After the decision, links in old emails lead to the registration itself."""
     if registration.state in parts.DECIDED:
-        return visit.redirect(_home(registration))
-    back = ("Your registration", _home(registration))
-    return visit.render(template, title, registration=registration, back=back, parts=parts, **facts)
+        return context.redirect(_build_status_path(registration))
+    back = ("Your registration", _build_status_path(registration))
+    return context.render(template, title, registration=registration, back=back, parts=parts, **variables)
 
 
 @page("/registrations/{reference}", "signed_in")
 async def status(visit: Visit) -> Response:
     """Say what is done, what the applicant must do, and what we do."""
-    registration = await _own(visit)
-    again = Form(visit, name="again", errors=NEW_LINK_ERRORS)
-    if await again.send(RegistrationVerificationRequested, registration_id=registration.registration_id):
-        return visit.redirect(_home(registration), f"We sent a new link to {registration.email}.")
+    registration = await _load_own_registration(visit)
+    resend_form = Form(visit, name="again", errors=NEW_LINK_ERRORS)
+    if await resend_form.send(RegistrationVerificationRequested, registration_id=registration.registration_id):
+        return visit.redirect(_build_status_path(registration), f"We sent a new link to {registration.email}.")
     role = parts.role_named(await parts.programme_of(visit), registration.role)
     return visit.render(
         "registration/status.html", "Your registration", registration=registration, role=role, parts=parts
@@ -54,68 +60,79 @@ async def status(visit: Visit) -> Response:
 @page("/registrations/{reference}/documents", "signed_in", file_bytes_max=lambda _: documents.BYTES_MAX)
 async def upload(visit: Visit) -> Response:
     """Offer the blank form, and take the documents."""
-    registration = await _own(visit)
+    registration = await _load_own_registration(visit)
     form = parts.upload_form(visit, registration, "Upload")
     if await parts.is_uploaded(visit, form, registration):
-        after = await _own(visit)
-        if any(need.code in ("document_missing", "document_deficient") for need in after.needs):
+        updated_registration = await _load_own_registration(visit)
+        if any(
+            requirement.code in ("document_missing", "document_deficient") for requirement in updated_registration.needs
+        ):
             return visit.redirect(visit.request.url.path, "We have your document. Now send the other one.")
-        return visit.redirect(_home(after), "We have your document, and we will check it.")
+        return visit.redirect(_build_status_path(updated_registration), "We have your document, and we will check it.")
     programme = await parts.programme_of(visit)
     role = parts.role_named(programme, registration.role)
-    facts = {"form": form, "office": programme.office, "role": role}
-    return _render(visit, "registration/documents.html", "Send your documents", registration, **facts)
+    return _render_step(
+        visit,
+        "registration/documents.html",
+        "Send your documents",
+        registration,
+        form=form,
+        office=programme.office,
+        role=role,
+    )
 
 
 @page("/registrations/{reference}/documents/{document}", "signed_in")
 async def own_document(visit: Visit) -> Response:
     """Return a document that the applicant sent."""
-    return await parts.download(visit, await _own(visit))
+    return await parts.download(visit, await _load_own_registration(visit))
 
 
 @page("/registrations/{reference}/question", "signed_in")
 async def answer_question(visit: Visit) -> Response:
     """Show the administrators' questions, and take the answer."""
-    registration = await _own(visit)
+    registration = await _load_own_registration(visit)
     form = Form(visit, Text("answer", "Your answer", rows=6), button="Send answer")
     if await form.send(RegistrationInformationSupplied):
-        return visit.redirect(_home(registration), "Thank you. We have your answer.")
-    return _render(visit, "registration/question.html", "Answer our question", registration, form=form)
+        return visit.redirect(_build_status_path(registration), "Thank you. We have your answer.")
+    return _render_step(visit, "registration/question.html", "Answer our question", registration, form=form)
 
 
 @page("/registrations/{reference}/supervisors", "signed_in")
 async def name_supervisors(visit: Visit) -> Response:
     """Show who was asked for approval, and ask more supervisors."""
-    registration = await _own(visit)
+    registration = await _load_own_registration(visit)
     form = Form(visit, parts.SUPERVISORS, button="Ask for approval")
     if await form.send(RegistrationInformationSupplied):
-        return visit.redirect(_home(registration), "We asked your supervisor by e-mail. One approval is enough.")
+        return visit.redirect(
+            _build_status_path(registration), "We asked your supervisor by e-mail. One approval is enough."
+        )
     role = parts.role_named(await parts.programme_of(visit), registration.role)
-    return _render(visit, "registration/supervisors.html", "Your supervisors", registration, form=form, role=role)
+    return _render_step(visit, "registration/supervisors.html", "Your supervisors", registration, form=form, role=role)
 
 
 @page("/registrations/{reference}/details", "signed_in")
 async def correct(visit: Visit) -> Response:
     """Correct the form."""
-    registration = await _own(visit)
+    registration = await _load_own_registration(visit)
     role = parts.role_named(await parts.programme_of(visit), registration.role)
     initial = {f"applicant.{name}": value for name, value in registration.form}
     form = Form(visit, *parts.questions(role, registration.form), button="Save changes", initial=initial)
     if await form.send(RegistrationInformationSupplied):
-        return visit.redirect(_home(registration), "Your details are saved.")
+        return visit.redirect(_build_status_path(registration), "Your details are saved.")
     lead = "To change your role or e-mail address, withdraw this registration and register again."
     if registration.state == "information":
         lead = "Saving your changes counts as the answer to our question."
-    return _render(visit, "form.html", "Correct your details", registration, form=form, lead=lead)
+    return _render_step(visit, "form.html", "Correct your details", registration, form=form, lead=lead)
 
 
 @page("/registrations/{reference}/withdraw", "signed_in")
 async def withdraw(visit: Visit) -> Response:
     """Withdraw the registration, after asking."""
-    registration = await _own(visit)
+    registration = await _load_own_registration(visit)
     form = Form(visit, button="Withdraw my registration", is_dangerous=True)
     if await form.send(RegistrationWithdrawn):
         visit.forget_session()
         return visit.redirect("/register", "Your registration is withdrawn. You can register again at any time.")
     lead = "This cannot be undone. To get an account later, you must register and send your documents again."
-    return _render(visit, "form.html", "Withdraw your registration?", registration, form=form, lead=lead)
+    return _render_step(visit, "form.html", "Withdraw your registration?", registration, form=form, lead=lead)

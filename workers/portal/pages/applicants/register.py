@@ -1,4 +1,9 @@
-"""Create an account: choose a role, fill in the form, review it with password and terms, and confirm the address."""
+"""Register for an account: choose a role, fill in the form, review it, set a password and confirm the email address.
+
+The *programme* holds the monitoring program's public settings: roles, password rules and terms of use. A role's
+``steps`` are its additional requirements, such as a supervisor's approval or being on an agency's list.
+``hides_accounts`` asks the back end not to reveal whether an email address already has an account.
+"""
 
 from __future__ import annotations
 
@@ -33,7 +38,12 @@ _EMAIL: Final = Text(
 )
 _NO_TERMS: Final = "none"
 """The version to which an applicant agrees while the site has published no terms."""
-_STAND_INS: Final = {"email": "nobody@example.org", "applicant.first_name": "Unknown", "applicant.last_name": "Unknown"}
+_PLACEHOLDERS: Final = {
+    "email": "nobody@example.org",
+    "applicant.first_name": "Unknown",
+    "applicant.last_name": "Unknown",
+}
+"""Valid values that replace invalid required ones, so that the rest of the form can still be validated."""
 NEW_LINK_ERRORS: Final = {
     "too_soon": "We sent a link a moment ago. Check your spam folder, or try again in a few minutes."
 }
@@ -43,7 +53,7 @@ NEW_LINK_ERRORS: Final = {
 async def choose_role(visit: Visit) -> Response:
     """Ask for the role, which decides the questions."""
     roles = sorted((await programme_of(visit)).roles, key=lambda role: (role.group, role.name))
-    options = {one.name: f"{one.group}: {one.name}" if "agency_list" in one.steps else one.name for one in roles}
+    options = {role.name: f"{role.group}: {role.name}" if "agency_list" in role.steps else role.name for role in roles}
     form = Form(visit, Choice("role", "Your role", options=options, errors={"missing": "Choose your role."}))
     if form.is_valid:
         return visit.redirect("/register/form?" + urlencode({"role": form.values["role"]}))
@@ -56,16 +66,18 @@ async def fill_in(visit: Visit) -> Response:
     programme = await programme_of(visit)
     role = role_named(programme, visit.request.query_params.get("role", ""))
     step = visit.posted.get("_form")
-    supervisors = [SUPERVISORS] if "supervisor" in role.steps else []
-    details = Form(visit, _EMAIL, *questions(role), *supervisors, name=step or "details")
-    details.name = "details"  # Each step posts the answers.
-    is_checked = step == "details" and await details.check(
-        RegistrationFormChecked, _STAND_INS, role=role.name, hides_accounts=True
-    )
-    if (is_checked or (step == "review" and details.is_valid)) and (
-        shown := await _review(visit, programme, role, details)
-    ):
-        return shown
+    supervisor_fields = [SUPERVISORS] if "supervisor" in role.steps else []
+    # Both steps post the details, so this form takes the posted name in order to read them, and then its own name.
+    details = Form(visit, _EMAIL, *questions(role), *supervisor_fields, name=step or "details")
+    details.name = "details"
+    if step == "details":
+        can_review = await details.check(RegistrationFormChecked, _PLACEHOLDERS, role=role.name, hides_accounts=True)
+    else:
+        can_review = step == "review" and details.is_valid
+    if can_review:
+        response = await _handle_review_step(visit, programme, role, details)
+        if response is not None:
+            return response
     lead = f"You are registering as {role.name}."
     return visit.render(
         "registration/details.html",
@@ -77,16 +89,54 @@ async def fill_in(visit: Visit) -> Response:
     )
 
 
-async def _review(visit: Visit, programme: ListedProgramme, role: OfferedRole, details: Form) -> Response | None:
+async def _handle_review_step(
+    context: Visit, programme: ListedProgramme, role: OfferedRole, details: Form
+) -> Response | None:
     """Show the answers, and submit them with the password. Return None if an answer must be corrected."""
-    terms = await visit.read_one("terms", ListedTerms, programme.terms_version) if programme.terms_version else None
-    consent = (
-        "I have read the terms of use and agree to them" if terms else "I will use this service only as the law allows"
+    terms = await context.read_one("terms", ListedTerms, programme.terms_version) if programme.terms_version else None
+    form = _build_review_form(context, programme, has_terms=terms is not None)
+    detail_fields = details.message_fields()
+    consent = {"terms_version": form.values.get("terms"), "agreed_at": context.sent_at}
+    if await form.send(
+        RegistrationSubmitted,
+        registration_id=context.new_id(),
+        role=role.name,
+        consent=consent,
+        hides_accounts=True,
+        **detail_fields,
+    ):
+        return context.redirect("/register/sent")
+    if form.refusal:
+        rejected_field, _, _ = (form.refusal.field or "").partition(".")
+        if rejected_field in detail_fields:  # The error belongs on the previous step's form.
+            form.errors.clear()
+            details.show_refusal(form.refusal)
+            return None
+    summary = [("Role", role.name), ("E-mail address", detail_fields["email"])]
+    summary += answers(Applicant.model_construct(**detail_fields["applicant"]))
+    summary += [("Supervisor", address) for address in detail_fields.get("supervisors", ())]
+    # The page carries the previous step's inputs in hidden fields.
+    carried_inputs = dict(context.posted.without_secrets("_token", "_form", "_id", "terms", "agreed"))
+    return context.render(
+        "registration/review.html",
+        "Check your answers",
+        form=form,
+        terms=terms,
+        answers=summary,
+        carried=carried_inputs,
     )
-    *needs, last = programme.password.needs
+
+
+def _build_review_form(context: Visit, programme: ListedProgramme, *, has_terms: bool) -> Form:
+    """Return the form for the password and the consent, and check that both passwords match."""
+    consent = "I will use this service only as the law allows"
+    if has_terms:
+        consent = "I have read the terms of use and agree to them"
+    *requirements, last_requirement = programme.password.needs
+    hint = f"It needs {', '.join(requirements)} and {last_requirement}."
     form = Form(
-        visit,
-        Password("password", "Password", hint=f"It needs {', '.join(needs)} and {last}.", autocomplete="new-password"),
+        context,
+        Password("password", "Password", hint=hint, autocomplete="new-password"),
         Password("again", "Password again", autocomplete="new-password", is_sent=False),
         Hidden("terms", is_sent=False),
         Checkbox("agreed", consent, is_sent=False, errors={"missing": "Check the box to agree."}),
@@ -99,34 +149,7 @@ async def _review(visit: Visit, programme: ListedProgramme, role: OfferedRole, d
     )
     if form.is_valid and form.values["password"] != form.values["again"]:
         form.fail("The two passwords are not the same.", "again")
-    given = details.message_fields()
-    agreement = {"terms_version": form.values.get("terms"), "agreed_at": visit.sent_at}
-    if await form.send(
-        RegistrationSubmitted,
-        registration_id=visit.new_id(),
-        role=role.name,
-        consent=agreement,
-        hides_accounts=True,
-        **given,
-    ):
-        return visit.redirect("/register/sent")
-    if form.refusal and (form.refusal.field or "").partition(".")[0] in given:
-        form.errors.clear()
-        details.show_refusal(form.refusal)
-        return None
-    shown = [
-        ("Role", role.name),
-        ("E-mail address", given["email"]),
-        *answers(Applicant.model_construct(**given["applicant"])),
-    ]
-    return visit.render(
-        "registration/review.html",
-        "Check your answers",
-        form=form,
-        terms=terms,
-        answers=[*shown, *(("Supervisor", one) for one in given.get("supervisors", ()))],
-        carried=dict(visit.posted.without_secrets("_token", "_form", "_id", "terms", "agreed")),
-    )
+    return form
 
 
 @page("/register/sent", "anyone")
@@ -143,29 +166,33 @@ async def sent(visit: Visit) -> Response:
 async def verify(visit: Visit) -> Response:
     """Confirm the address with the secret of the link, or send a new link."""
     reference = visit.path["reference"]
-    stale = {
+    link_errors = {
         "link_expired": "This link has expired. Ask for a new one below.",
         "link_unknown": "This link does not work. Use the one in our latest e-mail, or ask for a new one below.",
     }
-    form = Form(visit, LinkSecret("token", errors=stale), button="Confirm my address")
-    again = Form(visit, name="again", errors=NEW_LINK_ERRORS)
+    form = Form(visit, LinkSecret("token", errors=link_errors), button="Confirm my address")
+    resend_form = Form(visit, name="again", errors=NEW_LINK_ERRORS)
     status_page = f"/registrations/{quote(reference, safe='')}"
     if await form.send(RegistrationEmailVerified, registration_id=reference, must_exist=True):
         next_step = "" if visit.visitor else " Sign in to see what comes next."
         return visit.redirect(status_page, f"Your address is confirmed.{next_step}")
-    if again.is_posted and not await _is_registered(visit, reference):
-        again.fail("We do not know this link. Copy the whole link from the e-mail.")
-    if await again.send(RegistrationVerificationRequested, registration_id=reference):
+    if resend_form.is_posted and not await _is_registered(visit, reference):
+        resend_form.fail("We do not know this link. Copy the whole link from the e-mail.")
+    if await resend_form.send(RegistrationVerificationRequested, registration_id=reference):
         return visit.redirect("/register/sent")
-    if (refusal := form.refusal or again.refusal) and refusal.code in ("already_verified", "not_pending"):
+    refusal = form.refusal or resend_form.refusal
+    if refusal and refusal.code in ("already_verified", "not_pending"):
         return visit.redirect(status_page, wording.refusal(refusal))
     return visit.render("registration/verify.html", "Confirm your e-mail address", form=form)
 
 
-async def _is_registered(visit: Visit, reference: str) -> bool:
-    """Try a wrong secret, which changes nothing. A request for a made-up id would wait, and then alarm the operators."""
+async def _is_registered(context: Visit, reference: str) -> bool:
+    """Return whether a registration exists, by trying a wrong token, which changes nothing.
+
+    Requesting a new link for a made-up ID would leave a deferred message, which would eventually alert the operators.
+    """
     try:
-        await visit.send(RegistrationEmailVerified, registration_id=reference, token="none", must_exist=True)  # noqa: S106
+        await context.send(RegistrationEmailVerified, registration_id=reference, token="none", must_exist=True)  # noqa: S106
     except Refused as refused:
         return (refused.answer.code, refused.answer.field) != ("link_unknown", "registration_id")
     return True

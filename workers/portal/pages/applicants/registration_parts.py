@@ -1,4 +1,8 @@
-"""What the pages of applicants and of administrators share: the questions of the form, and sending and fetching documents."""
+"""Define the registration form's questions, and upload and download its documents.
+
+A *registration* is an application for an account. The pages of applicants and of administrators share this module. The
+*programme* holds the monitoring program's public settings. Each of its roles lists the ``fields`` that it requires.
+"""
 
 from __future__ import annotations
 
@@ -27,7 +31,7 @@ log = structlog.get_logger("pmp.portal")
 _IN_USE: Final = {
     "number_in_use": "An account has this number already. If it is yours, sign in. Otherwise, contact us."
 }
-_QUESTIONS: Final[dict[str, tuple[Field, ...]]] = {
+_FIELDS_BY_HEADING: Final[dict[str, tuple[Field, ...]]] = {
     "About you": (
         Text("first_name", "First name", autocomplete="given-name"),
         Text("middle_name", "Middle name", autocomplete="additional-name"),
@@ -41,7 +45,10 @@ _QUESTIONS: Final[dict[str, tuple[Field, ...]]] = {
         Text("dea_number", "DEA number", hint="Two letters and seven digits.", is_short=True, errors=_IN_USE),
         Text("institution_dea_number", "Institution’s DEA number", hint="Two letters and seven digits.", is_short=True),
         Text(
-            "institution_dea_suffix", "DEA suffix", is_short=True, errors=_IN_USE,
+            "institution_dea_suffix",
+            "DEA suffix",
+            is_short=True,
+            errors=_IN_USE,
             hint="If you use a hospital’s DEA number: the code that the hospital gave you.",
         ),
         Text("npi", "NPI", hint="Your own National Provider Identifier, ten digits.", is_short=True, errors=_IN_USE),
@@ -55,8 +62,8 @@ _QUESTIONS: Final[dict[str, tuple[Field, ...]]] = {
         Text("agency_name", "Agency", hint="Its full name, such as Hartford Police Department."),
         Text("badge_number", "Badge number", is_short=True),
     ),
-}  # fmt: skip
-LABELS: Final = {one.name: one.label for group in _QUESTIONS.values() for one in group}
+}
+LABELS: Final = {field.name: field.label for fields in _FIELDS_BY_HEADING.values() for field in fields}
 DOCUMENTS: Final = {"identity_form": "Notarized identity form", "photo_id": "Photo ID", "other": "Other document"}
 DEFICIENCIES: Final = {
     "signature": "A signature or the notary’s seal is missing",
@@ -66,11 +73,12 @@ DEFICIENCIES: Final = {
     "other": "It cannot be accepted for another reason",
 }
 DECIDED: Final = frozenset({"approved", "rejected", "withdrawn", "expired"})
+"""The final states of a registration."""
 
 
 @dataclass(frozen=True, kw_only=True)
 class Addresses(Text):
-    """One or more e-mail addresses."""
+    """One or more email addresses."""
 
     def read(self, posted: Posted) -> list[str] | None:
         """Return the addresses. Commas, semicolons or spaces may separate them, and each may have a name."""
@@ -103,37 +111,45 @@ def role_named(programme: ListedProgramme, name: str) -> OfferedRole:
 
 
 def questions(role: OfferedRole, present: Applicant | None = None) -> list[Group]:
-    """Return the questions of a role. A correction replaces the whole form, so it also asks for all that is on it."""
+    """Return the form fields for a role.
+
+    ``present`` is the form that is being corrected. A correction replaces the whole form, so its filled fields are
+    included.
+    """
     required = {"first_name", "last_name", *role.fields}
-    asked = {"middle_name", *required, *(present.model_dump(exclude_none=True) if present else ())}
-    if required & {"dea_number", "institution_dea_number"}:
-        asked |= {"institution_dea_suffix", "specialty"}
-    if role.group == "Healthcare Professional":  # health record systems name their users by NPI
-        asked.add("npi")
-    groups = [
-        Group(
-            legend,
-            *(
-                replace(one, name=f"applicant.{one.name}", is_optional=one.name not in required)
-                for one in fields
-                if one.name in asked
-            ),
-        )
-        for legend, fields in _QUESTIONS.items()
-    ]
-    return [group for group in groups if group.fields]
+    included = {"middle_name", *required}
+    if present:
+        included.update(present.model_dump(exclude_none=True))
+    if required & {"dea_number", "institution_dea_number"}:  # The role prescribes.
+        included |= {"institution_dea_suffix", "specialty"}
+    if role.group == "Healthcare Professional":  # EHRs identify their users by NPI.
+        included.add("npi")
+    groups = []
+    for heading, fields in _FIELDS_BY_HEADING.items():
+        role_fields = [
+            replace(field, name=f"applicant.{field.name}", is_optional=field.name not in required)
+            for field in fields
+            if field.name in included
+        ]
+        if role_fields:
+            groups.append(Group(heading, *role_fields))
+    return groups
 
 
 def answers(form: Applicant) -> list[tuple[str, str]]:
     """Return the label and the text of each value on a form."""
-    given = [(label, value) for name, label in LABELS.items() if (value := getattr(form, name)) is not None]
-    return [(label, wording.day(value) if isinstance(value, date) else value) for label, value in given]
+    rows = []
+    for name, label in LABELS.items():
+        value = getattr(form, name)
+        if value is not None:
+            rows.append((label, wording.day(value) if isinstance(value, date) else value))
+    return rows
 
 
 def current_documents(registration: ListedRegistration) -> list[ListedDocument]:
     """Return the documents that no later one has replaced."""
-    last = {one.document: one for one in registration.documents if one.document != "other"}
-    return [*last.values(), *(one for one in registration.documents if one.document == "other")]
+    latest_by_type = {upload.document: upload for upload in registration.documents if upload.document != "other"}
+    return [*latest_by_type.values(), *(upload for upload in registration.documents if upload.document == "other")]
 
 
 def upload_form(visit: Visit, registration: ListedRegistration, button: str) -> Form | None:
@@ -142,7 +158,12 @@ def upload_form(visit: Visit, registration: ListedRegistration, button: str) -> 
     if registration.verified_at is None or registration.state in DECIDED or is_full:
         return None
     hint = f"A PDF, JPEG or PNG of at most {wording.size(documents.BYTES_MAX)}."
-    wanted = [one.field.removeprefix("documents.") for one in registration.needs if one.code != "document_not_accepted"]
+    # Preselect the first document that is still required. One that only awaits review need not be sent again.
+    missing_documents = [
+        requirement.field.removeprefix("documents.")
+        for requirement in registration.needs
+        if requirement.code != "document_not_accepted"
+    ]
     return Form(
         visit,
         Choice("document", "Which document is it?", options=DOCUMENTS),
@@ -156,12 +177,12 @@ def upload_form(visit: Visit, registration: ListedRegistration, button: str) -> 
         ),
         name="upload",
         button=button,
-        initial={"document": next((name for name in wanted if name in DOCUMENTS), None)},
+        initial={"document": next((name for name in missing_documents if name in DOCUMENTS), None)},
     )
 
 
 async def is_uploaded(visit: Visit, form: Form | None, registration: ListedRegistration) -> bool:
-    """Keep the posted file, and then tell the workers of it. Return whether both happened."""
+    """Store the posted file, and then register it with the back end. Return whether both succeeded."""
     if form is None or not form.is_valid:
         return False
     content = form.values["file"].content
@@ -189,8 +210,8 @@ async def is_uploaded(visit: Visit, form: Form | None, registration: ListedRegis
 
 
 async def download(visit: Visit, registration: ListedRegistration) -> Response:
-    """Return a document of a registration that the workers have shown to this user."""
-    document = next((one for one in registration.documents if one.document_id == visit.path["document"]), None)
+    """Return the document that the URL names. The caller has loaded the registration with this user's permissions."""
+    document = next((upload for upload in registration.documents if upload.document_id == visit.path["document"]), None)
     if document is None:
         raise HTTPException(404)
     content = await asyncio.to_thread(documents.find, visit.site.settings.documents, document.sha256)

@@ -1,4 +1,8 @@
-"""Show the answer to a request for a history, whichever page asked."""
+"""Show the reply to a request for a prescription history, whichever page sent the request.
+
+A report is about a patient, or else lists the fills (dispensed prescriptions) of a ``subject``, which is a prescriber
+or a pharmacy. A *reopened* report is a stored one that the user views again.
+"""
 
 from __future__ import annotations
 
@@ -18,7 +22,7 @@ from workers.portal.routing import Audience
 from workers.server_common.guard import policy_with_style
 
 SEARCHERS: Final[tuple[Audience, ...]] = ("search", "cases", "administer")
-"""Who is offered the pages of histories."""
+"""The permissions that give access to the search pages."""
 
 
 def show_answer(visit: Visit, answer: Answer, *, is_reopened: bool = False) -> Response:
@@ -36,9 +40,11 @@ def show_report(
     visit: Visit, opened: HistoryAnswer, report: HistoryReport, template: str, *, is_reopened: bool = False
 ) -> Response:
     """Return the report of an answer. ``template`` is the page around a patient's report."""
+    # The bookmark lets other pages link back to this report in the session cache.
     visit.bookmark = f"report {opened.request_id}"
     if report.subject:
         return _show_fills(visit, opened, report, is_reopened=is_reopened)
+    # The Content Security Policy allows one inline style with this nonce: the patient's name on each printed page.
     nonce = secrets.token_urlsafe(16)
     response = visit.render(
         template,
@@ -46,7 +52,7 @@ def show_report(
         article=embedded.report_article(opened, add_form="" if is_reopened else "add"),
         running_head=embedded.running_head(report),
         nonce=nonce,
-        searched=_other_than_found(report),
+        searched=_describe_unmatched_search(report),
         answer=opened,
         is_reopened=is_reopened,
     )
@@ -61,19 +67,29 @@ async def way_back(visit: Visit, request_id: str) -> tuple[str, str]:
     return "Back to the request", f"/requests/{request_id}"
 
 
-def _other_than_found(report: HistoryReport) -> str:
-    """Return whom the user asked for, if no record is written so. The search also finds swapped names and typing errors."""
-    asked, patient = report.criteria, report.patient
-    if asked is None or patient is None:
+def _describe_unmatched_search(report: HistoryReport) -> str:
+    """Return the name and birth date that the user entered if no record has exactly those, or else an empty string.
+
+    The search also finds swapped names and typing errors, so the page must point out the difference.
+    """
+    criteria = report.criteria
+    patient = report.patient
+    if criteria is None or patient is None:
         return ""
-    people: list[Criteria | wording.Named] = [asked, patient, *patient.identities]
-    typed, *found = ((letters_of(one.first_name), letters_of(one.last_name), one.date_of_birth) for one in people)
-    return "" if typed in found else f"{asked.first_name} {asked.last_name}, born {wording.inline(asked.date_of_birth)}"
+    variants: list[wording.Named] = [patient, *patient.identities]
+    recorded_keys = [_normalize_person(variant) for variant in variants]
+    if _normalize_person(criteria) in recorded_keys:
+        return ""
+    return f"{criteria.first_name} {criteria.last_name}, born {wording.inline(criteria.date_of_birth)}"
 
 
-def _show_fills(visit: Visit, answer: HistoryAnswer, report: HistoryReport, *, is_reopened: bool) -> Response:
+def _normalize_person(person: Criteria | wording.Named) -> tuple[object, ...]:
+    return letters_of(person.first_name), letters_of(person.last_name), person.date_of_birth
+
+
+def _show_fills(context: Visit, answer: HistoryAnswer, report: HistoryReport, *, is_reopened: bool) -> Response:
     """Return the report about a prescriber or a pharmacy."""
-    return visit.render(
+    return context.render(
         "history/fills.html",
         "Prescriptions filled",
         report=report,
@@ -81,8 +97,8 @@ def _show_fills(visit: Visit, answer: HistoryAnswer, report: HistoryReport, *, i
         cautions=gaps.cautions_of(report),
         included=gaps.included(report),
         notices=gaps.notices_of(report),
-        patients={one.no: one for one in report.patients or ()},
-        pharmacies={one.no: one for one in report.pharmacies},
+        patients={patient.no: patient for patient in report.patients or ()},
+        pharmacies={pharmacy.no: pharmacy for pharmacy in report.pharmacies},
         words=wording,
         fills=fills,
         is_reopened=is_reopened,

@@ -1,4 +1,9 @@
-"""Earlier requests for histories: choose a person, collect or reopen the report, or report what is wrong in it."""
+"""Show earlier patient searches (*requests*), and offer each one's next step.
+
+If several patients match, the user chooses among the request's ``persons``, each of whom has a number (``no``). An
+investigator *collects* a report after an administrator has approved the request. A stored report can be *reopened* with
+a reason. ``user.history`` is the user's type of access, such as "treating" or "investigator".
+"""
 
 from __future__ import annotations
 
@@ -32,16 +37,17 @@ STATES: Final = {
     "denied": ("Denied", "act"),
     "expired": ("Not collected in time", ""),
 }
-"""The words and the tone for each state of a request."""
+"""The label of each request state, and the style of its tag: "good", "look" (warning), "act" (error) or none."""
 _EXPIRED: Final = "This list is no longer valid. Search again."
 
 
 @dataclass(frozen=True, kw_only=True)
-class _Persons(Choice):
-    """Numbers of persons. The workers judge them, so the second click of a double click still gets the report."""
+class _PersonChoice(Choice):
+    """A choice of candidates by number. The back end validates them, so a double click's second click still gets the report."""
 
     def read(self, posted: Posted) -> Any:
-        return [int(one) for one in posted.texts.getlist(self.name) if one.isdecimal() and len(one) < 4] or None
+        texts = posted.texts.getlist(self.name)
+        return [int(text) for text in texts if text.isdecimal() and len(text) < 4] or None
 
 
 async def read_request(visit: Visit, request_id: str, *, is_deciding: bool = False) -> ListedRequest:
@@ -52,16 +58,19 @@ async def read_request(visit: Visit, request_id: str, *, is_deciding: bool = Fal
     answer = await visit.read(
         HistoryRequestsListed, HistoryAnswer, only=request_id, hides_others=True, is_waiting=is_deciding
     )
-    found = answer.requests
-    if not found:
+    requests = answer.requests
+    if not requests:
         raise HTTPException(404)
-    return found[0]
+    return requests[0]
 
 
 def asked_for(request: ListedRequest) -> str:
     """Return whom a request is about, as the user typed it."""
     if request.patient is None:
-        return f"All fills of a {request.subject.partition(' ')[0]}" if request.subject else "A patient (name hidden)"
+        if not request.subject:
+            return "A patient (name hidden)"
+        subject_type, _, _ = request.subject.partition(" ")  # "prescriber" or "pharmacy", followed by a number.
+        return f"All fills of a {subject_type}"
     person = request.patient
     name = f"{words.readable(person.first_name)} {words.readable(person.last_name)}"
     animal = f"{request.animal.name or 'Animals'}, owner " if request.animal else ""
@@ -71,83 +80,99 @@ def asked_for(request: ListedRequest) -> str:
 @page("/requests", *SEARCHERS)
 async def earlier_requests(visit: Visit) -> Response:
     """List the user's requests and those of the user's delegates, the newest first."""
-    after = visit.posted.get("_after")
-    before = int(after) if after.isdecimal() and len(after) < 19 else None
+    cursor = visit.posted.get("_after")
+    before = int(cursor) if cursor.isdecimal() and len(cursor) < 19 else None  # It must fit into 64 bits.
     answer = await visit.read(HistoryRequestsListed, HistoryAnswer, before=before, hides_others=True)
     return visit.render(
-        "history/requests.html", "Earlier requests", requests=answer.requests or (), following=answer.next,
-        asked_for=asked_for, states=STATES,
-    )  # fmt: skip
+        "history/requests.html",
+        "Earlier requests",
+        requests=answer.requests or (),
+        following=answer.next,
+        asked_for=asked_for,
+        states=STATES,
+    )
 
 
 @page("/requests/{id}", *SEARCHERS)
 async def one_request(visit: Visit) -> Response:
     """Say what came of a request, and offer its next step."""
     request = await read_request(visit, visit.path["id"])
-    choose, reopen = choosing(visit, request), _reopening(visit, request)
-    collect = Form(visit, name="collect", button="Collect the report")
-    for form, kind in (
-        (choose, HistoryPersonChosen),
-        (collect, HistoryReportCollected),
-        (reopen, HistoryReportReopened),
-    ):
-        if answer := await form.send(kind, request_id=request.request_id):
-            return show_answer(visit, answer, is_reopened=form is reopen)
+    choice_form = choosing(visit, request)
+    reopen_form = _build_reopen_form(visit, request)
+    collect_form = Form(visit, name="collect", button="Collect the report")
+    actions = (
+        (choice_form, HistoryPersonChosen),
+        (collect_form, HistoryReportCollected),
+        (reopen_form, HistoryReportReopened),
+    )
+    for form, message_class in actions:
+        if answer := await form.send(message_class, request_id=request.request_id):
+            return show_answer(visit, answer, is_reopened=form is reopen_form)
     is_choosing = request.state == "choose" and bool(request.persons)
     is_own = request.requester == visit.user.id
+    can_collect = is_own and visit.user.history == "investigator" and not is_choosing
+    if is_choosing:
+        title = "Which patient is it?"
+    else:
+        title, _tone = STATES[request.state]
     return visit.render(
         "history/request.html",
-        "Which patient is it?" if is_choosing else STATES[request.state][0],
+        title,
         request=request,
         asked=asked_for(request),
-        choose=choose if is_choosing else None,
-        reopen=reopen if request.report_ids else None,
-        collect=collect if is_own and visit.user.history == "investigator" and not is_choosing else None,
+        choose=choice_form if is_choosing else None,
+        reopen=reopen_form if request.report_ids else None,
+        collect=collect_form if can_collect else None,
         back=("All requests", "/requests"),
     )
 
 
 def choosing(visit: Visit, request: ListedRequest) -> Form:
     """Return the form in which the user chooses among the persons who may be meant."""
-    persons = {str(one.no): one for one in request.persons or ()}
+    persons = {str(person.no): person for person in request.persons or ()}
     is_multiple = visit.user.history != "investigator"
-    field = _Persons(
+    field = _PersonChoice(
         "persons",
         "Patient",
         hint="If several records are one patient, check them all. The report joins them." if is_multiple else "",
         options={
-            no: f"{words.patient_name(one)}, born {wording.day(one.date_of_birth)}" for no, one in persons.items()
+            number: f"{words.patient_name(person)}, born {wording.day(person.date_of_birth)}"
+            for number, person in persons.items()
         },
-        hints={no: _particulars(one, request) for no, one in persons.items()},
+        hints={number: _describe_candidate(person, request) for number, person in persons.items()},
         is_multiple=is_multiple,
         errors={"missing": "Choose the patient.", "not_listed": _EXPIRED, "list_expired": _EXPIRED},
     )
     return Form(visit, field, name="choose", button="Show the report")
 
 
-def _particulars(one: ListedPerson, request: ListedRequest) -> str:
-    facts = [words.sex(one.gender).capitalize() if one.animal_name is None else "Animal", words.readable(one.town)]
-    if one.is_exact or request.patient is None:
-        compared = "Same name and birth date as in your search."
+def _describe_candidate(person: ListedPerson, request: ListedRequest) -> str:
+    details = [
+        words.sex(person.gender).capitalize() if person.animal_name is None else "Animal",
+        words.readable(person.town),
+    ]
+    if person.is_exact or request.patient is None:
+        comparison = "Same name and birth date as in your search."
     else:
-        compared = f"Differs from your search: {differences(one, request.patient)}."
-    return f"Record {one.no}. {', '.join(filter(None, facts))}. {compared} {words.among_listed(one)}".rstrip()
+        comparison = f"Differs from your search: {differences(person, request.patient)}."
+    return f"Record {person.no}. {', '.join(filter(None, details))}. {comparison} {words.among_listed(person)}".rstrip()
 
 
-def _reopening(visit: Visit, request: ListedRequest) -> Form:
-    first, *later = request.report_ids or ("",)
-    versions = {first: "The first report"} | {
-        one: f"Report {no}, with the fills of a similar person added" for no, one in enumerate(later, start=2)
+def _build_reopen_form(context: Visit, request: ListedRequest) -> Form:
+    first_id, *later_ids = request.report_ids or ("",)
+    versions = {first_id: "The first report"} | {
+        report_id: f"Report {position}, with the fills of a similar person added"
+        for position, report_id in enumerate(later_ids, start=2)
     }
     return Form(
-        visit,
-        *([Choice("report_id", "Which report?", options=versions)] if later else []),
+        context,
+        *([Choice("report_id", "Which report?", options=versions)] if later_ids else []),
         Text(
             "reason", "Why do you open it again?", hint="The reason is stored.", errors={"missing": "Enter a reason."}
         ),
         name="reopen",
         button="Open the report again",
-        initial={"report_id": later[-1] if later else None},
+        initial={"report_id": later_ids[-1] if later_ids else None},
     )
 
 
@@ -159,13 +184,13 @@ async def mixed_up(visit: Visit) -> Response:
         raise HTTPException(404)
     hint = "For example, which fills belong to somebody else, and how you know."
     form = Form(visit, Text("text", "What did you notice?", hint=hint, rows=5, is_optional=True), button="Send")
-    here = f"/requests/{request.request_id}"
+    request_path = f"/requests/{request.request_id}"
     if await form.send(PatientMixReported, request_id=request.request_id):
-        told = (
+        notice = (
             "Thank you. An administrator will look at the records, and may call you. You get no message about the outcome, "
             "so check doubtful fills with the pharmacy."
         )
-        return visit.redirect(here, told)
+        return visit.redirect(request_path, notice)
     lead = f"Tell us if the report for {asked_for(request)}, has fills of another person."
     back = await way_back(visit, request.request_id)
     return visit.render("form.html", "Report mixed-up patients", form=form, lead=lead, back=back)

@@ -1,4 +1,9 @@
-"""Reviews that are due, clinical alerts, and the alerts that users post about patients."""
+"""Show due reviews, clinical alerts, and the alerts that users post about patients.
+
+A *review* is a prescriber's periodic check of a patient's prescription history. A *clinical alert* is raised
+automatically when a patient reaches a risk threshold. A *posted alert* is a user's own report of suspected misuse or
+diversion. A delegate sees the patients of a supervisor. ``acting`` names the role in which the user sends a message.
+"""
 
 from __future__ import annotations
 
@@ -30,25 +35,25 @@ _RULES: Final = {
 @page("/reviews", "reviews")
 async def reviews(visit: Visit) -> Response:
     """List the reviews that are due. Each button posts the search for its patient."""
-    return await _patients(visit, "reviews_due", "reviews/due.html", "Reviews due", state="open")
+    return await _render_patient_list(visit, "reviews_due", "reviews/due.html", "Reviews due", state="open")
 
 
 @page("/alerts", "reviews")
 async def alerts(visit: Visit) -> Response:
     """List the clinical alerts about the user's patients."""
-    return await _patients(visit, "alerts", "reviews/alerts.html", "Alerts")
+    return await _render_patient_list(visit, "alerts", "reviews/alerts.html", "Alerts")
 
 
-async def _patients(visit: Visit, name: str, template: str, title: str, **filters: Any) -> Response:
+async def _render_patient_list(context: Visit, list_name: str, template: str, title: str, **filters: Any) -> Response:
     """Show a list of the user's patients, or of those of the supervisor whom ``for`` in the address names."""
-    supervisors = await supervisors_of(visit)
-    if "delegate" in visit.user.rights and not supervisors:
-        return no_supervisor(visit)
-    wanted = visit.request.query_params.get("for")
-    supervisor = wanted if wanted in supervisors else next(iter(supervisors), None)
-    found = await visit.read_list(name, on_behalf_of=supervisor, **filters)
-    return visit.render(
-        template, title, page=found, supervisors=supervisors, supervisor=supervisor, rules=_RULES, readable=readable
+    supervisors = await supervisors_of(context)
+    if "delegate" in context.user.rights and not supervisors:
+        return no_supervisor(context)
+    requested_id = context.request.query_params.get("for")
+    supervisor = requested_id if requested_id in supervisors else next(iter(supervisors), None)
+    rows = await context.read_list(list_name, on_behalf_of=supervisor, **filters)
+    return context.render(
+        template, title, page=rows, supervisors=supervisors, supervisor=supervisor, rules=_RULES, readable=readable
     )
 
 
@@ -69,38 +74,51 @@ async def post_alert(visit: Visit) -> Response:
     if await form.send(PatientAlertPosted, alert_id=visit.new_id(), patient={"patient_id": request.patient_ids[0]}):
         return visit.redirect("/alerts/posted", "Your alert is posted. The program's administrators will see it.")
     return visit.render(
-        "reviews/post.html", "Post an alert", form=form, asked=asked_for(request),
+        "reviews/post.html",
+        "Post an alert",
+        form=form,
+        asked=asked_for(request),
         back=await way_back(visit, request.request_id),
-    )  # fmt: skip
+    )
 
 
 @page("/alerts/posted", "search", "administer")
 async def posted_alerts(visit: Visit) -> Response:
     """List the alerts that the user has posted. An administrator gets those of everybody."""
     is_staff = "administer" in visit.user.rights
-    found = await visit.read_list("posted_alerts" if is_staff else "own_alerts", acting=_acting(visit, "reader"))
+    rows = await visit.read_list(
+        "posted_alerts" if is_staff else "own_alerts", acting=_choose_acting_role(visit, "reader")
+    )
     return visit.render(
-        "reviews/posted.html", "Alerts of users" if is_staff else "Alerts I posted", page=found, concerns=_CONCERNS,
+        "reviews/posted.html",
+        "Alerts of users" if is_staff else "Alerts I posted",
+        page=rows,
+        concerns=_CONCERNS,
         readable=readable,
-    )  # fmt: skip
+    )
 
 
 @page("/alerts/posted/{id}", "search", "administer")
 async def withdraw_alert(visit: Visit) -> Response:
     """Withdraw an alert, after asking."""
     form = Form(visit, button="Withdraw the alert", is_dangerous=True)
-    if await form.send(PatientAlertWithdrawn, alert_id=visit.path["id"], acting=_acting(visit, "author")):
+    if await form.send(PatientAlertWithdrawn, alert_id=visit.path["id"], acting=_choose_acting_role(visit, "author")):
         return visit.redirect("/alerts/posted", "The alert is withdrawn. Administrators see it as withdrawn.")
-    name = "posted_alerts" if "administer" in visit.user.rights else "own_alerts"
-    alert = await visit.read_one(name, PostedAlert, visit.path["id"], acting=_acting(visit, "reader"))
     is_staff = "administer" in visit.user.rights
+    list_name = "posted_alerts" if is_staff else "own_alerts"
+    alert = await visit.read_one(list_name, PostedAlert, visit.path["id"], acting=_choose_acting_role(visit, "reader"))
     author = await visit.read_one("accounts", ListedAccount, alert.author, acting="administrator") if is_staff else None
     return visit.render(
-        "reviews/withdraw.html", "Alert about a patient" if is_staff else "Withdraw this alert?", author=author,
-        form=form, alert=alert, concerns=_CONCERNS, readable=readable,
+        "reviews/withdraw.html",
+        "Alert about a patient" if is_staff else "Withdraw this alert?",
+        author=author,
+        form=form,
+        alert=alert,
+        concerns=_CONCERNS,
+        readable=readable,
         back=("Back to the alerts", "/alerts/posted"),
-    )  # fmt: skip
+    )
 
 
-def _acting(visit: Visit, otherwise: str) -> str:
-    return "administrator" if "administer" in visit.user.rights else otherwise
+def _choose_acting_role(context: Visit, default_role: str) -> str:
+    return "administrator" if "administer" in context.user.rights else default_role

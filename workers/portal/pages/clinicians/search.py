@@ -1,4 +1,8 @@
-"""Ask for a patient's history with one form, and for the fills under one's own numbers."""
+"""Search for a patient's prescription history, or for the fills (dispensed prescriptions) under a prescriber's numbers.
+
+The form depends on ``user.history``, the role's type of access: "treating" (clinicians), "animals" (veterinarians),
+"investigator", "examiner" (medical examiners) or "administrator". A *delegate* searches on behalf of a supervisor.
+"""
 
 from __future__ import annotations
 
@@ -59,72 +63,78 @@ async def search(visit: Visit) -> Response:
     if "delegate" in visit.user.rights and not supervisors:
         return no_supervisor(visit)
     initial: dict[str, Any] = {"on_behalf_of": next(iter(supervisors))} if len(supervisors) == 1 else {}
-    if again := visit.request.query_params.get("again"):
-        earlier = await read_request(visit, again)
-        if earlier.is_copy:  # this search gives a report that is not for patients
+    if earlier_request_id := visit.request.query_params.get("again"):
+        earlier = await read_request(visit, earlier_request_id)
+        if earlier.is_copy:  # The request was for a patient's own copy, which has its own page.
             return visit.redirect(f"/admin/copy?again={earlier.request_id}")
         initial |= values_of(earlier)
-    is_approved_first = visit.user.history == "investigator"
+    needs_approval = visit.user.history == "investigator"
     form = Form(
         visit,
-        *_questions(visit.user.history, supervisors),
-        button="Send the request" if is_approved_first else "Search",
+        *_build_search_fields(visit.user.history, supervisors),
+        button="Send the request" if needs_approval else "Search",
         initial=initial,
         errors=_REFUSALS,
     )
     period = period_of(visit, form, form.values.get("date_of_death"))
     await _check_case_number(visit, form)
-    if answer := await form.send(HistoryRequested, request_id=_request_id(visit, form), period=period):
+    if answer := await form.send(HistoryRequested, request_id=_derive_request_id(visit, form), period=period):
         return show_answer(visit, answer)
-    title = "Request a patient's history" if is_approved_first else "Search for a patient"
+    title = "Request a patient's history" if needs_approval else "Search for a patient"
     return visit.render("history/search.html", title, form=form)
 
 
-async def _check_case_number(visit: Visit, form: Form) -> None:
-    """Stop the mistyped number of an open case. The workers record any other, and three refusals open a conduct case."""
+async def _check_case_number(context: Visit, form: Form) -> None:
+    """Catch a case number that is one typing error away from one of the user's open cases.
+
+    The back end logs a search with any other wrong number as rejected, and three rejections open a misconduct case.
+    """
     if not (number := form.values.get("case_number")):
         return
-    with suppress(Invalid):  # a list takes only a short number in ASCII
-        if (await visit.read_list("cases", only=number)).items:
+    with suppress(Invalid):  # The lookup accepts only short ASCII numbers.
+        if (await context.read_list("cases", only=number)).items:
             return
-        cases = (await visit.read_list("cases", state="open")).items
-        own = [plain_number(case.case_number) for case in cases if isinstance(case, ListedCase)]
-        if any(damerau_levenshtein_distance(plain_number(number), meant) <= 1 for meant in own):
+        cases = (await context.read_list("cases", state="open")).items
+        open_numbers = [plain_number(case.case_number) for case in cases if isinstance(case, ListedCase)]
+        if any(damerau_levenshtein_distance(plain_number(number), open_number) <= 1 for open_number in open_numbers):
             form.fail(form.fields["case_number"].errors["no_active_case"], "case_number")
 
 
-def _questions(history: str, supervisors: Mapping[str, str]) -> Iterator[Field | Group]:
+def _build_search_fields(access_type: str, supervisors: Mapping[str, str]) -> Iterator[Field | Group]:
+    """Yield the search form's fields for this type of access. ``supervisors`` maps a delegate's supervisors' IDs to names."""
     if supervisors:
-        gone = {"missing": "Choose a supervisor for whom you can search."}
-        yield Choice("on_behalf_of", "Supervisor", options=supervisors, errors=gone)
-    if history in ("investigator", "examiner"):
-        closed = {"no_active_case": "You have no open case with this number. Open it under “Cases” first."}
-        yield Text("case_number", "Case number", is_short=True, errors=closed)
-    is_vet = history == "animals"
+        supervisor_errors = {"missing": "Choose a supervisor for whom you can search."}
+        yield Choice("on_behalf_of", "Supervisor", options=supervisors, errors=supervisor_errors)
+    if access_type in ("investigator", "examiner"):
+        case_errors = {"no_active_case": "You have no open case with this number. Open it under “Cases” first."}
+        yield Text("case_number", "Case number", is_short=True, errors=case_errors)
+    is_vet = access_type == "animals"
     for field in PATIENT:
         yield replace(field, label=f"Owner's {field.label.lower()}") if is_vet else field
-    animal: list[Field] = [Date("animal.date_of_birth", "Animal's date of birth", is_optional=True)]
+    animal_fields: list[Field] = [Date("animal.date_of_birth", "Animal's date of birth", is_optional=True)]
     if is_vet:
         yield Text(
             "animal.name", "Animal's name", hint="Leave it empty for all animals of the owner.", is_optional=True
         )
     else:
         hint = "Only if the patient is an animal. The other facts are then the owner's."
-        animal.insert(0, Text("animal.name", "Animal's name", hint=hint, is_optional=True))
-    if history == "examiner":
+        animal_fields.insert(0, Text("animal.name", "Animal's name", hint=hint, is_optional=True))
+    if access_type == "examiner":
         yield Date("date_of_death", "Date of death")
-    yield Group("Add details or change the period", *DETAILS, *animal, *PERIOD, is_folded=True)
-    if history in ("treating", "animals"):
+    yield Group("Add details or change the period", *DETAILS, *animal_fields, *PERIOD, is_folded=True)
+    if access_type in ("treating", "animals"):
         missing = {"missing": "Confirm that this is a current patient. You may not look up anybody else."}
         yield Checkbox("is_current_patient", "This is a current patient", errors=missing)
-    if history == "administrator":
+    if access_type == "administrator":
         yield _REASON
 
 
 def values_of(request: ListedRequest) -> dict[str, Any]:
     """Return the values of the form that made a request. A new search gets the usual period."""
-    parts = {"patient": request.patient, "animal": request.animal}
-    values = {f"{name}.{key}": value for name, part in parts.items() if part for key, value in part}
+    values: dict[str, Any] = {}
+    for prefix, criteria in (("patient", request.patient), ("animal", request.animal)):
+        if criteria:
+            values |= {f"{prefix}.{name}": value for name, value in criteria}
     return values | {"on_behalf_of": request.on_behalf_of or None, "case_number": request.case_number or None}
 
 
@@ -132,7 +142,7 @@ def values_of(request: ListedRequest) -> dict[str, Any]:
 async def activity(visit: Visit) -> Response:
     """List the fills under the user's own numbers. An administrator names a prescriber or a pharmacy."""
     is_own = visit.user.history != "administrator"
-    whose = (
+    subject_fields = (
         Text("prescriber", "Prescriber's DEA number or NPI", is_optional=True, is_short=True),
         Text("pharmacy", "Or the pharmacy's DEA number", is_optional=True, is_short=True),
         _REASON,
@@ -140,23 +150,27 @@ async def activity(visit: Visit) -> Response:
     no_numbers = "Your account has no DEA number or NPI under which pharmacies report your prescriptions."
     form = Form(
         visit,
-        *(() if is_own else whose),
+        *(() if is_own else subject_fields),
         Group("Change the period", *PERIOD, is_folded=True),
         button="Show the fills",
         errors=_REFUSALS | {"no_numbers": no_numbers, "supervisor_missing": no_numbers},
     )
     period = period_of(visit, form)
-    if answer := await form.send(HistoryActivityRequested, request_id=_request_id(visit, form), period=period):
+    if answer := await form.send(HistoryActivityRequested, request_id=_derive_request_id(visit, form), period=period):
         return show_answer(visit, answer)
-    title = "Fills under my name" if is_own else "Fills of a prescriber or pharmacy"
-    lead = "See what pharmacies have reported under your DEA number or NPI, for all patients."
-    lead = lead if is_own else "Enter the number of one prescriber or of one pharmacy."
+    if is_own:
+        title = "Fills under my name"
+        lead = "See what pharmacies have reported under your DEA number or NPI, for all patients."
+    else:
+        title = "Fills of a prescriber or pharmacy"
+        lead = "Enter the number of one prescriber or of one pharmacy."
     return visit.render("form.html", title, form=form, back=("Back to the search", "/search"), lead=lead)
 
 
 def period_of(visit: Visit, form: Form, last_day: object = None) -> dict[str, Any] | None:
-    """Return the period in the fields of ``PERIOD``, or None for the usual one."""
-    first, last = form.values.get("period"), form.values.get("until")
+    """Return the period that the user entered, or None for the default. Without an end, it ends on ``last_day`` or today."""
+    first = form.values.get("period")
+    last = form.values.get("until")
     if first is None:
         if last is not None:
             form.fail("Enter the first day too.", "period")
@@ -167,6 +181,6 @@ def period_of(visit: Visit, form: Form, last_day: object = None) -> dict[str, An
     return {"from_on": first, "to_on": last}
 
 
-def _request_id(visit: Visit, form: Form) -> str:
-    """Return the same id for a double click, and another one if the user went back and changed the form."""
-    return visit.new_id(repr(form.values))
+def _derive_request_id(context: Visit, form: Form) -> str:
+    """Return the same ID for a double click, and another one if the user went back and changed the form."""
+    return context.new_id(repr(form.values))

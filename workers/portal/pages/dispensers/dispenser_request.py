@@ -1,4 +1,4 @@
-"""Ask the program office to register a pharmacy or practice. The request is a ticket."""
+"""Let a pharmacy or practice (a *dispenser*) ask the program office to register it. The request is a help desk ticket."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ _DISPENSER_KINDS: Final = {
     "Veterinarian": "veterinarian",
     "Other prescriber who dispenses": "practitioner",
 }
-_KINDS: Final = {label: label for label in _DISPENSER_KINDS}
+_KIND_OPTIONS: Final = {label: label for label in _DISPENSER_KINDS}
 _DESCRIPTION: Final = re.compile(
     r"Please register (?P<name>.+) for reporting, with me as its contact\.\nKind: (?P<kind>.+)\nDEA number: (?P<dea>.+)"
 )
@@ -36,7 +36,7 @@ async def ask_to_be_registered(visit: Visit) -> Response:
     form = Form(
         visit,
         Text("subject", "Name of the pharmacy or practice", autocomplete="organization"),
-        Choice("kind", "Kind of dispenser", options=_KINDS, is_sent=False),
+        Choice("kind", "Kind of dispenser", options=_KIND_OPTIONS, is_sent=False),
         Text(
             "dea",
             "DEA number",
@@ -51,11 +51,12 @@ async def ask_to_be_registered(visit: Visit) -> Response:
         button="Ask to be registered",
         initial={"requester_name": user.name, "requester_email": user.address} if user else {},
     )
-    name, dea = form.values.get("subject"), plain_number(form.values.get("dea") or "")
+    name = form.values.get("subject")
+    dea = plain_number(form.values.get("dea") or "")
     if dea and not dea_is_valid(dea):
         form.fail("Check the DEA number. It has two letters and seven digits, as on your certificate.", "dea")
-    facts = f"Kind: {form.values.get('kind')}\nDEA number: {dea or 'none'}"
-    description = f"Please register {name} for reporting, with me as its contact.\n{facts}"
+    details = f"Kind: {form.values.get('kind')}\nDEA number: {dea or 'none'}"
+    description = f"Please register {name} for reporting, with me as its contact.\n{details}"
     if answer := await form.send(
         TicketOpened, ticket_id=visit.new_id(), category="medium", subject=f"Register {name}", description=description
     ):

@@ -1,6 +1,12 @@
-"""Enter, correct or withdraw one fill, for dispensers without pharmacy software.
+"""Let dispensers without pharmacy software enter, correct or void (withdraw) one fill, which is a dispensed prescription.
 
-No page reads more of a stored fill than its key. Answers reach the next form by POST, never in an address or a cookie.
+The answers are sent as a file in ASAP, the pharmacy reporting standard, and the form's fields are named after its
+fields. A fill's *key* is DSP02 (prescription number), DSP05 (date filled), DSP06 (fill number), DSP09 (quantity) and
+DSP13 (partial fill). Fields with the prefix ``REPORTED`` hold the key of the fill to correct or void. ``state`` is the
+form's mode: "new", "correct" or "withdraw". The back end replies with a status report, whose ``faults`` are validation
+errors and warnings.
+
+No page reads more of a stored fill than its key. Answers reach the next form by POST, never in a URL or a cookie.
 """
 
 from __future__ import annotations
@@ -38,25 +44,33 @@ from workers.portal.request_context import Visit, result_of
 from workers.portal.routing import page
 
 _BACK: Final = ("Dispensing reports", "/reports")
-_CARRIED: Final = "carried"
+_PREFILL_FORM: Final = "carried"
 """The name of a posted form that only fills in this page's form."""
 
 
+_VOID_NOT_FOUND: Final = "R29"
+_NEWER_RECORD_EXISTS: Final = "R33"
+"""The codes of two validation checks. The second is only a warning, but the record has not taken effect."""
+
+
 @dataclass(frozen=True, slots=True)
-class _Task:
+class _Mode:
+    """The texts of one mode of the form."""
+
     title: str
     button: str
     file_name: str
-    """Names the submission in its e-mail and among the reports received."""
+    """Names the submission in its email and among the reports received."""
     done: str
+    """The title of the confirmation page."""
 
 
-_TASKS: Final = {
-    "new": _Task("Report one fill", "Report the fill", "New fill (web form)", "We stored the fill"),
-    "correct": _Task("Correct a fill", "Send the correction", "Correction (web form)", "We corrected the fill"),
-    "withdraw": _Task("Withdraw a fill", "Withdraw the fill", "Withdrawal (web form)", "We withdrew the fill"),
+_MODES: Final = {
+    "new": _Mode("Report one fill", "Report the fill", "New fill (web form)", "We stored the fill"),
+    "correct": _Mode("Correct a fill", "Send the correction", "Correction (web form)", "We corrected the fill"),
+    "withdraw": _Mode("Withdraw a fill", "Withdraw the fill", "Withdrawal (web form)", "We withdrew the fill"),
 }
-FILE_NAMES: Final = frozenset(task.file_name for task in _TASKS.values())
+FILE_NAMES: Final = frozenset(mode.file_name for mode in _MODES.values())
 
 
 @page("/reports/how", "anyone")
@@ -70,35 +84,38 @@ async def how_to_report(visit: Visit) -> Response:
 
 @page("/reports/fill", "signed_in")
 async def fill(visit: Visit) -> Response:
-    """Send one fill as a file."""
+    """Show the form for one fill, submit it as a file, and show the confirmation or the errors."""
     state = visit.request.query_params.get("state", "")
-    state = state if state in _TASKS else "new"
-    task = _TASKS[state]
+    state = state if state in _MODES else "new"
+    mode = _MODES[state]
     if "pharmacy" not in visit.user.rights:
         return visit.redirect("/reports/how")
-    pharmacies = [row for row in (await visit.read_list("pharmacies")).items if isinstance(row, OwnPharmacy)]
-    form = await _build_form(visit, state, [pharmacy for pharmacy in pharmacies if pharmacy.allows_sender])
+    pharmacy_page = await visit.read_list("pharmacies")
+    pharmacies = [row for row in pharmacy_page.items if isinstance(row, OwnPharmacy)]
+    portal_pharmacies = [pharmacy for pharmacy in pharmacies if pharmacy.allows_sender]  # They may report by portal.
+    form = await _build_form(visit, state, portal_pharmacies)
     _check_patient(form)
     if form.is_valid and state == "correct":
-        form.values |= {name: form.values[name] or form.values[REPORTED + name] for name in KEPT}
+        _default_to_reported_key(form)
     faults: Sequence[ReportedFault] = ()
-    if form.is_valid and (report := await _send(visit, form, task)) is not None:
+    report = await _submit_fill(visit, form, mode) if form.is_valid else None
+    if report is not None:
         faults = report.faults
         if _has_taken_effect(report):
-            return await _done(visit, form, state, faults)
+            return await _render_confirmation(visit, form, state, faults)
         _show_faults(form, report, state)
-    if form.is_unanswered:
+    if form.is_unanswered:  # The message is queued, but the back end has not replied in time.
         visit.status = 202
         visit.forms.clear()
         return visit.render("pharmacy/fill_waits.html", "Your fill is received, but not checked yet", back=_BACK)
     return visit.render(
         "pharmacy/fill.html",
-        task.title,
+        mode.title,
         form=form,
         state=state,
         pharmacies=pharmacies,
         checks={fault.check for fault in faults},
-        answers=_answers(visit, form),
+        answers=_collect_inputs(visit, form),
         back=_BACK,
     )
 
@@ -108,7 +125,7 @@ def answers_of_error(error: OpenError) -> dict[str, str]:
     answers = {"dispenser": error.dispenser, "DSP02": error.prescription_number, "DSP06": error.fill_number}
     answers["DSP13"] = error.partial_fill.lstrip("0")
     answers |= zip(("DSP05-year", "DSP05-month", "DSP05-day"), error.filled_on.split("-"), strict=False)
-    return _with_reported(answers | {"error_id": str(error.error_id or "")})
+    return _add_reported_key(answers | {"error_id": str(error.error_id or "")})
 
 
 def answers_of_fill(fill: OwnFill) -> dict[str, str]:
@@ -123,24 +140,26 @@ def answers_of_fill(fill: OwnFill) -> dict[str, str]:
     return {"dispenser": fill.dispenser, "DSP09": fill.quantity} | {REPORTED + name: str(key[name]) for name in key}
 
 
-async def _build_form(visit: Visit, state: str, pharmacies: Sequence[OwnPharmacy]) -> Form:
+async def _build_form(context: Visit, state: str, pharmacies: Sequence[OwnPharmacy]) -> Form:
     """Return the form with what the user sent, or else with the answers that are already known."""
-    submitted = visit.posted if visit.posted.get("_form") == "form" else visit.unsent
+    submitted = context.posted if context.posted.get("_form") == "form" else context.unsent
     is_submitted = submitted.get("_form") == "form"
-    answers = dict(submitted.texts) if is_submitted else await _load_initial_answers(visit, state, pharmacies)
+    answers = dict(submitted.texts) if is_submitted else await _load_initial_answers(context, state, pharmacies)
     parts = _list_questions(state, pharmacies, answers)
-    form = Form(visit, *map(_unsent, parts), button=_TASKS[state].button, is_dangerous=state == "withdraw")
+    form = Form(
+        context, *map(_exclude_from_message, parts), button=_MODES[state].button, is_dangerous=state == "withdraw"
+    )
     if not is_submitted:
         form.typed = ImmutableMultiDict(answers)
     return form
 
 
-async def _load_initial_answers(visit: Visit, state: str, pharmacies: Sequence[OwnPharmacy]) -> dict[str, str]:
+async def _load_initial_answers(context: Visit, state: str, pharmacies: Sequence[OwnPharmacy]) -> dict[str, str]:
     answers = {"DSP06" if state == "new" else f"{REPORTED}DSP06": "0"}
     if state != "withdraw" and pharmacies:
-        answers |= await load_default_answers(visit, pharmacies)
-    if visit.posted.get("_form") == _CARRIED:
-        answers |= dict(visit.posted.texts)
+        answers |= await load_default_answers(context, pharmacies)
+    if context.posted.get("_form") == _PREFILL_FORM:
+        answers |= dict(context.posted.texts)
     if len(pharmacies) == 1:
         answers["dispenser"] = pharmacies[0].dispenser
     return answers
@@ -160,13 +179,21 @@ def _list_questions(state: str, pharmacies: Sequence[OwnPharmacy], answers: Mapp
 
 def _check_patient(form: Form) -> None:
     """Show an error where two answers about the patient contradict each other."""
-    if form.values.get("PAT23") and form.values["PAT20"] not in (ANIMAL, None):
+    has_animal_name = form.values.get("PAT23")
+    if has_animal_name and form.values["PAT20"] not in (ANIMAL, None):  # PAT20 is the species.
         form.fail("Choose “An animal”, or remove the animal's name.", "PAT20")
-    if form.values.get("PAT22") and form.values["PAT15"] not in (ABROAD, None):
+    has_country = form.values.get("PAT22")
+    if has_country and form.values["PAT15"] not in (ABROAD, None):  # PAT15 is the state.
         form.fail("Choose “Outside the US” as the state, or remove the country.", "PAT22")
 
 
-def _unsent(part: Field | Group) -> Field | Group:
+def _default_to_reported_key(form: Form) -> None:
+    """Give each key field that a correction left empty the value that was reported."""
+    for name in KEPT:
+        form.values[name] = form.values[name] or form.values[REPORTED + name]
+
+
+def _exclude_from_message(part: Field | Group) -> Field | Group:
     """Keep answers out of the message, which carries them in its file."""
     if isinstance(part, Group):
         fields = [replace(field, is_sent=False) for field in part.fields]
@@ -174,20 +201,21 @@ def _unsent(part: Field | Group) -> Field | Group:
     return replace(part, is_sent=False)
 
 
-async def _send(visit: Visit, form: Form, task: _Task) -> SubmissionReport | None:
+async def _submit_fill(context: Visit, form: Form, mode: _Mode) -> SubmissionReport | None:
     """Return the workers' report, if there is one. The same form always gives the same file, so it takes effect once."""
     values = dict(form.values)
     if values.get("PAT15") == ABROAD:
         values["PAT15"] = None
     dispenser = values.pop("dispenser")
     reported = {name: values.pop(REPORTED + name) for name in KEY if REPORTED + name in values}
-    file = write_file(dispenser, records_of(reported, values), number=visit.new_id()[:16], made_at=visit.shown_at)
+    records = records_of(reported, values)
+    file = write_file(dispenser, records, number=context.new_id()[:16], made_at=context.shown_at)
     content = base64.b64encode(file).decode()
-    answer = await form.send(DispensationFileUploaded, content=content, file_name=task.file_name, is_from_form=True)
+    answer = await form.send(DispensationFileUploaded, content=content, file_name=mode.file_name, is_from_form=True)
     answer = answer or form.refusal
     if answer is None or answer.result is None:
         return None
-    form.errors.clear()  # the report explains a refusal better
+    form.errors.clear()  # The report explains a refusal better.
     return result_of(answer, SubmissionReport)
 
 
@@ -196,55 +224,64 @@ def _has_taken_effect(report: SubmissionReport) -> bool:
     return (
         report.verdict == "accepted"
         and all(counts.stored + counts.revised + counts.voided == counts.total for counts in report.pharmacies)
-        and all(fault.check != "R33" for fault in report.faults)
+        and all(fault.check != _NEWER_RECORD_EXISTS for fault in report.faults)
     )
 
 
 def _show_faults(form: Form, report: SubmissionReport, state: str) -> None:
     """Show each reason why nothing changed at its field."""
+    # A correction that changes the key is sent as two records: first a void, then the new fill.
     has_void = state == "withdraw" or sum(counts.total for counts in report.pharmacies) > 1
     for fault in report.faults:
-        if fault.check == "R29":
-            form.fail(words_of(fault))  # at no field, because any part of the key may be the wrong one
-        elif fault.severity != "warning" or fault.check == "R33":
+        if fault.check == _VOID_NOT_FOUND:
+            form.fail(words_of(fault))  # At no field, because any part of the key may be the wrong one.
+        elif fault.severity != "warning" or fault.check == _NEWER_RECORD_EXISTS:
             is_of_void = has_void and fault.line == FIRST_RECORD_LINE
-            form.fail(words_of(fault), (REPORTED if is_of_void else "") + (fault.field or ""))
+            prefix = REPORTED if is_of_void else ""
+            form.fail(words_of(fault), prefix + (fault.field or ""))
     if not form.errors:
         form.fail("Nothing was changed. Check your answers, or contact the program office.")
 
 
-async def _done(visit: Visit, form: Form, state: str, warnings: Sequence[ReportedFault]) -> Response:
-    answers = _answers(visit, form)
-    kept = {"dispenser", *(field.name for field in PRESCRIBER.fields)}
-    return visit.render(
+async def _render_confirmation(context: Visit, form: Form, state: str, warnings: Sequence[ReportedFault]) -> Response:
+    answers = _collect_inputs(context, form)
+    reused_names = {"dispenser", *(field.name for field in PRESCRIBER.fields)}  # They prefill the next fill's form.
+    animal_name = form.values.get("PAT23")
+    first_name = form.values.get("PAT08", "")
+    last_name = form.values.get("PAT07", "")
+    patient_name = animal_name or f"{first_name} {last_name}".strip()
+    return context.render(
         "pharmacy/fill_done.html",
-        _TASKS[state].done,
+        _MODES[state].done,
         state=state,
         values={name: form.values.get(name, form.values.get(REPORTED + name)) for name in KEY},
-        patient=form.values.get("PAT23") or " ".join(form.values.get(name, "") for name in ("PAT08", "PAT07")).strip(),
-        drug=await _drug_name(visit, form.values.get("DSP08")),
+        patient=patient_name,
+        drug=await _look_up_drug_name(context, form.values.get("DSP08")),
         warnings=list(dict.fromkeys(map(words_of, warnings))),
         answers=answers,
-        next_answers={name: text for name, text in answers.items() if name in kept},
+        next_answers={name: text for name, text in answers.items() if name in reused_names},
         back=_BACK,
     )
 
 
-async def _drug_name(visit: Visit, ndc: str | None) -> str:
+async def _look_up_drug_name(context: Visit, ndc: str | None) -> str:
     """Return the name for a typed NDC, if the workers can tell. The fill is stored either way."""
     if ndc:
         with suppress(Invalid, Transient):
-            found = await visit.read_list("drugs", only=ndc_of(ndc))
-            return next((drug.name for drug in found.items if isinstance(drug, ListedDrug)), "")
+            drugs = await context.read_list("drugs", only=ndc_of(ndc))
+            return next((drug.name for drug in drugs.items if isinstance(drug, ListedDrug)), "")
     return ""
 
 
-def _answers(visit: Visit, form: Form) -> dict[str, str]:
-    """Return what was posted, with what a correction kept, for a button that carries it to another form."""
-    kept = [pair for name in KEPT if form.values.get(name) for pair in form.fields[name].inputs(form.values[name])]
-    return _with_reported(dict([*visit.posted.without_secrets("_token", "_form", "_id"), *kept]))
+def _collect_inputs(context: Visit, form: Form) -> dict[str, str]:
+    """Return the posted inputs and the key values that a correction kept, for a button that prefills another form."""
+    inputs = dict(context.posted.without_secrets("_token", "_form", "_id"))
+    for name in KEPT:
+        if value := form.values.get(name):
+            inputs.update(form.fields[name].inputs(value))
+    return _add_reported_key(inputs)
 
 
-def _with_reported(answers: Mapping[str, str]) -> dict[str, str]:
-    """Add the fill's own key as the one that was reported."""
+def _add_reported_key(answers: Mapping[str, str]) -> dict[str, str]:
+    """Copy the fill's key into the fields that identify the reported fill."""
     return {**answers, **{REPORTED + name: text for name, text in answers.items() if name.startswith(KEY)}}

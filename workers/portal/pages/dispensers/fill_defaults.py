@@ -1,4 +1,9 @@
-"""The answers that the form for one fill starts with, by their ASAP fields. The user can change each of them."""
+"""Choose the default answers of the form for one fill (a dispensed prescription). The user can change each of them.
+
+Fields are named as in ASAP, the pharmacy reporting standard: PAT15 is the patient's state, PAT20 the species, DSP04 the
+refills allowed, PRE02 the prescriber's DEA number, and PRE05 and PRE06 the prescriber's last and first name. A
+pharmacy's ``dispenser`` is its DEA, NPI or NCPDP number.
+"""
 
 from __future__ import annotations
 
@@ -18,7 +23,7 @@ async def load_default_answers(visit: Visit, pharmacies: Sequence[OwnPharmacy]) 
     answers = {"PAT15": programme.state or "", "DSP04": "0"}
     # Only veterinary practices have a number of days between their reports.
     is_veterinary_practice = all(pharmacy.report_days is not None for pharmacy in pharmacies)
-    if is_veterinary_practice or visit.user.history == "animals":
+    if is_veterinary_practice or visit.user.history == "animals":  # That is the access type of veterinarians.
         answers["PAT20"] = ANIMAL
     account = await _load_prescriber_account(visit)
     if account is not None:
@@ -28,11 +33,11 @@ async def load_default_answers(visit: Visit, pharmacies: Sequence[OwnPharmacy]) 
     return answers
 
 
-async def _load_prescriber_account(visit: Visit) -> ListedAccount | None:
+async def _load_prescriber_account(context: Visit) -> ListedAccount | None:
     """Return the user's account if its role prescribes. A pharmacist or a contact without an account does not."""
-    if visit.user.holder != "account":
+    if context.user.holder != "account":
         return None
-    account = await visit.read_one("account", ListedAccount)
+    account = await context.read_one("account", ListedAccount)
     return account if account.can_add_dea_number else None
 
 

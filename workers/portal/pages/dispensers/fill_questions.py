@@ -1,4 +1,9 @@
-"""The questions about one fill, named by their ASAP fields."""
+"""Define the form fields for one fill (a dispensed prescription).
+
+Fields are named as in ASAP, the pharmacy reporting standard: PAT for the patient, DSP for the dispensing and PRE for
+the prescriber. Option values are ASAP's codes. ``KEY`` lists the fields that identify a fill. A folded group is
+collapsed at first.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""A pharmacy's contact confirms that a rejected record was never dispensed."""
+"""Let a pharmacy confirm that a rejected record was never dispensed.
+
+A rejected record remains an *open error*, with reminders, until it is corrected or dismissed here.
+"""
 
 from __future__ import annotations
 
@@ -23,7 +26,7 @@ _BACK: Final = ("Dispensing reports", "/reports")
 async def confirm_not_dispensed(visit: Visit) -> Response:
     """Close the error after one confirmation. The prescription number is posted, so that it stays out of the URL."""
     error_id = visit.posted.get("error_id")
-    if not (error_id.isascii() and error_id.isdecimal() and len(error_id) < 19):
+    if not (error_id.isascii() and error_id.isdecimal() and len(error_id) < 19):  # It must fit into 64 bits.
         return visit.redirect("/reports")
     prescription_number = visit.posted.get("prescription_number")
     form = Form(
@@ -45,10 +48,10 @@ async def confirm_not_dispensed(visit: Visit) -> Response:
     )
 
 
-async def _find_error(visit: Visit, error_id: int, prescription_number: str) -> OpenError | None:
+async def _find_error(context: Visit, error_id: int, prescription_number: str) -> OpenError | None:
     """Return the open error with the stored fills that fit it, or None if its prescription number does not find it."""
     with suppress(Invalid):
-        errors = await visit.read_list("open_errors", only=prescription_number or None)
+        errors = await context.read_list("open_errors", only=prescription_number or None)
         for error in errors.items:
             if isinstance(error, OpenError) and error.error_id == error_id:
                 return error

@@ -1,4 +1,9 @@
-"""The pages of a pharmacy's contact: what is missing or wrong, sending a file, and the zero report."""
+"""Serve the pages of a pharmacy's contact: missing days and errors, file upload, and the zero report.
+
+A *zero report* states that nothing was dispensed. The back end replies to each submission with a status report, whose
+``faults`` are validation errors and warnings. An *open error* is a rejected record or file that awaits a correction. A
+pharmacy's ``dispenser`` is its DEA, NPI or NCPDP number.
+"""
 
 from __future__ import annotations
 
@@ -36,7 +41,7 @@ _OUTCOMES: Final = {
     "test": ("Test only", "", "Your test file is checked"),
     "void": ("Withdrawal", "", "We received your withdrawal"),
 }
-"""For each verdict: a tag, its tone, and the title of the page."""
+"""For each result of a submission: the text of its tag, the tag's style, and the title of the page."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -47,6 +52,7 @@ class Correction:
     filled_on: str
     advice: Sequence[str]
     for_vendor: Sequence[str] = ()
+    """Technical details for the vendor of the pharmacy's software."""
     pharmacy: str = ""
     answers: Mapping[str, str] | None = None
     """What an open error fills in on the form for one fill."""
@@ -61,6 +67,7 @@ class Outcome:
     report: SubmissionReport
     tag: str
     tone: str
+    """The style of the tag: "good", "look" (warning), "act" (error) or none."""
     title: str
     errors: Sequence[Correction]
     warnings: Sequence[Correction]
@@ -69,14 +76,26 @@ class Outcome:
 @page("/reports", "pharmacy")
 async def reports(visit: Visit) -> Response:
     """Show the days that are missing, the records to correct, and what was sent."""
-    pharmacies = await _pharmacies(visit)
-    names = {one.dispenser: one.name for one in pharmacies}
-    errors, sent = await visit.read_list("open_errors"), await visit.read_list("submissions")
+    pharmacies = await _load_pharmacies(visit)
+    names = {pharmacy.dispenser: pharmacy.name for pharmacy in pharmacies}
+    if len(names) < 2:  # Errors name their pharmacy only if the user has several.
+        names = {}
+    errors = await visit.read_list("open_errors")
+    submissions = await visit.read_list("submissions")
+    missing_days = await visit.read_list("missing_days")
+    corrections = [_describe_open_error(error, names) for error in errors.items if isinstance(error, OpenError)]
     return visit.render(
-        "pharmacy/reports.html", "Dispensing reports", missing=await visit.read_list("missing_days"), errors=errors, sent=sent,
-        corrections=[_waiting(one, names if len(names) > 1 else {}) for one in errors.items if isinstance(one, OpenError)],
-        outcome_of=_outcome_of, pharmacies=pharmacies, form_names=FILE_NAMES, answers_of=answers_of_fill,
-    )  # fmt: skip
+        "pharmacy/reports.html",
+        "Dispensing reports",
+        missing=missing_days,
+        errors=errors,
+        sent=submissions,
+        corrections=corrections,
+        outcome_of=_describe_submission,
+        pharmacies=pharmacies,
+        form_names=FILE_NAMES,
+        answers_of=answers_of_fill,
+    )
 
 
 def _file_bytes_max(settings: PortalSettings) -> int:
@@ -87,27 +106,27 @@ def _file_bytes_max(settings: PortalSettings) -> int:
 @page("/reports/new", "pharmacy", file_bytes_max=_file_bytes_max)
 async def new_report(visit: Visit) -> Response:
     """Take an ASAP file, and show its report."""
-    most = _file_bytes_max(visit.site.settings)
-    hint = f"The ASAP file from your pharmacy software, up to {wording.size(most)}."
-    form = Form(visit, File("content", "Report file", bytes_max=most, hint=hint), button="Send the report")
+    bytes_max = _file_bytes_max(visit.site.settings)
+    hint = f"The ASAP file from your pharmacy software, up to {wording.size(bytes_max)}."
+    form = Form(visit, File("content", "Report file", bytes_max=bytes_max, hint=hint), button="Send the report")
     if form.is_valid:
         upload = form.values["content"]
         name = "".join(filter(str.isprintable, upload.name))[:200]
         content = base64.b64encode(upload.content).decode()
         answer = await form.send(DispensationFileUploaded, content=content, file_name=name or None) or form.refusal
         if answer is not None and answer.result is not None:
-            form.errors.clear()  # the report explains a refusal better
-            outcome = _outcome(result_of(answer, SubmissionReport))
+            form.errors.clear()  # The report explains a refusal better.
+            outcome = _describe_report(result_of(answer, SubmissionReport))
             return visit.render("pharmacy/outcome.html", outcome.title, outcome=outcome, back=_BACK)
         if form.is_unanswered:
-            return _waits(visit)
-    waiting = await visit.read_list("open_errors")
+            return _render_queued(visit)
+    open_errors = await visit.read_list("open_errors")
     return visit.render(
         "pharmacy/new.html",
         "Send a report",
         form=form,
-        pharmacies=await _pharmacies(visit),
-        waiting=waiting,
+        pharmacies=await _load_pharmacies(visit),
+        waiting=open_errors,
         back=_BACK,
     )
 
@@ -115,8 +134,12 @@ async def new_report(visit: Visit) -> Response:
 @page("/reports/zero", "pharmacy")
 async def zero_report(visit: Visit) -> Response:
     """Take a report that nothing was dispensed on some days."""
-    pharmacies = await _pharmacies(visit)
-    options = {one.dispenser: f"{one.name} ({one.dispenser})" for one in pharmacies if one.allows_sender}
+    pharmacies = await _load_pharmacies(visit)
+    options = {
+        pharmacy.dispenser: f"{pharmacy.name} ({pharmacy.dispenser})"
+        for pharmacy in pharmacies
+        if pharmacy.allows_sender  # It may report through the portal.
+    }
     example = f"For example, {visit.today.month} {visit.today.day} {visit.today.year}"
     form = Form(
         visit,
@@ -128,86 +151,99 @@ async def zero_report(visit: Visit) -> Response:
         initial={"dispenser": next(iter(options))} if len(options) == 1 else {},
     )
     if await form.send(DispensationZeroReported, is_from_form=True):
-        days = " to ".join(dict.fromkeys(wording.day(form.values[name]) for name in ("from_on", "to_on")))
+        first_day = wording.day(form.values["from_on"])
+        last_day = wording.day(form.values["to_on"])
+        days = first_day if first_day == last_day else f"{first_day} to {last_day}"
         return visit.redirect("/reports", f"Your zero report for {days} is accepted. You get a confirmation by e-mail.")
     if form.is_unanswered:
-        return _waits(visit)
-    missing = [one for one in (await visit.read_list("missing_days")).items if isinstance(one, MissingDays)]
+        return _render_queued(visit)
+    missing_page = await visit.read_list("missing_days")
+    missing = [row for row in missing_page.items if isinstance(row, MissingDays)]
     return visit.render(
-        "pharmacy/zero.html", "Report days with nothing dispensed", form=form, pharmacies=pharmacies, missing=missing,
+        "pharmacy/zero.html",
+        "Report days with nothing dispensed",
+        form=form,
+        pharmacies=pharmacies,
+        missing=missing,
         back=_BACK,
-    )  # fmt: skip
+    )
 
 
-async def _pharmacies(visit: Visit) -> Sequence[OwnPharmacy]:
-    return [one for one in (await visit.read_list("pharmacies")).items if isinstance(one, OwnPharmacy)]
+async def _load_pharmacies(context: Visit) -> Sequence[OwnPharmacy]:
+    pharmacy_page = await context.read_list("pharmacies")
+    return [row for row in pharmacy_page.items if isinstance(row, OwnPharmacy)]
 
 
-def _waits(visit: Visit) -> Response:
-    """Say that a report waits for its turn. This page asks the workers nothing, because they may be stopped."""
-    visit.status = 202
-    visit.forms.clear()
-    return visit.render("pharmacy/waits.html", "Your report is received, but not checked yet", back=_BACK)
+def _render_queued(context: Visit) -> Response:
+    """Say that a submission is queued but not processed yet. This page makes no query, because the back end may be down."""
+    context.status = 202
+    context.forms.clear()
+    return context.render("pharmacy/waits.html", "Your report is received, but not checked yet", back=_BACK)
 
 
-def _outcome_of(submission: Submission) -> Outcome:
+def _describe_submission(submission: Submission) -> Outcome:
+    """Describe an earlier submission. One from the web form gets messages in the form's words instead of ASAP's."""
     report = SubmissionReport.model_validate(submission.report)
     if submission.file_name in FILE_NAMES:
         faults = [fault.model_copy(update={"message": words_of(fault), "for_vendor": ""}) for fault in report.faults]
-        outcome = _outcome(report.model_copy(update={"faults": tuple(faults)}))
+        outcome = _describe_report(report.model_copy(update={"faults": tuple(faults)}))
         is_in_doubt = outcome.warnings and submission.fill is not None and submission.fill.is_active
         return replace(outcome, tag="Stored with a warning", tone="look") if is_in_doubt else outcome
-    return _outcome(report)
+    return _describe_report(report)
 
 
-def _outcome(report: SubmissionReport) -> Outcome:
+def _describe_report(report: SubmissionReport) -> Outcome:
     is_partial = report.status != "accepted" and report.verdict in ("zero_report", "void")
     tag, tone, title = _OUTCOMES[report.status if is_partial else report.verdict]
-    errors = _corrections(fault for fault in report.faults if fault.severity != "warning")
-    warnings = _corrections(fault for fault in report.faults if fault.severity == "warning")
+    errors = _group_corrections(fault for fault in report.faults if fault.severity != "warning")
+    warnings = _group_corrections(fault for fault in report.faults if fault.severity == "warning")
     return Outcome(report, tag=tag, tone=tone, title=title, errors=errors, warnings=warnings)
 
 
-def _corrections(faults: Iterable[ReportedFault]) -> Sequence[Correction]:
+def _group_corrections(faults: Iterable[ReportedFault]) -> Sequence[Correction]:
+    """Return one correction for each record that has errors."""
     by_record: dict[tuple[str, str, str], list[ReportedFault]] = {}
     for fault in faults:
-        by_record.setdefault((fault.prescription or "", fault.fill_date or "", fault.pharmacy or ""), []).append(fault)
-    are_many = len({pharmacy for _, _, pharmacy in by_record if pharmacy}) > 1
+        record_key = (fault.prescription or "", fault.fill_date or "", fault.pharmacy or "")
+        by_record.setdefault(record_key, []).append(fault)
+    has_several_pharmacies = len({pharmacy for _, _, pharmacy in by_record if pharmacy}) > 1
     return [
-        _correction(prescription, filled_on, own, pharmacy if are_many else "")
-        for (prescription, filled_on, pharmacy), own in by_record.items()
+        _build_correction(prescription, filled_on, record_faults, pharmacy if has_several_pharmacies else "")
+        for (prescription, filled_on, pharmacy), record_faults in by_record.items()
     ]
 
 
-def _correction(prescription: str, filled_on: str, faults: Sequence[ReportedFault], pharmacy: str) -> Correction:
+def _build_correction(prescription: str, filled_on: str, faults: Sequence[ReportedFault], pharmacy: str) -> Correction:
     advice = list(dict.fromkeys(fault.message for fault in faults))
     for_vendor = [fault.for_vendor for fault in faults if fault.for_vendor]
-    return Correction(prescription, _day(filled_on), advice, for_vendor, pharmacy)
+    return Correction(prescription, _format_date(filled_on), advice, for_vendor, pharmacy)
 
 
-def _waiting(error: OpenError, names: dict[str, str]) -> Correction:
+def _describe_open_error(error: OpenError, names: dict[str, str]) -> Correction:
     """Describe an open error. A report explains only its first errors, so the others get the general text of their checks."""
     pharmacy = names.get(error.dispenser, error.dispenser) if names else ""
     if error.problem == "failed_file":
         return _describe_failed_file(error, pharmacy)
     answers = answers_of_error(error)
     if faults := [ReportedFault.model_validate(fault) for fault in error.faults]:
-        correction = _correction(error.prescription_number, error.filled_on, faults, pharmacy)
+        correction = _build_correction(error.prescription_number, error.filled_on, faults, pharmacy)
         return replace(correction, answers=answers)
     advice = [problems()[check].cause for check in error.checks if check in problems()]
     advice.append("Send this prescription again in a smaller file to see which field is wrong.")
-    return Correction(error.prescription_number, _day(error.filled_on), advice, pharmacy=pharmacy, answers=answers)
+    return Correction(
+        error.prescription_number, _format_date(error.filled_on), advice, pharmacy=pharmacy, answers=answers
+    )
 
 
 def _describe_failed_file(error: OpenError, pharmacy: str) -> Correction:
     faults = [ReportedFault.model_validate(fault) for fault in error.faults]
-    correction = _correction("", "", faults, pharmacy)
+    correction = _build_correction("", "", faults, pharmacy)
     name = error.file_name or error.transaction
     return replace(correction, heading=f"The whole file {name} failed on {wording.day(error.reported_on)}")
 
 
-def _day(text: str) -> str:
-    """Return a date in words. It is empty if the date was itself the fault."""
+def _format_date(text: str) -> str:
+    """Format an ISO date. Return an empty string if the date itself was invalid."""
     with suppress(ValueError):
         return wording.day(date.fromisoformat(text))
     return ""

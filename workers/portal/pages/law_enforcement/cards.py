@@ -1,4 +1,4 @@
-"""The marijuana registry checks a card."""
+"""Let the medical marijuana registry's users check whether a card is valid."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from workers.portal.routing import page
 
 @page("/cards", "cards")
 async def check_card(visit: Visit) -> Response:
-    """Say whether a card is valid today. The answer stands above what was typed, so that a slip can be seen."""
+    """Show whether a card is valid today. The result appears above the input, so that a typing error is easy to spot."""
     form = Form(
         visit,
         Text("number", "Card number", is_short=True, hint="Spaces and dashes do not matter."),
@@ -22,5 +22,5 @@ async def check_card(visit: Visit) -> Response:
         button="Check card",
     )
     answer = await form.send(CardChecked, request_id=visit.new_id())
-    told = result_of(answer, HistoryAnswer) if answer else None
-    return visit.render("enforcement/cards.html", "Check a medical marijuana card", form=form, told=told)
+    result = result_of(answer, HistoryAnswer) if answer else None
+    return visit.render("enforcement/cards.html", "Check a medical marijuana card", form=form, told=result)

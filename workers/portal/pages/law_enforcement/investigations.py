@@ -1,7 +1,12 @@
-"""The cases of investigators, and the administrators' decisions on their requests."""
+"""Manage investigators' cases, and let administrators decide their requests.
+
+An investigator can request a patient's prescription history only for an open case, and an administrator must approve
+each request.
+"""
 
 from __future__ import annotations
 
+from datetime import date
 from typing import Final
 
 from starlette.responses import Response
@@ -22,27 +27,36 @@ _DECISIONS: Final = {"approve": "Approve", "deny": "Deny"}
 @page("/cases", "cases")
 async def cases(visit: Visit) -> Response:
     """List the user's cases, and open another one."""
-    number = Text(
-        "case_number", "Case number", is_short=True, hint="As in your agency's records. Do not use a person's name.",
+    number_field = Text(
+        "case_number",
+        "Case number",
+        is_short=True,
+        hint="As in your agency's records. Do not use a person's name.",
         errors={"case_open": "You have an open case with this number already."},
-    )  # fmt: skip
-    form = Form(visit, number, button="Open case")
+    )
+    form = Form(visit, number_field, button="Open case")
     if await form.send(ReviewCaseOpened):
-        when = "After your training, you" if visit.user.is_limited else "You"
-        return visit.redirect("/cases", f"The case is open. {when} can request a patient's history for it.")
+        needs_training = visit.user.is_limited
+        subject = "After your training, you" if needs_training else "You"
+        return visit.redirect("/cases", f"The case is open. {subject} can request a patient's history for it.")
     return visit.render("enforcement/cases.html", "Cases", form=form, cases=await visit.read_list("cases"))
 
 
 @page("/cases/close", "cases")
 async def close_case(visit: Visit) -> Response:
-    """Close a case after a confirmation. Its number is posted, so that it is in no address."""
+    """Close a case after a confirmation. The case number is posted, so that it stays out of the URL."""
     number = visit.posted.get("case_number")
     if not number:
         return visit.redirect("/cases")
     form = Form(
-        visit, Hidden("case_number"), button="Close case", name="confirm", initial={"case_number": number},
-        errors={"case_not_open": "This case is closed already."}, is_dangerous=True,
-    )  # fmt: skip
+        visit,
+        Hidden("case_number"),
+        button="Close case",
+        name="confirm",
+        initial={"case_number": number},
+        errors={"case_not_open": "This case is closed already."},
+        is_dangerous=True,
+    )
     if await form.send(ReviewCaseClosed):
         return visit.redirect("/cases", "The case is closed.")
     lead = f"After you close case {number}, you cannot request, collect or open reports for it."
@@ -73,14 +87,23 @@ async def decide(visit: Visit) -> Response:
         initial={"period.from_on": request.period.from_on, "period.to_on": request.period.to_on},
         errors={"nothing_to_decide": "This request no longer waits for a decision. Yours was not saved."},
     )
-    asked = request.period
-    for name in ("period.from_on", "period.to_on") if form.values.get("decision") == "approve" else ():
-        if (given := form.values[name]) is not None and not asked.from_on <= given <= asked.to_on:
-            form.fail(f"Enter a day within the request, from {day(asked.from_on)} to {day(asked.to_on)}.", name)
+    if form.values.get("decision") == "approve":
+        _check_approved_period(form, request.period.from_on, request.period.to_on)
     if await form.send(HistoryRequestDecided, request_id=request.request_id):
         verb = "approved" if form.values["decision"] == "approve" else "denied"
         return visit.redirect("/admin/requests", f"You {verb} the request. The investigator gets an e-mail.")
     return visit.render(
-        "enforcement/decide.html", "Request of an investigator", request=request, form=form,
+        "enforcement/decide.html",
+        "Request of an investigator",
+        request=request,
+        form=form,
         back=("Investigators’ requests", "/admin/requests"),
-    )  # fmt: skip
+    )
+
+
+def _check_approved_period(form: Form, first_day: date, last_day: date) -> None:
+    """Show an error for each approved date that lies outside the requested period."""
+    for name in ("period.from_on", "period.to_on"):
+        entered_day = form.values[name]
+        if entered_day is not None and not first_day <= entered_day <= last_day:
+            form.fail(f"Enter a day within the request, from {day(first_day)} to {day(last_day)}.", name)
