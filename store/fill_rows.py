@@ -1,13 +1,21 @@
-"""Give names to the columns of a stored fill, so that business rules never read a row by position.
+"""Define the columns of a stored fill once, for the SQL statements and for the Python code that reads their rows.
 
-A fill is one dispensation of a prescription. Every query that returns fills begins with the same columns, in the order of
-``StoredFill``: first the six that identify the fill, and then the six that describe the patient. The types here are named
-tuples, so they compare equal to plain tuples with the same values. All dates are text in the form YYYY-MM-DD.
+A fill is one dispensation of a prescription. A query that returns whole fills begins with ``FILL_COLUMN_NAMES``: the six
+columns of the key, the six that describe the patient, and then the prescription. All dates are text in the form YYYY-MM-DD.
+
+Business rules read a fill by name, never by position:
+
+* ``row["days_supply"]`` reads one column of a row.
+* ``read_fill_key`` and ``read_fill_patient`` turn a group of columns into a named tuple.
+* Code that runs for every record cannot afford that extra object. It takes a group of columns with one of the named slices
+  below, and unpacks it into named variables.
+
+The named tuples compare and hash like plain tuples with the same values, so both can be used in one dictionary.
 """
 
 from __future__ import annotations
 
-from typing import Any, NamedTuple
+from typing import Final, NamedTuple
 
 from store.contract import Row
 
@@ -27,6 +35,10 @@ class FillKey(NamedTuple):
     """0 for a complete fill, and otherwise the number of the partial fill."""
 
 
+RecordKey = tuple[str, str, str, int, str, int]
+"""A ``FillKey``, or a plain tuple with the same values. Functions that take a key accept both."""
+
+
 class FillPatient(NamedTuple):
     """The patient of a fill, as the pharmacy reported them. For an animal, the name and birth date are the owner's."""
 
@@ -38,48 +50,37 @@ class FillPatient(NamedTuple):
     species: str
 
 
-class StoredFill(NamedTuple):
-    """The columns of a fill that the business rules need. ``FillKey`` and ``FillPatient`` describe the first twelve."""
+PATIENT_COLUMN_NAMES: Final = (
+    "patient_last_name",
+    "patient_first_name",
+    "patient_born_on",
+    "patient_gender",
+    "patient_zip",
+    "species",
+)
+"""The columns that hold the fields of ``FillPatient``. The columns of ``FillKey`` are named like its fields."""
+FILL_COLUMN_NAMES: Final = (
+    *FillKey._fields,
+    *PATIENT_COLUMN_NAMES,
+    "prescriber_dea",
+    "prescriber_npi",
+    "written_on",
+    "days_supply",
+    "product_id",  # The drug's number, usually its NDC.
+    "ingredients",  # The NDCs of a compound's ingredients, separated by spaces.
+    "marks",  # The flags that the program has set on the record, such as "late" or "imported".
+)
 
-    dispenser: str
-    prescription_number: str
-    filled_on: str
-    fill_number: int
-    quantity: str
-    partial_fill: int
-    patient_last_name: str
-    patient_first_name: str
-    patient_born_on: str
-    patient_gender: str
-    patient_zip: str
-    species: str
-    prescriber_dea: str
-    prescriber_npi: str
-    written_on: str
-    days_supply: int
-    product_id: str
-    """The drug's number, usually its NDC."""
-    ingredients: str
-    """The NDCs of a compound's ingredients, separated by spaces."""
-    marks: str
-    """The flags that the program has set on the record, such as ``late`` or ``imported``."""
-
-
-_KEY_COLUMNS = slice(len(FillKey._fields))
-_PATIENT_COLUMNS = slice(len(FillKey._fields), len(FillKey._fields) + len(FillPatient._fields))
-_FILL_COLUMNS = slice(len(StoredFill._fields))
+KEY_COLUMNS: Final = slice(len(FillKey._fields))
+PATIENT_COLUMNS: Final = slice(len(FillKey._fields), len(FillKey._fields) + len(PATIENT_COLUMN_NAMES))
+FILL_COLUMNS: Final = slice(len(FILL_COLUMN_NAMES))
 
 
-def read_fill_key(row: Row | tuple[Any, ...]) -> FillKey:
-    """Return the key of a row or tuple that begins with a fill's key columns."""
-    return FillKey._make(row[_KEY_COLUMNS])
+def read_fill_key(row: Row | RecordKey) -> FillKey:
+    """Return the key of a row that begins with a fill's key columns, or give names to the values of a plain key."""
+    return FillKey._make(row[KEY_COLUMNS])
 
 
 def read_fill_patient(row: Row) -> FillPatient:
     """Return the patient of a row that begins with a fill's key and patient columns."""
-    return FillPatient._make(row[_PATIENT_COLUMNS])
-
-
-def read_stored_fill(row: Row) -> StoredFill:
-    """Return the fill of a row that begins with all the columns of ``StoredFill``."""
-    return StoredFill._make(row[_FILL_COLUMNS])
+    return FillPatient._make(row[PATIENT_COLUMNS])

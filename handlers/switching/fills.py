@@ -236,8 +236,8 @@ async def _store_rows(context: HandlerContext[ImportFills, ReadFills], rows: Seq
     contents = await other_numbers.replace_twins(tx, [row.content for row in rows], now=context.now, seq=context.seq)
     remaining_rows = rows
     if len(contents) < len(rows):
-        remaining_keys = {content[:6] for content in contents}
-        remaining_rows = [row for row in rows if row.content[:6] in remaining_keys]
+        remaining_keys = {content.identity for content in contents}
+        remaining_rows = [row for row in rows if row.content.identity in remaining_keys]
     conflicts = KeyConflicts(tx, remaining_rows, context.message.earlier_batches or ())
     stored = await dispensations.store_imported(
         tx, contents, now=context.now, seq=context.seq, may_replace=conflicts.may_replace

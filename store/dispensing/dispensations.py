@@ -15,6 +15,7 @@ from store.dispensing.dispensation_history import Placed, RecordState, Status, V
 from store.dispensing.equivalent_keys import find_equivalent
 from store.dispensing.extracts import is_imported
 from store.dispensing.order import Order, Said
+from store.fill_rows import FillKey, RecordKey, read_fill_key
 
 _SLICE_ROWS = 5000  # rows in one statement: more need more memory, but are not faster
 
@@ -55,7 +56,7 @@ class Content(NamedTuple):
     ingredients: str = ""
 
     @property
-    def identity(self) -> Identity:
+    def identity(self) -> RecordKey:
         """Return the record's key, which is its first six columns, as a plain tuple (rule 48)."""
         return self[:6]
 
@@ -75,9 +76,7 @@ def with_marks(content: Content, marks: str, warnings: str) -> Content:
 
 
 _WARNINGS_AT = Content._fields.index("warnings")
-_IDENTITY = Content._fields[:6]
-_CONTENT = tuple(name for name in Content._fields[7:] if name not in ("revision", "said_at"))
-Identity = tuple[Value, ...]
+_CONTENT = tuple(name for name in Content._fields if name not in (*FillKey._fields, "state", "revision", "said_at"))
 
 
 @dataclass(slots=True)
@@ -136,9 +135,9 @@ async def _store_known(tx: Transaction, contents: Sequence[Content], *, now: dat
     """Handle new records of which some were in the store before. Return how many of these are stored nevertheless."""
     records = await _find(tx, contents, seq)
     stored = 0
-    confirmed: dict[Identity, str] = {}
+    confirmed: dict[RecordKey, str] = {}
     for content in contents:
-        known = records[content[:6]]
+        known = records[content.identity]
         if known.seq == seq and known.is_active and known.original == content.original:
             continue  # just inserted, or twice in this message
         if not known.is_before:
@@ -153,10 +152,10 @@ async def _store_known(tx: Transaction, contents: Sequence[Content], *, now: dat
                     tx, identity_of(content), _version(content, "new", seq), now=now, by_seq=known.seq
                 )
             if known.seq != seq:
-                confirmed[content[:6]] = content.said_at
+                confirmed[content.identity] = content.said_at
         else:
             await _replace(tx, content, "new", now=now, seq=seq)
-            records[content[:6]] = _Known(True, seq, Said(content.said_at, seq), content.original)
+            records[content.identity] = _Known(True, seq, Said(content.said_at, seq), content.original)
             stored += 1
     if confirmed:
         repeated = [[*identity, said_at, seq] for identity, said_at in confirmed.items()]
@@ -184,9 +183,9 @@ async def store_imported(
         return stored
     records = await _find(tx, contents, seq)
     inserted = {identity for identity, known in records.items() if known.seq == seq}
-    confirmed: dict[Identity, str] = {}
+    confirmed: dict[RecordKey, str] = {}
     for index, content in enumerate(contents):
-        identity, is_active = content[:6], content.state == "active"
+        identity, is_active = content.identity, content.state == "active"
         known = records[identity]
         if identity in inserted:
             inserted.remove(identity)
@@ -213,16 +212,16 @@ async def store_imported(
     return stored
 
 
-async def _find(tx: Transaction, contents: Sequence[Content], seq: int) -> dict[Identity, _Known]:
+async def _find(tx: Transaction, contents: Sequence[Content], seq: int) -> dict[RecordKey, _Known]:
     """Return the stored records that one message names."""
-    times: dict[Identity, str] = {content[:6]: content.said_at for content in contents}
+    times: dict[RecordKey, str] = {content.identity: content.said_at for content in contents}
     rows = await tx.rows("dispensations.known", identities=json.dumps(list(times)))
     if not rows:
         return {}
     follows = cache((await Order.among(tx, {seq, *(_last_said(row).seq for row in rows)})).surely_follows)
     records = {}
     for row in rows:
-        identity, last = identity_in(row), _last_said(row)
+        identity, last = read_fill_key(row), _last_said(row)
         is_before = follows(Said(times[identity], seq), last)
         records[identity] = _Known(row["state"] == "active", row["seq"], last, row["original"], is_before)
     return records
@@ -239,13 +238,13 @@ class LastVersion(NamedTuple):
     said: Said
 
 
-async def last_versions(tx: Transaction, identities: Collection[Identity]) -> dict[Identity, LastVersion]:
+async def last_versions(tx: Transaction, identities: Collection[RecordKey]) -> dict[FillKey, LastVersion]:
     """Return those of these records that are stored, and lock them."""
     rows = await tx.rows("dispensations.known", identities=json.dumps(list(identities))) if identities else ()
-    return {identity_in(row): LastVersion(row["state"] == "active", _last_said(row)) for row in rows}
+    return {read_fill_key(row): LastVersion(row["state"] == "active", _last_said(row)) for row in rows}
 
 
-async def void_stored(tx: Transaction, identity: Identity, said: Said, *, now: datetime) -> None:
+async def void_stored(tx: Transaction, identity: RecordKey, said: Said, *, now: datetime) -> None:
     """Void a stored record. The caller knows from ``last_versions`` that this comes after all of its versions."""
     await _void(tx, columns_of(identity), said.at, now=now, seq=said.seq)
 
@@ -303,10 +302,10 @@ async def void(tx: Transaction, content: Content, *, now: datetime, seq: int, co
     return placed.is_outdated
 
 
-async def repeating(tx: Transaction, seqs: Collection[int]) -> dict[Identity, int]:
+async def repeating(tx: Transaction, seqs: Collection[int]) -> dict[RecordKey, int]:
     """Return the new records of these messages that may report a stored fill again, each with its message (check R32)."""
     rows = await tx.rows("dispensations.repeating", seqs=json.dumps(sorted(seqs))) if seqs else ()
-    return {identity_in(row): row["seq"] for row in rows}
+    return {read_fill_key(row): row["seq"] for row in rows}
 
 
 async def dispensers_of(tx: Transaction, brought_by_seq: int) -> set[str]:
@@ -338,7 +337,7 @@ async def withdraw(
     follows = cache((await Order.among(tx, {by.seq, *(row["confirmed_seq"] for row in rows)})).surely_follows)
     placed = []
     for row in rows:
-        identity = {name: row[name] for name in _IDENTITY}
+        identity = {name: row[name] for name in FillKey._fields}
         if not row["confirmed_at"] or follows(by, _last_said(row)):
             await _void(tx, identity, by.at, now=now, seq=by.seq)
             placed.append(Placed(was_active=True))
@@ -376,7 +375,7 @@ async def _find_target(tx: Transaction, change: Content, seq: int) -> tuple[Cont
 
 
 async def _find_one(tx: Transaction, content: Content, seq: int) -> _Known | None:
-    return (await _find(tx, [content], seq)).get(content[:6])
+    return (await _find(tx, [content], seq)).get(content.identity)
 
 
 async def _insert(tx: Transaction, content: Content, seq: int) -> None:
@@ -396,17 +395,12 @@ def _version(content: Content, status: Status, seq: int) -> Version:
 
 def identity_of(content: Content) -> dict[str, Value]:
     """Return the columns that identify a record (rule 48)."""
-    return columns_of(content[:6])
+    return columns_of(content.identity)
 
 
-def identity_in(row: Row) -> Identity:
-    """Return the identity of a stored record."""
-    return tuple(row[name] for name in _IDENTITY)
-
-
-def columns_of(identity: Identity) -> dict[str, Value]:
+def columns_of(identity: RecordKey) -> dict[str, Value]:
     """Return the values of an identity with the names of their columns."""
-    return dict(zip(_IDENTITY, identity, strict=True))
+    return dict(zip(FillKey._fields, identity, strict=True))
 
 
 async def is_from_message(tx: Transaction, content: Content, seq: int) -> bool:

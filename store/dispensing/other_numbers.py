@@ -13,9 +13,10 @@ from datetime import datetime
 
 from store.contract import Transaction
 from store.dispensing import dispensations
-from store.dispensing.dispensations import Content, Identity, LastVersion, columns_of
+from store.dispensing.dispensations import Content, LastVersion, columns_of
 from store.dispensing.extracts import is_imported
 from store.dispensing.order import Said
+from store.fill_rows import FillKey, RecordKey, read_fill_key
 
 
 async def take_over(tx: Transaction, sent: Sequence[tuple[Sequence[Content], int]], *, now: datetime) -> None:
@@ -28,7 +29,7 @@ async def take_over(tx: Transaction, sent: Sequence[tuple[Sequence[Content], int
         for identity, twins in (await _twins(tx, contents, others)).items():
             for twin, last in twins.items():
                 if last.is_active and is_imported(last.said.at):
-                    await tx.run("other_numbers.copy", **columns_of(twin), number=identity[0])
+                    await tx.run("other_numbers.copy", **columns_of(twin), number=read_fill_key(identity).dispenser)
                     await _retire(tx, twin, Said(last.said.at, seq), now)
 
 
@@ -39,10 +40,10 @@ async def replace_twins(tx: Transaction, contents: Sequence[Content], *, now: da
         return contents
     found, kept = await _twins(tx, contents, others), []
     for content in contents:
-        said, twins = Said(content.said_at, seq), found.get(content[:6], {})
+        said, twins = Said(content.said_at, seq), found.get(content.identity, {})
         if all(is_imported(last.said.at) and last.said <= said for last in twins.values()):
             kept.append(content)
-            for twin, last in found.pop(content[:6], {}).items():
+            for twin, last in found.pop(content.identity, {}).items():
                 if last.is_active:
                     await _retire(tx, twin, said, now)
     return kept
@@ -57,17 +58,26 @@ async def _in_use(tx: Transaction, numbers: Collection[str]) -> Mapping[str, Seq
 
 async def _twins(
     tx: Transaction, contents: Sequence[Content], others: Mapping[str, Sequence[str]]
-) -> dict[Identity, dict[Identity, LastVersion]]:
+) -> dict[RecordKey, dict[FillKey, LastVersion]]:
     """Return the stored twins of each record that has some."""
-    identity_by_twin: dict[Identity, Identity] = {
-        (number, *content[1:6]): content[:6] for content in contents for number in others.get(content.dispenser, ())
-    }
-    twins: dict[Identity, dict[Identity, LastVersion]] = {}
+    identity_by_twin: dict[RecordKey, RecordKey] = {}
+    for content in contents:
+        for number in others.get(content.dispenser, ()):
+            twin_key = (
+                number,
+                content.prescription_number,
+                content.filled_on,
+                content.fill_number,
+                content.quantity,
+                content.partial_fill,
+            )
+            identity_by_twin[twin_key] = content.identity
+    twins: dict[RecordKey, dict[FillKey, LastVersion]] = {}
     for twin, last in (await dispensations.last_versions(tx, identity_by_twin)).items():
         twins.setdefault(identity_by_twin[twin], {})[twin] = last
     return twins
 
 
-async def _retire(tx: Transaction, twin: Identity, said: Said, now: datetime) -> None:
+async def _retire(tx: Transaction, twin: RecordKey, said: Said, now: datetime) -> None:
     await dispensations.void_stored(tx, twin, said, now=now)
     await tx.run("other_numbers.mark_moved", **columns_of(twin))

@@ -9,17 +9,10 @@ from dataclasses import dataclass
 from typing import NamedTuple
 
 from store.contract import Transaction
-from store.dispensing.dispensations import Identity, identity_in
 from store.fields import read, read_one
+from store.fill_rows import PATIENT_COLUMN_NAMES, FillPatient, RecordKey, read_fill_key
 
-_PATIENT_COLUMNS = (
-    "patient_last_name",
-    "patient_first_name",
-    "patient_born_on",
-    "patient_gender",
-    "patient_zip",
-    "species",
-)
+_KeyWithoutQuantity = tuple[str, str, str, int, int]
 
 
 @dataclass(frozen=True, slots=True)
@@ -72,7 +65,7 @@ class RecordVersion(NamedTuple):
 class ActiveRecord:
     """An active record, with what tells whether another one is the same fill."""
 
-    identity: Identity
+    identity: RecordKey
     """The record's key (rule 48)."""
     quantity: str
     """The quantity in that key."""
@@ -103,39 +96,39 @@ async def first_attempt(
 
 async def changed_since(
     tx: Transaction, prescriptions: Collection[tuple[str, str]], seq: int
-) -> Mapping[Identity, str]:
+) -> Mapping[RecordKey, str]:
     """Return the records whose last version was first sent after a message, each with that version's time.
 
     A prescription is a dispenser and a prescription number.
     """
     rows = await tx.rows("repeats.changed_since", prescriptions=json.dumps(list(prescriptions)), seq=seq)
-    return {identity_in(row): row["said_at"] for row in rows}
+    return {read_fill_key(row): row["said_at"] for row in rows}
 
 
-async def unrevised(tx: Transaction, identities: Collection[Identity]) -> Mapping[Identity, StoredFill]:
+async def unrevised(tx: Transaction, identities: Collection[RecordKey]) -> Mapping[RecordKey, StoredFill]:
     """Return those of these records that are active and were never revised."""
     rows = await tx.rows("repeats.unrevised", identities=json.dumps(list(identities)))
-    return {identity_in(row): read(StoredFill, row) for row in rows}
+    return {read_fill_key(row): read(StoredFill, row) for row in rows}
 
 
-async def active_by_fill(tx: Transaction, identities: Collection[Identity]) -> list[list[ActiveRecord]]:
+async def active_by_fill(tx: Transaction, identities: Collection[RecordKey]) -> list[list[ActiveRecord]]:
     """Return the active records whose keys equal one of these in everything but the quantity, grouped by fill."""
     fills = {_without_quantity(identity) for identity in identities}
     rows = await tx.rows("repeats.active_of_fills", fills=json.dumps(list(fills))) if fills else ()
-    records: dict[Identity, list[ActiveRecord]] = defaultdict(list)
+    records: dict[_KeyWithoutQuantity, list[ActiveRecord]] = defaultdict(list)
     for row in rows:
         record = ActiveRecord(
-            identity=identity_in(row),
+            identity=read_fill_key(row),
             quantity=row["quantity"],
             product_id=row["product_id"],
             ingredients=row["ingredients"],
-            patient=tuple(row[column] for column in _PATIENT_COLUMNS),
+            patient=FillPatient._make(row[column] for column in PATIENT_COLUMN_NAMES),
             version=RecordVersion(row["said_at"], is_revision=row["basis"] == "revise", is_first=row["revision"] == 1),
         )
         records[_without_quantity(record.identity)].append(record)
     return list(records.values())
 
 
-def _without_quantity(identity: Identity) -> Identity:
+def _without_quantity(identity: RecordKey) -> _KeyWithoutQuantity:
     dispenser, number, filled_on, fill_number, _, partial_fill = identity
     return dispenser, number, filled_on, fill_number, partial_fill

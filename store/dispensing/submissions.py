@@ -10,9 +10,10 @@ from typing import Any, Final, NamedTuple
 
 from messages.dispenser import Problem
 from store.contract import Row, Transaction, as_text
-from store.dispensing.dispensations import Content, Identity, identity_in
+from store.dispensing.dispensations import Content
 from store.dispensing.order import Said
 from store.fields import count_with, read
+from store.fill_rows import RecordKey, read_fill_key
 from store.paging import paged
 
 _SLICE_ROWS: Final = 5000
@@ -258,18 +259,18 @@ async def load_open_problems(tx: Transaction, dispensers: Collection[str], sende
     return {row["problem"] for row in rows}
 
 
-async def load_record_times(tx: Transaction, prescriptions: Collection[tuple[str, str]]) -> Mapping[Identity, str]:
+async def load_record_times(tx: Transaction, prescriptions: Collection[tuple[str, str]]) -> Mapping[RecordKey, str]:
     """Return the stored records of some prescriptions, each with the time at which its last version was created.
 
     A prescription is a dispenser and a prescription number.
     """
     # PostgreSQL accepts no NUL in JSON, and no stored number has one.
     storable = [prescription for prescription in prescriptions if "\0" not in "".join(prescription)]
-    times = {}
+    times: dict[RecordKey, str] = {}
     for start in range(0, len(storable), _SLICE_ROWS):
         part = json.dumps(storable[start : start + _SLICE_ROWS])
         for row in await tx.rows("submissions.record_times", prescriptions=part):
-            times[identity_in(row)] = row["said_at"]
+            times[read_fill_key(row)] = row["said_at"]
     return times
 
 

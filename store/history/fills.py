@@ -13,7 +13,8 @@ from itertools import pairwise
 from store.contract import Row, Transaction, as_moment
 from store.dispensing import unprojected_patients
 from store.dispensing.unprojected_patients import Written
-from store.reviews.treatments import RecordKey, month_of, months
+from store.fill_rows import KEY_COLUMNS, RecordKey
+from store.reviews.treatments import month_of, months
 
 UNREAD_MAX = 5000
 """So many new records are read for a list of all patients. This takes about ten milliseconds."""
@@ -93,7 +94,7 @@ async def _select_prescribed(
             candidates.append(row)
     if by_npi and candidates:
         own_rows += await by_npi.select_own_rows(candidates)
-    return {tuple(row)[:6]: row for row in own_rows}
+    return {row[KEY_COLUMNS]: row for row in own_rows}
 
 
 def _prescriber(row: Row) -> str:

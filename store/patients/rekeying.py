@@ -3,13 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Final
 
 from store.contract import Row, Transaction, Value
+from store.fill_rows import FillKey
 from store.reviews.spans import Span
 from store.reviews.treatments import month_of
-
-_RECORD: Final = ("dispenser", "prescription_number", "filled_on", "fill_number", "quantity", "partial_fill")
 
 
 async def passed(tx: Transaction) -> int | None:
@@ -53,4 +51,4 @@ async def move(tx: Transaction, row: Row, *, was: str, becomes: str, is_animal: 
 
 
 def _record(row: Row) -> dict[str, Value]:
-    return {name: row[name] for name in _RECORD}
+    return {name: row[name] for name in FillKey._fields}

@@ -17,9 +17,9 @@ from dataclasses import dataclass
 from datetime import datetime
 
 from store.contract import Row, Transaction, as_text
+from store.fill_rows import RecordKey
 from store.reviews.reviews import Review, review_from_row
 from store.reviews.spans import Span
-from store.reviews.treatments import RecordKey
 
 
 @dataclass(frozen=True, slots=True)

@@ -6,7 +6,7 @@ import json
 from collections.abc import Collection, Mapping
 
 from store.contract import Row, Transaction
-from store.reviews.treatments import RecordKey
+from store.fill_rows import KEY_COLUMNS, RecordKey
 
 
 async def originals(tx: Transaction, keys: Collection[RecordKey]) -> Mapping[RecordKey, str]:
@@ -17,4 +17,4 @@ async def originals(tx: Transaction, keys: Collection[RecordKey]) -> Mapping[Rec
 async def as_sent(tx: Transaction, keys: Collection[RecordKey]) -> Mapping[RecordKey, Row]:
     """Return the texts like ``originals``, with the columns of the patient and the times of reporting."""
     rows = await tx.rows("supplies.originals", keys=json.dumps(sorted(keys))) if keys else ()
-    return {tuple(row)[:6]: row for row in rows}
+    return {row[KEY_COLUMNS]: row for row in rows}

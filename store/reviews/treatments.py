@@ -9,9 +9,11 @@ from datetime import date
 from functools import lru_cache
 from typing import NamedTuple
 
+from store import fill_rows
 from store.contract import Transaction
 
-RecordKey = tuple[str, str, str, int, str, int]
+RecordKey = fill_rows.RecordKey
+"""The key of a fill: a ``FillKey``, or a plain tuple with the same values."""
 _Missed = tuple[str, str, str]  # date written, prescriber and patient
 _NO_LIMIT = 2**31 - 1  # for a paged statement of which all rows are needed
 

@@ -17,6 +17,7 @@ from store.dispensing import dispensations, dispensers
 from store.dispensing.dispensers import Dispenser
 from store.dispensing.extracts import said_at_of
 from store.dispensing.order import Said
+from store.fill_rows import read_fill_key
 
 _PAGE_ROWS: Final = 10_000
 """Other writers wait while a page is read."""
@@ -116,7 +117,7 @@ async def withdraw(tx: Transaction, asked: ImportWithdrawal, *, now: datetime, s
         said_at=said_at,
         limit=asked.limit,
     )
-    identities = [dispensations.identity_in(row) for row in rows]
+    identities = [read_fill_key(row) for row in rows]
     withdrawn = 0
     # Read them again under their locks, because a pharmacy may just have sent one.
     for identity, last in (await dispensations.last_versions(tx, identities)).items():
