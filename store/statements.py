@@ -1,8 +1,16 @@
-"""Read the SQL statements in ``store/sql/*.sql`` and write them for each engine.
+"""Load the SQL statements in ``store/sql/*.sql`` and the migrations, and translate them for each database engine.
 
-The line ``-- name: claim`` begins a statement. Its comment says what the statement does. If the engines need different SQL, the
-name of the engine follows: ``-- name: claim sqlite``. Parameters are written ``:name``. The engines get them as numbers, in the
-order of their first use.
+The line ``-- name: claim`` begins a statement, and the comment below it says what the statement does. If the engines need
+different SQL, the engine's name follows: ``-- name: claim sqlite``. Parameters are written ``:name``. The engines receive
+them as numbers, in the order of their first use.
+
+A fill is one dispensation of a prescription. Statements do not repeat its columns, but use these placeholders, in which
+``d``, ``r`` and ``k`` can be any table alias. A list of columns can have an alias too, as in ``{d.fill}``.
+
+* ``{fill}``, ``{fill_key}``, ``{fill_patient}``: all of the fill's leading columns, those of its key, or those of its patient.
+* ``{fill_key = parameters}``: each column of the key equals the parameter of the same name.
+* ``{d.fill_key = r.fill_key}``: two rows have the same key.
+* ``{d.fill_key = k.value}``: a row has the key that the JSON array ``k.value`` holds.
 """
 
 from __future__ import annotations
@@ -13,9 +21,10 @@ from dataclasses import dataclass
 from functools import cache
 from importlib import resources
 from types import MappingProxyType
-from typing import Literal
+from typing import Literal, get_type_hints
 
 from store.contract import Value
+from store.fill_rows import FILL_COLUMN_NAMES, PATIENT_COLUMN_NAMES, FillKey
 
 Engine = Literal["sqlite", "postgres"]
 
@@ -27,6 +36,13 @@ _PARENTHESES = re.compile(r"\([^()]*\)|--.*")  # and comments: a comma in them b
 _COLUMN = re.compile(r"(?:^|,)\s*([a-z_]\w*) ")
 _ALTERED = re.compile(r"ALTER TABLE (\w+)")
 _DROPPED = re.compile(r"^DROP TABLE (\w+)", re.MULTILINE)
+
+_COLUMN_LIST_PLACEHOLDER = re.compile(r"\{(?P<prefix>\w+\.|)(?P<group>fill|fill_key|fill_patient)\}")
+_KEY_CONDITION_PLACEHOLDER = re.compile(
+    r"\{(?P<prefix>\w+\.|)fill_key = (?:parameters|(?P<other_table>\w+)\.fill_key|(?P<json_array>\w+\.value))\}"
+)
+_COLUMN_GROUPS = {"fill": FILL_COLUMN_NAMES, "fill_key": FillKey._fields, "fill_patient": PATIENT_COLUMN_NAMES}
+_INTEGER_KEY_COLUMNS = frozenset(name for name, field_type in get_type_hints(FillKey).items() if field_type is int)
 
 
 @dataclass(frozen=True, slots=True)
@@ -79,6 +95,32 @@ def _statement(name: str, text: str, engine: Engine) -> Statement:
     )
 
 
+def _expand_placeholders(sql: str, engine: Engine) -> str:
+    """Replace the placeholders for a fill's columns and key, which the module's docstring lists."""
+    sql = _COLUMN_LIST_PLACEHOLDER.sub(_format_column_list, sql)
+    return _KEY_CONDITION_PLACEHOLDER.sub(lambda placeholder: _format_key_condition(placeholder, engine), sql)
+
+
+def _format_column_list(placeholder: re.Match[str]) -> str:
+    columns = _COLUMN_GROUPS[placeholder["group"]]
+    return ", ".join(placeholder["prefix"] + column for column in columns)
+
+
+def _format_key_condition(placeholder: re.Match[str], engine: Engine) -> str:
+    comparisons = []
+    for index, column in enumerate(FillKey._fields):
+        if placeholder["other_table"]:
+            value = f"{placeholder['other_table']}.{column}"
+        elif placeholder["json_array"]:
+            value = f"{placeholder['json_array']} ->> {index}"
+            if engine == "postgres" and column in _INTEGER_KEY_COLUMNS:  # PostgreSQL's ->> always returns text.
+                value = f"CAST({value} AS bigint)"
+        else:
+            value = f":{column}"
+        comparisons.append(f"{placeholder['prefix']}{column} = {value}")
+    return " AND ".join(comparisons)
+
+
 @cache
 def statements(engine: Engine) -> Mapping[str, Statement]:
     """Return all statements for an engine, by ``<file>.<name>``."""
@@ -86,7 +128,7 @@ def statements(engine: Engine) -> Mapping[str, Statement]:
     for file in sorted(resources.files("store").joinpath("sql").iterdir(), key=lambda file: file.name):
         if not file.name.endswith(".sql"):
             continue
-        parts = _HEAD.split(file.read_text())
+        parts = _HEAD.split(_expand_placeholders(file.read_text(), engine))
         for name, only, text in zip(parts[1::3], parts[2::3], parts[3::3], strict=True):
             if only in (None, engine):
                 full = f"{file.name.removesuffix('.sql')}.{name}"

@@ -1,6 +1,5 @@
 -- name: records
-SELECT dispenser, prescription_number, filled_on, fill_number, quantity, partial_fill, patient_last_name, patient_first_name,
-    patient_born_on, patient_gender, patient_zip, species, original
+SELECT {fill_key}, {fill_patient}, original
 FROM dispensations WHERE (seq, patient_born_on, prescription_number) >= (:from_seq, :from_born_on, :from_number)
     AND (seq, patient_born_on, prescription_number) < (:to_seq, :to_born_on, :to_number) AND state = 'active'
 

@@ -6,7 +6,7 @@ UPDATE open_errors SET corrected_at = :closed_at WHERE no = :error_id AND correc
 
 -- name: stored_fills
 -- The active records that fit an open error. An empty field of the error matches any value.
-SELECT dispenser, prescription_number, filled_on, fill_number, quantity, partial_fill FROM dispensations
+SELECT {fill_key} FROM dispensations
 WHERE dispenser = :dispenser AND prescription_number = :prescription_number AND state = 'active'
     AND CAST(:filled_on AS TEXT) IN ('', filled_on) AND CAST(:fill_number AS TEXT) IN ('', CAST(fill_number AS TEXT))
     AND CAST(:partial_fill AS TEXT) IN ('', CAST(partial_fill AS TEXT))

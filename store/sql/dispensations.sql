@@ -1,24 +1,22 @@
 -- name: insert
 -- Rule 48: Stores a new record. A record with the same identity stays as it is.
-INSERT INTO dispensations (dispenser, prescription_number, filled_on, fill_number, quantity, partial_fill, state, received_on, written_on,
-    days_supply, product_id, prescriber_dea, prescriber_npi, patient_last_name, patient_first_name, patient_born_on,
-    patient_gender, patient_zip, species, payment_type, original, warnings, revision, said_at, marks, ingredients, seq)
+INSERT INTO dispensations ({fill_key}, state, received_on, written_on,
+    days_supply, product_id, prescriber_dea, prescriber_npi,
+    {fill_patient}, payment_type, original, warnings, revision, said_at, marks, ingredients, seq)
 VALUES (:dispenser, :prescription_number, :filled_on, :fill_number, :quantity, :partial_fill, :state, :received_on,
     :written_on, :days_supply, :product_id, :prescriber_dea, :prescriber_npi, :patient_last_name, :patient_first_name,
     :patient_born_on, :patient_gender, :patient_zip, :species, :payment_type, :original, :warnings, :revision, :said_at, :marks,
     :ingredients, :seq)
-ON CONFLICT (dispenser, prescription_number, filled_on, fill_number, quantity, partial_fill) DO NOTHING
+ON CONFLICT ({fill_key}) DO NOTHING
 
 -- name: one
 SELECT state, revision, seq FROM dispensations
-WHERE dispenser = :dispenser AND prescription_number = :prescription_number AND filled_on = :filled_on
-  AND fill_number = :fill_number AND quantity = :quantity AND partial_fill = :partial_fill
+WHERE {fill_key = parameters}
 
 -- name: known sqlite
 -- The present records with these identities. The parameter is a JSON list. Each item has the columns of the key in their
 -- order.
-SELECT d.dispenser, d.prescription_number, d.filled_on, d.fill_number, d.quantity, d.partial_fill, d.state, d.basis, d.said_at,
-    d.confirmed_at, d.confirmed_seq, d.seq, d.original
+SELECT {d.fill_key}, d.state, d.basis, d.said_at, d.confirmed_at, d.confirmed_seq, d.seq, d.original
 FROM json_each(:identities) AS asked CROSS JOIN dispensations AS d
 WHERE d.dispenser = json_extract(asked.value, '$[0]') AND d.prescription_number = json_extract(asked.value, '$[1]')
   AND d.filled_on = json_extract(asked.value, '$[2]') AND d.fill_number = json_extract(asked.value, '$[3]')
@@ -26,35 +24,28 @@ WHERE d.dispenser = json_extract(asked.value, '$[0]') AND d.prescription_number 
 
 -- name: known postgres
 -- Locks the rows. Another transaction with the same record waits and then sees the result.
-SELECT d.dispenser, d.prescription_number, d.filled_on, d.fill_number, d.quantity, d.partial_fill, d.state, d.basis, d.said_at,
-    d.confirmed_at, d.confirmed_seq, d.seq, d.original
+SELECT {d.fill_key}, d.state, d.basis, d.said_at, d.confirmed_at, d.confirmed_seq, d.seq, d.original
 FROM jsonb_array_elements(CAST(:identities AS jsonb)) AS asked(value) JOIN dispensations AS d
-  ON d.dispenser = asked.value->>0 AND d.prescription_number = asked.value->>1 AND d.filled_on = asked.value->>2
-  AND d.fill_number = CAST(asked.value->>3 AS BIGINT) AND d.quantity = asked.value->>4
-  AND d.partial_fill = CAST(asked.value->>5 AS BIGINT)
+  ON {d.fill_key = asked.value}
 FOR UPDATE OF d
 
 -- name: keep
 -- Rule 49: Stores the present version of a record before the record changes.
-INSERT INTO dispensation_versions (dispenser, prescription_number, filled_on, fill_number, quantity, partial_fill, revision, state, status, said_at,
+INSERT INTO dispensation_versions ({fill_key}, revision, state, status, said_at,
     seq, superseded_by_seq, superseded_at, received_on, written_on, days_supply, product_id, prescriber_dea, prescriber_npi,
-    patient_last_name, patient_first_name, patient_born_on, patient_gender, patient_zip, species, payment_type, original, warnings, marks,
-    ingredients)
-SELECT dispenser, prescription_number, filled_on, fill_number, quantity, partial_fill, revision, state,
+    {fill_patient}, payment_type, original, warnings, marks, ingredients)
+SELECT {fill_key}, revision, state,
     CASE state WHEN 'voided' THEN 'void' ELSE basis END, said_at, seq, CAST(:by_seq AS BIGINT), CAST(:superseded_at AS TEXT),
     received_on, written_on, days_supply, product_id, prescriber_dea, prescriber_npi,
-    patient_last_name, patient_first_name, patient_born_on, patient_gender, patient_zip, species, payment_type, original, warnings, marks,
-    ingredients
+    {fill_patient}, payment_type, original, warnings, marks, ingredients
 FROM dispensations
-WHERE dispenser = :dispenser AND prescription_number = :prescription_number AND filled_on = :filled_on
-  AND fill_number = :fill_number AND quantity = :quantity AND partial_fill = :partial_fill
+WHERE {fill_key = parameters}
 
 -- name: log
 -- Rules 48 and 49: Stores a version that does not change the record, because it is a duplicate or the record is newer.
-INSERT INTO dispensation_versions (dispenser, prescription_number, filled_on, fill_number, quantity, partial_fill, revision, state, status, said_at,
+INSERT INTO dispensation_versions ({fill_key}, revision, state, status, said_at,
     seq, superseded_by_seq, superseded_at, received_on, written_on, days_supply, product_id, prescriber_dea, prescriber_npi,
-    patient_last_name, patient_first_name, patient_born_on, patient_gender, patient_zip, species, payment_type, original, warnings, marks,
-    ingredients)
+    {fill_patient}, payment_type, original, warnings, marks, ingredients)
 VALUES (:dispenser, :prescription_number, :filled_on, :fill_number, :quantity, :partial_fill, 0, :state, :status, :said_at,
     :seq, :by_seq, :superseded_at, :received_on, :written_on, :days_supply, :product_id, :prescriber_dea, :prescriber_npi,
     :patient_last_name, :patient_first_name, :patient_born_on, :patient_gender, :patient_zip, :species, :payment_type,
@@ -63,62 +54,50 @@ VALUES (:dispenser, :prescription_number, :filled_on, :fill_number, :quantity, :
 -- name: said
 -- All versions of a record. The present one has the number 0.
 SELECT CAST(0 AS BIGINT) AS no, CASE state WHEN 'voided' THEN 'void' ELSE basis END AS status, state, said_at, confirmed_at, confirmed_seq, seq,
-    dispenser, prescription_number, filled_on, fill_number, quantity, partial_fill, received_on, written_on, days_supply, product_id, prescriber_dea, prescriber_npi,
-    patient_last_name, patient_first_name, patient_born_on, patient_gender, patient_zip, species, payment_type, original, warnings, marks,
-    ingredients
+    {fill_key}, received_on, written_on, days_supply, product_id, prescriber_dea, prescriber_npi,
+    {fill_patient}, payment_type, original, warnings, marks, ingredients
 FROM dispensations
-WHERE dispenser = :dispenser AND prescription_number = :prescription_number AND filled_on = :filled_on
-  AND fill_number = :fill_number AND quantity = :quantity AND partial_fill = :partial_fill
+WHERE {fill_key = parameters}
 UNION ALL
-SELECT no, status, state, said_at, '' AS confirmed_at, CAST(0 AS BIGINT) AS confirmed_seq, seq, dispenser, prescription_number, filled_on, fill_number, quantity, partial_fill, received_on, written_on, days_supply, product_id, prescriber_dea, prescriber_npi,
-    patient_last_name, patient_first_name, patient_born_on, patient_gender, patient_zip, species, payment_type, original, warnings, marks,
-    ingredients
+SELECT no, status, state, said_at, '' AS confirmed_at, CAST(0 AS BIGINT) AS confirmed_seq, seq, {fill_key}, received_on, written_on, days_supply, product_id, prescriber_dea, prescriber_npi,
+    {fill_patient}, payment_type, original, warnings, marks, ingredients
 FROM dispensation_versions
-WHERE dispenser = :dispenser AND prescription_number = :prescription_number AND filled_on = :filled_on
-  AND fill_number = :fill_number AND quantity = :quantity AND partial_fill = :partial_fill
+WHERE {fill_key = parameters}
 ORDER BY no
 
 -- name: void
 -- Rule 49: Marks the record as voided.
 UPDATE dispensations SET state = 'voided', revision = revision + 1, said_at = :said_at, confirmed_at = '',
     confirmed_seq = 0, seq = :seq
-WHERE dispenser = :dispenser AND prescription_number = :prescription_number AND filled_on = :filled_on
-  AND fill_number = :fill_number AND quantity = :quantity AND partial_fill = :partial_fill
+WHERE {fill_key = parameters}
 
 -- name: basis
 -- The record began with a revision. A new record with the same time does not come before it.
 UPDATE dispensations SET basis = 'revise'
-WHERE dispenser = :dispenser AND prescription_number = :prescription_number AND filled_on = :filled_on
-  AND fill_number = :fill_number AND quantity = :quantity AND partial_fill = :partial_fill
+WHERE {fill_key = parameters}
 
 -- name: keep_confirmed sqlite
 -- Rules 49 and 50: Stores that a record was repeated. A late version may belong between the first message and the repetition.
-INSERT INTO dispensation_versions (dispenser, prescription_number, filled_on, fill_number, quantity, partial_fill, revision, state, status, said_at,
+INSERT INTO dispensation_versions ({fill_key}, revision, state, status, said_at,
     seq, superseded_by_seq, superseded_at, received_on, written_on, days_supply, product_id, prescriber_dea, prescriber_npi,
-    patient_last_name, patient_first_name, patient_born_on, patient_gender, patient_zip, species, payment_type, original, warnings, marks,
-    ingredients)
-SELECT d.dispenser, d.prescription_number, d.filled_on, d.fill_number, d.quantity, d.partial_fill, 0, d.state, 'new', d.confirmed_at,
+    {fill_patient}, payment_type, original, warnings, marks, ingredients)
+SELECT {d.fill_key}, 0, d.state, 'new', d.confirmed_at,
     d.confirmed_seq, d.seq, CAST(:superseded_at AS TEXT), d.received_on, d.written_on, d.days_supply, d.product_id, d.prescriber_dea, d.prescriber_npi,
-    d.patient_last_name, d.patient_first_name, d.patient_born_on, d.patient_gender, d.patient_zip, d.species, d.payment_type, d.original,
-    d.warnings, d.marks, d.ingredients
+    {d.fill_patient}, d.payment_type, d.original, d.warnings, d.marks, d.ingredients
 FROM json_each(:identities) AS asked CROSS JOIN dispensations AS d
 WHERE d.confirmed_at <> '' AND d.dispenser = json_extract(asked.value, '$[0]') AND d.prescription_number = json_extract(asked.value, '$[1]')
   AND d.filled_on = json_extract(asked.value, '$[2]') AND d.fill_number = json_extract(asked.value, '$[3]')
   AND d.quantity = json_extract(asked.value, '$[4]') AND d.partial_fill = json_extract(asked.value, '$[5]')
 
 -- name: keep_confirmed postgres
-INSERT INTO dispensation_versions (dispenser, prescription_number, filled_on, fill_number, quantity, partial_fill, revision, state, status, said_at,
+INSERT INTO dispensation_versions ({fill_key}, revision, state, status, said_at,
     seq, superseded_by_seq, superseded_at, received_on, written_on, days_supply, product_id, prescriber_dea, prescriber_npi,
-    patient_last_name, patient_first_name, patient_born_on, patient_gender, patient_zip, species, payment_type, original, warnings, marks,
-    ingredients)
-SELECT d.dispenser, d.prescription_number, d.filled_on, d.fill_number, d.quantity, d.partial_fill, 0, d.state, 'new', d.confirmed_at,
+    {fill_patient}, payment_type, original, warnings, marks, ingredients)
+SELECT {d.fill_key}, 0, d.state, 'new', d.confirmed_at,
     d.confirmed_seq, d.seq, CAST(:superseded_at AS TEXT), d.received_on, d.written_on, d.days_supply, d.product_id, d.prescriber_dea, d.prescriber_npi,
-    d.patient_last_name, d.patient_first_name, d.patient_born_on, d.patient_gender, d.patient_zip, d.species, d.payment_type, d.original,
-    d.warnings, d.marks, d.ingredients
+    {d.fill_patient}, d.payment_type, d.original, d.warnings, d.marks, d.ingredients
 FROM jsonb_array_elements(CAST(:identities AS jsonb)) AS asked(value) CROSS JOIN dispensations AS d
-WHERE d.confirmed_at <> '' AND d.dispenser = asked.value->>0 AND d.prescription_number = asked.value->>1 AND d.filled_on = asked.value->>2
-  AND d.fill_number = CAST(asked.value->>3 AS BIGINT) AND d.quantity = asked.value->>4
-  AND d.partial_fill = CAST(asked.value->>5 AS BIGINT)
+WHERE d.confirmed_at <> '' AND {d.fill_key = asked.value}
 
 -- name: confirm sqlite
 -- Rule 48: The same record was repeated. An older void no longer affects it. Each item of the JSON list has the identity, the
@@ -134,9 +113,7 @@ WHERE d.dispenser = json_extract(asked.value, '$[0]') AND d.prescription_number 
 UPDATE dispensations AS d SET confirmed_at = asked.value->>6,
     confirmed_seq = CAST(asked.value->>7 AS BIGINT)
 FROM jsonb_array_elements(CAST(:identities AS jsonb)) AS asked(value)
-WHERE d.dispenser = asked.value->>0 AND d.prescription_number = asked.value->>1 AND d.filled_on = asked.value->>2
-  AND d.fill_number = CAST(asked.value->>3 AS BIGINT) AND d.quantity = asked.value->>4
-  AND d.partial_fill = CAST(asked.value->>5 AS BIGINT)
+WHERE {d.fill_key = asked.value}
 
 -- name: replace
 -- Rule 49: Replaces the content of a record. The caller has stored the earlier version. A revision does not remove the mark of
@@ -150,8 +127,7 @@ UPDATE dispensations SET state = 'active', written_on = :written_on, days_supply
     marks = CASE WHEN CAST(:basis AS TEXT) = 'revise' AND state = 'active' AND marks IN ('late', 'late returned') AND CAST(:marks AS TEXT) = ''
         THEN marks ELSE CAST(:marks AS TEXT) END, said_at = :said_at, basis = CAST(:basis AS TEXT), confirmed_at = :confirmed_at,
     confirmed_seq = :confirmed_seq, revision = revision + 1, seq = :seq
-WHERE dispenser = :dispenser AND prescription_number = :prescription_number AND filled_on = :filled_on
-  AND fill_number = :fill_number AND quantity = :quantity AND partial_fill = :partial_fill
+WHERE {fill_key = parameters}
 
 -- name: dispensers_of
 -- The dispensers of the active records that came with one message.
@@ -164,7 +140,7 @@ WHERE n.dispenser = :dispenser AND d.dispenser = n.number AND d.filled_on BETWEE
 
 -- name: brought_by
 -- The active records that came with one message.
-SELECT dispenser, prescription_number, filled_on, fill_number, quantity, partial_fill, confirmed_at, confirmed_seq FROM dispensations
+SELECT {fill_key}, confirmed_at, confirmed_seq FROM dispensations
 WHERE seq = :seq AND state = 'active'
 
 -- name: repeating sqlite
@@ -172,7 +148,7 @@ WHERE seq = :seq AND state = 'active'
 -- and drug, of any maker and strength. The table of drugs has an NDC, or the NDC without its two package digits.
 -- Only the newest records of a number are compared, because somebody may report 50,000 under one.
 -- IN sorts the records as they are stored. In the index's order of birth dates, a large file would not fit into the cache.
-SELECT d.dispenser, d.prescription_number, d.filled_on, d.fill_number, d.quantity, d.partial_fill, d.seq
+SELECT {d.fill_key}, d.seq
 FROM json_each(:seqs) AS asked CROSS JOIN dispensations AS d
 WHERE d.rowid IN (SELECT rowid FROM dispensations WHERE seq = asked.value)
   AND d.state = 'active' AND d.basis = 'new' AND d.partial_fill = 0 AND EXISTS (
@@ -194,10 +170,9 @@ WHERE d.rowid IN (SELECT rowid FROM dispensations WHERE seq = asked.value)
 )
 
 -- name: repeating postgres
-SELECT d.dispenser, d.prescription_number, d.filled_on, d.fill_number, d.quantity, d.partial_fill, d.seq
+SELECT {d.fill_key}, d.seq
 FROM jsonb_array_elements_text(CAST(:seqs AS jsonb)) AS asked(value) CROSS JOIN LATERAL (
-    SELECT dispenser, prescription_number, filled_on, fill_number, quantity, partial_fill, seq, product_id, prescriber_dea,
-        prescriber_npi
+    SELECT {fill_key}, seq, product_id, prescriber_dea, prescriber_npi
     FROM dispensations
     WHERE seq = CAST(asked.value AS BIGINT) AND state = 'active' AND basis = 'new' AND partial_fill = 0 OFFSET 0
 ) AS d

@@ -32,12 +32,12 @@ WHERE l.no > :no AND l.state = 'approved' ORDER BY l.no LIMIT :most
 
 -- name: fills
 -- Fills outside the period count for the page, without their text. So no page reads the whole table to find a few.
-SELECT dispenser, prescription_number, filled_on, fill_number, quantity, partial_fill, state, marks,
+SELECT {fill_key}, state, marks,
     CASE WHEN filled_on >= :from_on AND filled_on <= :to_on AND marks <> 'moved' THEN original END AS original
 FROM dispensations
-WHERE (dispenser, prescription_number, filled_on, fill_number, quantity, partial_fill)
+WHERE ({fill_key})
     > (:dispenser, :prescription_number, :filled_on, :fill_number, :quantity, :partial_fill)
-ORDER BY dispenser, prescription_number, filled_on, fill_number, quantity, partial_fill LIMIT :most
+ORDER BY {fill_key} LIMIT :most
 
 -- name: reviews
 -- This and the next two are in the order of patients, so that the fills which name a patient are read once.

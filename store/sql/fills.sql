@@ -1,48 +1,34 @@
 -- name: of_keys sqlite
 -- Rule 88: The active records of some patient keys between two days. This needs one index search for each key and month.
-SELECT d.dispenser, d.prescription_number, d.filled_on, d.fill_number, d.quantity, d.partial_fill, d.patient_last_name,
-    d.patient_first_name, d.patient_born_on, d.patient_gender, d.patient_zip, d.species, d.prescriber_dea,
-    d.prescriber_npi, d.written_on, d.days_supply, d.product_id, d.ingredients, d.marks, d.payment_type, d.original,
-    d.state, d.revision, d.received_on, d.said_at
+SELECT {d.fill}, d.payment_type, d.original, d.state, d.revision, d.received_on, d.said_at
 FROM json_each(:keys) AS k CROSS JOIN record_months AS m CROSS JOIN patient_records AS r CROSS JOIN dispensations AS d
 WHERE m.month >= :from_month AND m.month <= :to_month AND r.month = m.month AND r.patient_key = k.value
-    AND r.filled_on >= :from_on AND r.filled_on <= :to_on AND d.dispenser = r.dispenser AND d.prescription_number = r.prescription_number AND d.filled_on = r.filled_on
-    AND d.fill_number = r.fill_number AND d.quantity = r.quantity AND d.partial_fill = r.partial_fill
-    AND d.state = 'active'
+    AND r.filled_on >= :from_on AND r.filled_on <= :to_on AND {d.fill_key = r.fill_key} AND d.state = 'active'
 LIMIT :most
 
 -- name: of_keys postgres
-SELECT d.dispenser, d.prescription_number, d.filled_on, d.fill_number, d.quantity, d.partial_fill, d.patient_last_name,
-    d.patient_first_name, d.patient_born_on, d.patient_gender, d.patient_zip, d.species, d.prescriber_dea,
-    d.prescriber_npi, d.written_on, d.days_supply, d.product_id, d.ingredients, d.marks, d.payment_type, d.original,
-    d.state, d.revision, d.received_on, d.said_at
+SELECT {d.fill}, d.payment_type, d.original, d.state, d.revision, d.received_on, d.said_at
 FROM jsonb_array_elements_text(CAST(:keys AS jsonb)) AS k(value)
 JOIN record_months AS m ON m.month >= :from_month AND m.month <= :to_month
 CROSS JOIN LATERAL (SELECT * FROM patient_records WHERE month = m.month AND patient_key = k.value
     AND filled_on >= :from_on AND filled_on <= :to_on OFFSET 0) AS r
-CROSS JOIN LATERAL (SELECT * FROM dispensations AS d WHERE d.dispenser = r.dispenser AND d.prescription_number = r.prescription_number AND d.filled_on = r.filled_on
-    AND d.fill_number = r.fill_number AND d.quantity = r.quantity AND d.partial_fill = r.partial_fill OFFSET 0) AS d
+CROSS JOIN LATERAL (SELECT * FROM dispensations AS d WHERE {d.fill_key = r.fill_key} OFFSET 0) AS d
 WHERE d.state = 'active'
 LIMIT :most
 
 -- name: newest sqlite
 -- The newest active record of each written form under some patient keys. SQLite takes all columns from the row with the maximum.
 SELECT d.dispenser, d.prescription_number, max(d.filled_on) AS filled_on, d.fill_number, d.quantity, d.partial_fill,
-    d.patient_last_name, d.patient_first_name, d.patient_born_on, d.patient_gender, d.patient_zip, d.species, d.original
+    {d.fill_patient}, d.original
 FROM json_each(:keys) AS k CROSS JOIN record_months AS m CROSS JOIN patient_records AS r CROSS JOIN dispensations AS d
-WHERE r.month = m.month AND r.patient_key = k.value AND d.dispenser = r.dispenser AND d.prescription_number = r.prescription_number
-    AND d.filled_on = r.filled_on AND d.fill_number = r.fill_number AND d.quantity = r.quantity AND d.partial_fill = r.partial_fill
-    AND d.state = 'active'
+WHERE r.month = m.month AND r.patient_key = k.value AND {d.fill_key = r.fill_key} AND d.state = 'active'
 GROUP BY 7, 8, 9, 10, 11, 12
 
 -- name: newest postgres
-SELECT DISTINCT ON (7, 8, 9, 10, 11, 12) d.dispenser, d.prescription_number, d.filled_on, d.fill_number, d.quantity, d.partial_fill,
-    d.patient_last_name, d.patient_first_name, d.patient_born_on, d.patient_gender, d.patient_zip, d.species, d.original
+SELECT DISTINCT ON (7, 8, 9, 10, 11, 12) {d.fill_key}, {d.fill_patient}, d.original
 FROM jsonb_array_elements_text(CAST(:keys AS jsonb)) AS k(value) CROSS JOIN record_months AS m
 CROSS JOIN LATERAL (SELECT * FROM patient_records WHERE month = m.month AND patient_key = k.value OFFSET 0) AS r
-CROSS JOIN LATERAL (SELECT * FROM dispensations AS d WHERE d.dispenser = r.dispenser AND d.prescription_number = r.prescription_number
-    AND d.filled_on = r.filled_on AND d.fill_number = r.fill_number AND d.quantity = r.quantity AND d.partial_fill = r.partial_fill
-    OFFSET 0) AS d
+CROSS JOIN LATERAL (SELECT * FROM dispensations AS d WHERE {d.fill_key = r.fill_key} OFFSET 0) AS d
 WHERE d.state = 'active'
 ORDER BY 7, 8, 9, 10, 11, 12, d.filled_on DESC
 
@@ -72,9 +58,7 @@ FROM projections WHERE name = 'treatments'
 
 -- name: unread
 -- Rule 90: The newest records of all people. The projection has not read these records yet.
-SELECT dispenser, prescription_number, filled_on, fill_number, quantity, partial_fill, patient_last_name, patient_first_name,
-    patient_born_on, patient_gender, patient_zip, species, prescriber_dea, prescriber_npi, written_on, days_supply,
-    product_id, ingredients, marks, payment_type, original, state, revision, received_on, said_at
+SELECT {fill}, payment_type, original, state, revision, received_on, said_at
 FROM dispensations
 WHERE seq > :after AND seq <= :upto AND state = 'active' AND filled_on >= :from_on AND filled_on <= :to_on
 
@@ -84,35 +68,24 @@ SELECT received_at FROM inbox WHERE seq = :seq UNION ALL SELECT received_at FROM
 
 -- name: of_prescriber sqlite
 -- Rules 100, 102: The active records of a month under a prescriber's numbers.
-SELECT d.dispenser, d.prescription_number, d.filled_on, d.fill_number, d.quantity, d.partial_fill, d.patient_last_name,
-    d.patient_first_name, d.patient_born_on, d.patient_gender, d.patient_zip, d.species, d.prescriber_dea,
-    d.prescriber_npi, d.written_on, d.days_supply, d.product_id, d.ingredients, d.marks, d.payment_type, d.original,
-    d.state, d.revision, d.received_on, d.said_at
+SELECT {d.fill}, d.payment_type, d.original, d.state, d.revision, d.received_on, d.said_at
 FROM patient_records AS r INDEXED BY patient_records_by_prescriber CROSS JOIN dispensations AS d
 WHERE r.month = :month AND r.prescriber IN (SELECT value FROM json_each(:numbers)) AND r.prescriber <> ''
     AND r.filled_on >= :from_on AND r.filled_on <= :to_on
-    AND d.dispenser = r.dispenser AND d.prescription_number = r.prescription_number AND d.filled_on = r.filled_on
-    AND d.fill_number = r.fill_number AND d.quantity = r.quantity AND d.partial_fill = r.partial_fill AND d.state = 'active'
+    AND {d.fill_key = r.fill_key} AND d.state = 'active'
 
 -- name: of_prescriber postgres
 -- The subquery hides the month from the planner. A month that is newer than the statistics would look empty, and be read whole.
-SELECT d.dispenser, d.prescription_number, d.filled_on, d.fill_number, d.quantity, d.partial_fill, d.patient_last_name,
-    d.patient_first_name, d.patient_born_on, d.patient_gender, d.patient_zip, d.species, d.prescriber_dea,
-    d.prescriber_npi, d.written_on, d.days_supply, d.product_id, d.ingredients, d.marks, d.payment_type, d.original,
-    d.state, d.revision, d.received_on, d.said_at
+SELECT {d.fill}, d.payment_type, d.original, d.state, d.revision, d.received_on, d.said_at
 FROM jsonb_array_elements_text(CAST(:numbers AS jsonb)) AS k(value)
 CROSS JOIN LATERAL (SELECT * FROM patient_records WHERE month = (SELECT CAST(:month AS bigint))
     AND prescriber = k.value AND prescriber <> '' OFFSET 0) AS r
-CROSS JOIN LATERAL (SELECT * FROM dispensations AS d WHERE d.dispenser = r.dispenser AND d.prescription_number = r.prescription_number AND d.filled_on = r.filled_on
-    AND d.fill_number = r.fill_number AND d.quantity = r.quantity AND d.partial_fill = r.partial_fill OFFSET 0) AS d
+CROSS JOIN LATERAL (SELECT * FROM dispensations AS d WHERE {d.fill_key = r.fill_key} OFFSET 0) AS d
 WHERE d.state = 'active' AND r.filled_on >= :from_on AND r.filled_on <= :to_on
 
 -- name: of_dispenser
 -- Rule 100: The newest active records of a pharmacy. This reads the whole part of the pharmacy in the index.
-SELECT d.dispenser, d.prescription_number, d.filled_on, d.fill_number, d.quantity, d.partial_fill, d.patient_last_name,
-    d.patient_first_name, d.patient_born_on, d.patient_gender, d.patient_zip, d.species, d.prescriber_dea,
-    d.prescriber_npi, d.written_on, d.days_supply, d.product_id, d.ingredients, d.marks, d.payment_type, d.original,
-    d.state, d.revision, d.received_on, d.said_at
+SELECT {d.fill}, d.payment_type, d.original, d.state, d.revision, d.received_on, d.said_at
 FROM dispensations AS d
 WHERE d.dispenser = :dispenser AND d.filled_on >= :from_on AND d.filled_on <= :to_on AND d.state = 'active'
 ORDER BY d.filled_on DESC LIMIT :most

@@ -16,8 +16,7 @@ SELECT r.month, r.patient_key, r.filled_on, r.dispenser, r.prescription_number, 
 FROM json_each(:ranges) AS k CROSS JOIN json_each(:months) AS m CROSS JOIN patient_records AS r CROSS JOIN dispensations AS d
 WHERE r.month = CAST(m.key AS INTEGER) AND r.patient_key >= k.key AND r.patient_key < k.value
     AND (r.filled_on <= :last_on AND (r.days_supply >= m.value OR r.days_supply = 0) OR r.written_on BETWEEN :first_on AND :last_on)
-    AND d.dispenser = r.dispenser AND d.prescription_number = r.prescription_number AND d.filled_on = r.filled_on
-    AND d.fill_number = r.fill_number AND d.quantity = r.quantity AND d.partial_fill = r.partial_fill AND d.state = 'active'
+    AND {d.fill_key = r.fill_key} AND d.state = 'active'
 
 -- name: records postgres
 SELECT r.month, r.patient_key, r.filled_on, r.dispenser, r.prescription_number, r.fill_number, r.quantity, r.partial_fill,
@@ -27,9 +26,7 @@ CROSS JOIN LATERAL (SELECT * FROM patient_records
     WHERE month = CAST(m.key AS bigint) AND patient_key >= k.key AND patient_key < k.value
         AND (filled_on <= :last_on AND (days_supply >= CAST(m.value AS bigint) OR days_supply = 0)
             OR written_on BETWEEN :first_on AND :last_on) OFFSET 0) AS r
-CROSS JOIN LATERAL (SELECT * FROM dispensations AS d WHERE d.dispenser = r.dispenser AND d.prescription_number = r.prescription_number
-    AND d.filled_on = r.filled_on AND d.fill_number = r.fill_number AND d.quantity = r.quantity AND d.partial_fill = r.partial_fill
-    OFFSET 0) AS d
+CROSS JOIN LATERAL (SELECT * FROM dispensations AS d WHERE {d.fill_key = r.fill_key} OFFSET 0) AS d
 WHERE d.state = 'active'
 
 -- name: unread

@@ -14,22 +14,20 @@ CROSS JOIN LATERAL (SELECT 1 FROM dispensations WHERE dispensations.dispenser = 
 
 -- name: copy
 -- Stores a record under another number of its dispenser, unless that has the record already.
-INSERT INTO dispensations (dispenser, prescription_number, filled_on, fill_number, quantity, partial_fill, state, received_on,
-    written_on, days_supply, product_id, prescriber_dea, prescriber_npi, patient_last_name, patient_first_name, patient_born_on,
-    patient_gender, patient_zip, species, payment_type, original, warnings, revision, said_at, marks, ingredients, seq)
+INSERT INTO dispensations ({fill_key}, state, received_on,
+    written_on, days_supply, product_id, prescriber_dea, prescriber_npi,
+    {fill_patient}, payment_type, original, warnings, revision, said_at, marks, ingredients, seq)
 SELECT CAST(:number AS TEXT), prescription_number, filled_on, fill_number, quantity, partial_fill, state, received_on,
-    written_on, days_supply, product_id, prescriber_dea, prescriber_npi, patient_last_name, patient_first_name, patient_born_on,
-    patient_gender, patient_zip, species, payment_type, original, warnings, revision, said_at, marks, ingredients, seq
+    written_on, days_supply, product_id, prescriber_dea, prescriber_npi,
+    {fill_patient}, payment_type, original, warnings, revision, said_at, marks, ingredients, seq
 FROM dispensations
-WHERE dispenser = :dispenser AND prescription_number = :prescription_number AND filled_on = :filled_on
-  AND fill_number = :fill_number AND quantity = :quantity AND partial_fill = :partial_fill
-ON CONFLICT (dispenser, prescription_number, filled_on, fill_number, quantity, partial_fill) DO NOTHING
+WHERE {fill_key = parameters}
+ON CONFLICT ({fill_key}) DO NOTHING
 
 -- name: mark_moved
 -- A voided record that lives on under another number. An export leaves it out, or its void would hit the living one.
 UPDATE dispensations SET marks = 'moved'
-WHERE dispenser = :dispenser AND prescription_number = :prescription_number AND filled_on = :filled_on
-  AND fill_number = :fill_number AND quantity = :quantity AND partial_fill = :partial_fill
+WHERE {fill_key = parameters}
 
 -- name: equivalent sqlite
 -- Rule 49: The records of one fill under any registered number of its dispenser and any of these prescription numbers.

@@ -15,14 +15,12 @@ UPDATE projections SET rebuild_to = NULL WHERE name = 'patient_keys'
 -- name: records
 -- The records that a span brought, and those that it replaced. The projection may still have the replaced ones.
 -- If only the species is read again, replaced records and those that are plainly a person's are left out.
-SELECT dispenser, prescription_number, filled_on, fill_number, quantity, partial_fill, patient_last_name, patient_first_name,
-    patient_born_on, patient_gender, patient_zip, species, original, seq, CASE state WHEN 'active' THEN 1 ELSE 0 END AS is_present, marks
+SELECT {fill_key}, {fill_patient}, original, seq, CASE state WHEN 'active' THEN 1 ELSE 0 END AS is_present, marks
 FROM dispensations WHERE (seq, patient_born_on, prescription_number) >= (:from_seq, :from_born_on, :from_number)
     AND (seq, patient_born_on, prescription_number) < (:to_seq, :to_born_on, :to_number)
     AND (species NOT IN ('', '01') OR (SELECT numbers FROM projections WHERE name = 'patient_keys') = '')
 UNION ALL
-SELECT dispenser, prescription_number, filled_on, fill_number, quantity, partial_fill, patient_last_name, patient_first_name,
-    patient_born_on, patient_gender, patient_zip, species, original, superseded_by_seq, 0, marks
+SELECT {fill_key}, {fill_patient}, original, superseded_by_seq, 0, marks
 FROM dispensation_versions WHERE (superseded_by_seq, patient_born_on, prescription_number) >= (:from_seq, :from_born_on, :from_number)
     AND (superseded_by_seq, patient_born_on, prescription_number) < (:to_seq, :to_born_on, :to_number)
     AND (SELECT numbers FROM projections WHERE name = 'patient_keys') = ''
@@ -30,8 +28,7 @@ FROM dispensation_versions WHERE (superseded_by_seq, patient_born_on, prescripti
 -- name: note_animal
 -- The text as it was sent stays. Changes 0 rows if the record was revised meanwhile.
 UPDATE dispensations SET species = '02'
-WHERE dispenser = :dispenser AND prescription_number = :prescription_number AND filled_on = :filled_on
-    AND fill_number = :fill_number AND quantity = :quantity AND partial_fill = :partial_fill AND seq = :seq
+WHERE {fill_key = parameters} AND seq = :seq
 
 -- name: move
 UPDATE patient_records SET patient_key = :becomes, has_duty = has_duty * :is_person
@@ -42,10 +39,8 @@ WHERE month = :month AND patient_key = :was AND filled_on = :filled_on AND dispe
 -- name: note_species
 -- The text as it was sent stays. Changes 0 rows if the record was revised meanwhile.
 UPDATE dispensations SET species = :species, marks = :marks
-WHERE dispenser = :dispenser AND prescription_number = :prescription_number AND filled_on = :filled_on
-    AND fill_number = :fill_number AND quantity = :quantity AND partial_fill = :partial_fill AND seq = :seq
+WHERE {fill_key = parameters} AND seq = :seq
 
 -- name: move_with_duty
 UPDATE patient_records SET patient_key = :becomes, has_duty = :has_duty
-WHERE month = :month AND patient_key = :was AND dispenser = :dispenser AND prescription_number = :prescription_number AND filled_on = :filled_on
-    AND fill_number = :fill_number AND quantity = :quantity AND partial_fill = :partial_fill
+WHERE month = :month AND patient_key = :was AND {fill_key = parameters}

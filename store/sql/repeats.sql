@@ -8,8 +8,8 @@ ORDER BY no LIMIT 1
 -- name: changed_since sqlite
 -- The records of these prescriptions whose last version was first sent after a message. Each item of the JSON list has the
 -- dispenser and the prescription number.
-SELECT dispenser, prescription_number, filled_on, fill_number, quantity, partial_fill, said_at
-FROM (SELECT d.dispenser, d.prescription_number, d.filled_on, d.fill_number, d.quantity, d.partial_fill,
+SELECT {fill_key}, said_at
+FROM (SELECT {d.fill_key},
         max(d.said_at, d.confirmed_at) AS said_at, CASE d.confirmed_seq WHEN 0 THEN d.seq ELSE d.confirmed_seq END AS seq
     FROM json_each(:prescriptions) AS asked CROSS JOIN dispensations AS d
     WHERE d.dispenser = asked.value ->> 0 AND d.prescription_number = asked.value ->> 1) AS latest
@@ -19,8 +19,8 @@ WHERE latest.seq > :seq AND NOT EXISTS (
       AND earlier.contact = s.contact AND earlier.content_digest = s.content_digest AND earlier.seq <= :seq)
 
 -- name: changed_since postgres
-SELECT dispenser, prescription_number, filled_on, fill_number, quantity, partial_fill, said_at
-FROM (SELECT d.dispenser, d.prescription_number, d.filled_on, d.fill_number, d.quantity, d.partial_fill,
+SELECT {fill_key}, said_at
+FROM (SELECT {d.fill_key},
         greatest(d.said_at, d.confirmed_at) AS said_at, CASE d.confirmed_seq WHEN 0 THEN d.seq ELSE d.confirmed_seq END AS seq
     FROM jsonb_array_elements(CAST(:prescriptions AS jsonb)) AS asked(value) JOIN dispensations AS d
       ON d.dispenser = asked.value ->> 0 AND d.prescription_number = asked.value ->> 1) AS latest
@@ -33,27 +33,22 @@ WHERE latest.seq > :seq AND NOT EXISTS (
 -- name: unrevised sqlite
 -- Check R34: The active records with these identities that were never revised. Each item of the JSON list has the columns of
 -- the key in their order.
-SELECT d.dispenser, d.prescription_number, d.filled_on, d.fill_number, d.quantity, d.partial_fill, d.said_at, d.product_id,
+SELECT {d.fill_key}, d.said_at, d.product_id,
     d.ingredients, d.days_supply, d.prescriber_dea, d.prescriber_npi, d.patient_last_name, d.patient_first_name, d.patient_born_on
 FROM json_each(:identities) AS asked CROSS JOIN dispensations AS d
-WHERE d.dispenser = asked.value ->> 0 AND d.prescription_number = asked.value ->> 1 AND d.filled_on = asked.value ->> 2
-  AND d.fill_number = asked.value ->> 3 AND d.quantity = asked.value ->> 4 AND d.partial_fill = asked.value ->> 5
-  AND d.state = 'active' AND d.basis = 'new'
+WHERE {d.fill_key = asked.value} AND d.state = 'active' AND d.basis = 'new'
 
 -- name: unrevised postgres
-SELECT d.dispenser, d.prescription_number, d.filled_on, d.fill_number, d.quantity, d.partial_fill, d.said_at, d.product_id,
+SELECT {d.fill_key}, d.said_at, d.product_id,
     d.ingredients, d.days_supply, d.prescriber_dea, d.prescriber_npi, d.patient_last_name, d.patient_first_name, d.patient_born_on
 FROM jsonb_array_elements(CAST(:identities AS jsonb)) AS asked(value) JOIN dispensations AS d
-  ON d.dispenser = asked.value ->> 0 AND d.prescription_number = asked.value ->> 1 AND d.filled_on = asked.value ->> 2
-  AND d.fill_number = CAST(asked.value ->> 3 AS BIGINT) AND d.quantity = asked.value ->> 4
-  AND d.partial_fill = CAST(asked.value ->> 5 AS BIGINT)
+  ON {d.fill_key = asked.value}
 WHERE d.state = 'active' AND d.basis = 'new'
 
 -- name: active_of_fills sqlite
 -- Check R32: The active records of some fills. Each item of the JSON list has the columns of the key without the quantity.
 -- Only 20 records of a fill are read, because somebody may report 50,000 under one number.
-SELECT d.dispenser, d.prescription_number, d.filled_on, d.fill_number, d.quantity, d.partial_fill, d.said_at, d.basis, d.revision,
-    d.product_id, d.ingredients, d.patient_last_name, d.patient_first_name, d.patient_born_on, d.patient_gender, d.patient_zip, d.species
+SELECT {d.fill_key}, d.said_at, d.basis, d.revision, d.product_id, d.ingredients, {d.fill_patient}
 FROM json_each(:fills) AS asked CROSS JOIN dispensations AS d
 WHERE d.rowid IN (
     SELECT rowid FROM dispensations
@@ -62,8 +57,7 @@ WHERE d.rowid IN (
     LIMIT 20)
 
 -- name: active_of_fills postgres
-SELECT d.dispenser, d.prescription_number, d.filled_on, d.fill_number, d.quantity, d.partial_fill, d.said_at, d.basis, d.revision,
-    d.product_id, d.ingredients, d.patient_last_name, d.patient_first_name, d.patient_born_on, d.patient_gender, d.patient_zip, d.species
+SELECT {d.fill_key}, d.said_at, d.basis, d.revision, d.product_id, d.ingredients, {d.fill_patient}
 FROM jsonb_array_elements(CAST(:fills AS jsonb)) AS asked(value) CROSS JOIN LATERAL (
     SELECT * FROM dispensations
     WHERE dispenser = asked.value ->> 0 AND prescription_number = asked.value ->> 1 AND filled_on = asked.value ->> 2

@@ -11,7 +11,7 @@ GROUP BY dispenser, filled_on, state, said_at, seq, confirmed_at, confirmed_seq
 
 -- name: older
 -- The first active fills of a page that no extract of this time or later has contained.
-SELECT dispenser, prescription_number, filled_on, fill_number, quantity, partial_fill, seq FROM dispensations
+SELECT {fill_key}, seq FROM dispensations
 WHERE seq > :after_seq AND seq <= :to_seq AND filled_on >= :first_on AND filled_on <= :last_on AND said_at LIKE '0%'
   AND state = 'active' AND said_at < :said_at AND confirmed_at < :said_at
 ORDER BY seq LIMIT :limit

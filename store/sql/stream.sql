@@ -29,43 +29,29 @@ SELECT seq FROM dispensations WHERE seq > :after AND seq <= :upto ORDER BY seq L
 -- name: changed
 -- The present content of the records that a span added, revised or voided.
 -- known_as is the patient key of the record's written form, if that form is stored. It may be NULL for unusual spellings.
-SELECT dispenser, prescription_number, filled_on, fill_number, quantity, partial_fill, patient_last_name,
-    patient_first_name, patient_born_on, patient_gender, patient_zip, species, prescriber_dea, prescriber_npi,
-    written_on, days_supply, product_id, ingredients, marks, state, revision,
-    (SELECT i.patient_key FROM patient_identities AS i
+SELECT {fill}, state, revision, (SELECT i.patient_key FROM patient_identities AS i
     WHERE i.born_on = patient_born_on AND i.is_animal = 0 AND i.last_name = upper(patient_last_name)
         AND i.first_name = upper(patient_first_name) AND i.gender = patient_gender AND i.zip = substr(patient_zip, 1, 5)
     LIMIT 1) AS known_as
 FROM dispensations WHERE (seq, patient_born_on, prescription_number) >= (:from_seq, :from_born_on, :from_number)
     AND (seq, patient_born_on, prescription_number) < (:to_seq, :to_born_on, :to_number)
 UNION ALL
-SELECT d.dispenser, d.prescription_number, d.filled_on, d.fill_number, d.quantity, d.partial_fill,
-    d.patient_last_name, d.patient_first_name, d.patient_born_on, d.patient_gender, d.patient_zip, d.species,
-    d.prescriber_dea, d.prescriber_npi, d.written_on, d.days_supply, d.product_id, d.ingredients, d.marks, d.state,
-    d.revision, NULL
+SELECT {d.fill}, d.state, d.revision, NULL
 FROM dispensation_versions AS v JOIN dispensations AS d
-    ON d.dispenser = v.dispenser AND d.prescription_number = v.prescription_number AND d.filled_on = v.filled_on
-    AND d.fill_number = v.fill_number AND d.quantity = v.quantity AND d.partial_fill = v.partial_fill
+    ON {d.fill_key = v.fill_key}
 WHERE (v.superseded_by_seq, v.patient_born_on, v.prescription_number) >= (:from_seq, :from_born_on, :from_number)
     AND (v.superseded_by_seq, v.patient_born_on, v.prescription_number) < (:to_seq, :to_born_on, :to_number)
 
 -- name: versions sqlite
 -- The earlier versions of some records.
-SELECT v.dispenser, v.prescription_number, v.filled_on, v.fill_number, v.quantity, v.partial_fill,
-    v.patient_last_name, v.patient_first_name, v.patient_born_on, v.patient_gender, v.patient_zip, v.species,
-    v.prescriber_dea, v.prescriber_npi, v.written_on, v.days_supply, v.product_id, v.ingredients, v.marks
+SELECT {v.fill}
 FROM json_each(:keys) AS k CROSS JOIN dispensation_versions AS v
-WHERE v.dispenser = k.value ->> 0 AND v.prescription_number = k.value ->> 1 AND v.filled_on = k.value ->> 2
-    AND v.fill_number = k.value ->> 3 AND v.quantity = k.value ->> 4 AND v.partial_fill = k.value ->> 5
+WHERE {v.fill_key = k.value}
 
 -- name: versions postgres
-SELECT v.dispenser, v.prescription_number, v.filled_on, v.fill_number, v.quantity, v.partial_fill,
-    v.patient_last_name, v.patient_first_name, v.patient_born_on, v.patient_gender, v.patient_zip, v.species,
-    v.prescriber_dea, v.prescriber_npi, v.written_on, v.days_supply, v.product_id, v.ingredients, v.marks
+SELECT {v.fill}
 FROM jsonb_array_elements(CAST(:keys AS jsonb)) AS k(value) JOIN dispensation_versions AS v
-    ON v.dispenser = k.value ->> 0 AND v.prescription_number = k.value ->> 1 AND v.filled_on = k.value ->> 2
-    AND v.fill_number = CAST(k.value ->> 3 AS bigint) AND v.quantity = k.value ->> 4
-    AND v.partial_fill = CAST(k.value ->> 5 AS bigint)
+    ON {v.fill_key = k.value}
 
 -- name: reviews
 -- The reviews that came with some messages.

@@ -241,13 +241,11 @@ FROM submissions WHERE no = :no
 -- name: record_times sqlite
 -- The stored records of these prescriptions, active or voided, each with the time of its last version. Each item of the JSON
 -- list has the dispenser and the prescription number.
-SELECT d.dispenser, d.prescription_number, d.filled_on, d.fill_number, d.quantity, d.partial_fill,
-    max(d.said_at, d.confirmed_at) AS said_at
+SELECT {d.fill_key}, max(d.said_at, d.confirmed_at) AS said_at
 FROM json_each(:prescriptions) AS asked CROSS JOIN dispensations AS d
 WHERE d.dispenser = asked.value ->> 0 AND d.prescription_number = asked.value ->> 1
 
 -- name: record_times postgres
-SELECT d.dispenser, d.prescription_number, d.filled_on, d.fill_number, d.quantity, d.partial_fill,
-    greatest(d.said_at, d.confirmed_at) AS said_at
+SELECT {d.fill_key}, greatest(d.said_at, d.confirmed_at) AS said_at
 FROM jsonb_array_elements(CAST(:prescriptions AS jsonb)) AS asked(value) JOIN dispensations AS d
   ON d.dispenser = asked.value ->> 0 AND d.prescription_number = asked.value ->> 1

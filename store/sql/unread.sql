@@ -62,14 +62,14 @@ LIMIT 1 OFFSET :most
 
 -- name: persons sqlite
 -- The patients in some spans of messages.
-SELECT patient_last_name, patient_first_name, patient_born_on, patient_gender, patient_zip, species
+SELECT {fill_patient}
 FROM json_each(:spans) AS s CROSS JOIN dispensations AS d
 WHERE d.seq >= s.value ->> 0 AND d.seq <= s.value ->> 1 AND d.state = 'active'
 
 -- name: persons postgres
-SELECT patient_last_name, patient_first_name, patient_born_on, patient_gender, patient_zip, species
+SELECT {fill_patient}
 FROM jsonb_array_elements(CAST(:spans AS jsonb)) AS s(value)
-CROSS JOIN LATERAL (SELECT patient_last_name, patient_first_name, patient_born_on, patient_gender, patient_zip, species
+CROSS JOIN LATERAL (SELECT {fill_patient}
     FROM dispensations WHERE seq >= CAST(s.value ->> 0 AS bigint) AND seq <= CAST(s.value ->> 1 AS bigint) AND state = 'active'
         AND EXISTS (SELECT 1 FROM inbox WHERE seq >= CAST(s.value ->> 0 AS bigint) AND seq <= CAST(s.value ->> 1 AS bigint)
             UNION ALL SELECT 1 FROM origins WHERE seq >= CAST(s.value ->> 0 AS bigint) AND seq <= CAST(s.value ->> 1 AS bigint))
@@ -77,37 +77,25 @@ CROSS JOIN LATERAL (SELECT patient_last_name, patient_first_name, patient_born_o
 
 -- name: born_on sqlite
 -- The records with a birth date: one index search for each of some messages, and a part of the index for each span.
-SELECT dispenser, prescription_number, filled_on, fill_number, quantity, partial_fill, patient_last_name, patient_first_name,
-    patient_born_on, patient_gender, patient_zip, species, prescriber_dea, prescriber_npi, written_on, days_supply,
-    product_id, ingredients, marks, payment_type, original, state, revision, received_on, said_at
+SELECT {fill}, payment_type, original, state, revision, received_on, said_at
 FROM json_each(:seqs) AS m CROSS JOIN dispensations AS d
 WHERE d.seq = m.value AND patient_born_on = :born_on AND state = 'active' AND filled_on >= :from_on AND filled_on <= :to_on
 UNION ALL
-SELECT dispenser, prescription_number, filled_on, fill_number, quantity, partial_fill, patient_last_name, patient_first_name,
-    patient_born_on, patient_gender, patient_zip, species, prescriber_dea, prescriber_npi, written_on, days_supply,
-    product_id, ingredients, marks, payment_type, original, state, revision, received_on, said_at
+SELECT {fill}, payment_type, original, state, revision, received_on, said_at
 FROM json_each(:spans) AS s CROSS JOIN dispensations AS d
 WHERE d.seq >= s.value ->> 0 AND d.seq <= s.value ->> 1
     AND patient_born_on = :born_on AND state = 'active' AND filled_on >= :from_on AND filled_on <= :to_on
 
 -- name: born_on postgres
-SELECT dispenser, prescription_number, filled_on, fill_number, quantity, partial_fill, patient_last_name, patient_first_name,
-    patient_born_on, patient_gender, patient_zip, species, prescriber_dea, prescriber_npi, written_on, days_supply,
-    product_id, ingredients, marks, payment_type, original, state, revision, received_on, said_at
+SELECT {fill}, payment_type, original, state, revision, received_on, said_at
 FROM jsonb_array_elements_text(CAST(:seqs AS jsonb)) AS m(value)
-CROSS JOIN LATERAL (SELECT dispenser, prescription_number, filled_on, fill_number, quantity, partial_fill, patient_last_name, patient_first_name,
-    patient_born_on, patient_gender, patient_zip, species, prescriber_dea, prescriber_npi, written_on, days_supply,
-    product_id, ingredients, marks, payment_type, original, state, revision, received_on, said_at
+CROSS JOIN LATERAL (SELECT {fill}, payment_type, original, state, revision, received_on, said_at
     FROM dispensations WHERE seq = CAST(m.value AS bigint) AND patient_born_on = :born_on OFFSET 0) AS d
 WHERE state = 'active' AND filled_on >= :from_on AND filled_on <= :to_on
 UNION ALL
-SELECT dispenser, prescription_number, filled_on, fill_number, quantity, partial_fill, patient_last_name, patient_first_name,
-    patient_born_on, patient_gender, patient_zip, species, prescriber_dea, prescriber_npi, written_on, days_supply,
-    product_id, ingredients, marks, payment_type, original, state, revision, received_on, said_at
+SELECT {fill}, payment_type, original, state, revision, received_on, said_at
 FROM jsonb_array_elements(CAST(:spans AS jsonb)) AS s(value)
-CROSS JOIN LATERAL (SELECT dispenser, prescription_number, filled_on, fill_number, quantity, partial_fill, patient_last_name, patient_first_name,
-    patient_born_on, patient_gender, patient_zip, species, prescriber_dea, prescriber_npi, written_on, days_supply,
-    product_id, ingredients, marks, payment_type, original, state, revision, received_on, said_at
+CROSS JOIN LATERAL (SELECT {fill}, payment_type, original, state, revision, received_on, said_at
     FROM dispensations WHERE seq >= CAST(s.value ->> 0 AS bigint) AND seq <= CAST(s.value ->> 1 AS bigint)
         AND EXISTS (SELECT 1 FROM inbox WHERE seq >= CAST(s.value ->> 0 AS bigint) AND seq <= CAST(s.value ->> 1 AS bigint)
             UNION ALL SELECT 1 FROM origins WHERE seq >= CAST(s.value ->> 0 AS bigint) AND seq <= CAST(s.value ->> 1 AS bigint))
