@@ -1,9 +1,9 @@
-"""The interface of a store. SQLite and PostgreSQL both implement it.
+"""The interface of a store, which is the application's database. The SQLite and PostgreSQL engines both implement it.
 
-A write is one transaction: all of it is stored, or nothing. ``write`` returns when the data is safe on the disk (SQLite: WAL with
-synchronous=FULL; PostgreSQL: synchronous_commit on).
+A write is one transaction: either all of it is stored, or nothing. ``write`` returns when the data is durable (SQLite: WAL
+with synchronous=FULL; PostgreSQL: synchronous_commit on).
 
-Times are stored as UTC text of fixed length, so they sort correctly. Dates are ``YYYY-MM-DD``. JSON is text.
+Timestamps are stored as UTC text of fixed length, so they sort correctly. Dates are ``YYYY-MM-DD``. JSON is stored as text.
 """
 
 from __future__ import annotations
@@ -16,10 +16,13 @@ from messages.errors import PmpError
 
 T = TypeVar("T")
 Value = str | int | bytes | None
+"""The types that a statement accepts as parameters."""
+
+_UTC_OFFSET_LENGTH = len("+00:00")
 
 
 def is_postgres(where: str) -> bool:
-    """Return whether the setting names a PostgreSQL server. Otherwise it is the path of an SQLite file."""
+    """Return whether the store's location is the URL of a PostgreSQL server. Otherwise it is the path of an SQLite file."""
     return where.startswith(("postgres://", "postgresql://"))
 
 
@@ -74,22 +77,22 @@ class Store(Protocol):
     """A database that stores everything the system must remember."""
 
     async def write(self, unit: Callable[[Transaction], Awaitable[T]]) -> T:
-        """Run the unit of work, a function, in one transaction. Return its result when the data is safe on the disk.
+        """Run ``unit``, a function, in one transaction. Return its result when the data is durable.
 
         Raises:
             StoreAway: Nothing can be written now, or it is unknown whether the commit succeeded. Run the unit again later.
-                Because of the inbox and the unique keys, a second run does no harm.
+                A second run does no harm, because of unique keys and the inbox, which records each processed message.
             Conflict: Another transaction stored a unique key first. Run the unit again.
         """
 
     async def read(self, unit: Callable[[Transaction], Awaitable[T]]) -> T:
-        """Run a unit that only reads. It sees one moment of the database and never waits for a writer."""
+        """Run a function that only reads. It sees one snapshot of the database and never waits for a writer."""
 
     async def migrate(self) -> Sequence[str]:
         """Apply all new migrations and return their names. A lock keeps two processes from doing it at the same time.
 
         Raises:
-            Misconfigured: The store needs a later release than this one. Nothing was changed.
+            Misconfigured: The database schema requires a later release than this one. Nothing was changed.
         """
 
     async def close(self) -> None:
@@ -97,20 +100,20 @@ class Store(Protocol):
 
 
 def as_text(moment: datetime) -> str:
-    """Return a time as the store keeps it: UTC with microseconds, always 27 characters."""
-    return moment.astimezone(UTC).isoformat(timespec="microseconds")[:-6] + "Z"
+    """Format a timestamp for storage: UTC with microseconds, always 27 characters, as in 2026-12-17T09:30:00.000000Z."""
+    return moment.astimezone(UTC).isoformat(timespec="microseconds")[:-_UTC_OFFSET_LENGTH] + "Z"
 
 
 def as_moment(text: str) -> datetime:
-    """Return the time that ``as_text`` wrote."""
+    """Parse a stored timestamp."""
     return datetime.fromisoformat(text)
 
 
 def moment_or_none(text: str | None) -> datetime | None:
-    """Return the time that ``as_text`` wrote, or None."""
+    """Parse a stored timestamp that may be NULL."""
     return None if text is None else as_moment(text)
 
 
 def text_or_none(moment: datetime | None) -> str | None:
-    """Return a time as the store keeps it, or None."""
+    """Format a timestamp for storage, or return None if there is none."""
     return None if moment is None else as_text(moment)

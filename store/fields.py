@@ -1,4 +1,8 @@
-"""Fill the parameters of a statement from objects, and make an object from a row. The names are the same on both sides."""
+"""Convert between objects and SQL: fill a statement's parameters from attributes, and build dataclasses from rows.
+
+Attributes, parameters and columns are matched by name. A statement is named ``<file>.<name>`` after its place in
+``store/sql``.
+"""
 
 from __future__ import annotations
 
@@ -28,38 +32,42 @@ _READERS: Final[Mapping[object, Callable[[Any], object]]] = MappingProxyType(
 
 
 def values_of(statement: str, *objects: object, **more: object) -> dict[str, Value]:
-    """Return the parameters of a statement: those in ``more``, and the others from the first object that has them."""
-    found = {}
-    for name in statements("sqlite")[statement].parameters:
-        found[name] = _stored(more[name] if name in more else _field(name, objects))
-    return found
+    """Return the parameters of a statement, with dates and timestamps converted to text.
+
+    Each parameter comes from the keyword arguments, or else from the first object that has an attribute of that name.
+    """
+    parameters = {}
+    for name in statements("sqlite")[statement].parameters:  # Both engines use the same parameter names.
+        value = more[name] if name in more else _find_attribute(name, objects)
+        parameters[name] = _to_column_value(value)
+    return parameters
 
 
 async def run_with(tx: Transaction, statement: str, /, *objects: object, **more: object) -> int:
-    """Run a change with the parameters that ``values_of`` finds, and return the number of changed rows."""
+    """Run a change with parameters from the objects' attributes and the keywords. Return the number of changed rows."""
     return await tx.run(statement, **values_of(statement, *objects, **more))
 
 
 async def count_with(tx: Transaction, statement: str, /, **more: object) -> int:
-    """Return the column ``number`` of a query that always has one row. Times and dates are converted as in ``values_of``."""
+    """Run a counting query and return its column ``number``. Dates and timestamps are converted to text."""
     (row,) = await tx.rows(statement, **values_of(statement, **more))
     return int(row["number"])
 
 
 async def read_one(tx: Transaction, kind: type[T], statement: str, /, **values: Value) -> T | None:
-    """Return the row of a query as an object of this dataclass, or None if there is none."""
+    """Return the first row of a query as an instance of the dataclass ``kind``, or None if there is no row."""
     row = await tx.row(statement, **values)
     return None if row is None else read(kind, row)
 
 
-def _field(name: str, objects: tuple[object, ...]) -> object:
-    for one in objects:
-        if hasattr(one, name):
-            return getattr(one, name)
+def _find_attribute(name: str, objects: tuple[object, ...]) -> object:
+    for source in objects:
+        if hasattr(source, name):
+            return getattr(source, name)
     raise TypeError(f"No object has the field {name}.")
 
 
-def _stored(value: Any) -> Value:
+def _to_column_value(value: Any) -> Value:
     if value is None or isinstance(value, datetime):
         return text_or_none(value)
     return value.isoformat() if isinstance(value, date) else value
@@ -75,16 +83,17 @@ def read(kind: type[T] | None = None, row: Row | None = None, /, **more: Any) ->
         kind = more.pop("kind")
     if row is None:
         row = more.pop("row")
-    found = {name: reader(row[name]) for name, reader in _fields_of(kind) if name not in more}  # type: ignore[arg-type]
-    return kind(**found, **more)
+    column_values = {name: reader(row[name]) for name, reader in _list_column_readers(kind) if name not in more}  # type: ignore[arg-type]
+    return kind(**column_values, **more)
 
 
 @cache
-def _fields_of(kind: type[Any]) -> tuple[tuple[str, Callable[[Any], object]], ...]:
-    types = get_type_hints(kind)
-    return tuple((one.name, _READERS.get(types[one.name], lambda value: value)) for one in fields(kind))
+def _list_column_readers(kind: type[Any]) -> tuple[tuple[str, Callable[[Any], object]], ...]:
+    """Return the name of each field of a dataclass, with the function that converts its column's value."""
+    field_types = get_type_hints(kind)
+    return tuple((field.name, _READERS.get(field_types[field.name], lambda value: value)) for field in fields(kind))
 
 
 def full_name(row: Row) -> str:
-    """Return the name of the person in a row, as e-mails address them."""
+    """Return the first and last name of the person in a row, as emails address them."""
     return whole_name(row["first_name"], row["last_name"])

@@ -15,7 +15,7 @@ The named tuples compare and hash like plain tuples with the same values, so bot
 
 from __future__ import annotations
 
-from typing import Final, NamedTuple
+from typing import Any, Final, NamedTuple
 
 from store.contract import Row
 
@@ -76,7 +76,7 @@ PATIENT_COLUMNS: Final = slice(len(FillKey._fields), len(FillKey._fields) + len(
 FILL_COLUMNS: Final = slice(len(FILL_COLUMN_NAMES))
 
 
-def read_fill_key(row: Row | RecordKey) -> FillKey:
+def read_fill_key(row: Row | tuple[Any, ...]) -> FillKey:
     """Return the key of a row that begins with a fill's key columns, or give names to the values of a plain key."""
     return FillKey._make(row[KEY_COLUMNS])
 

@@ -1,4 +1,4 @@
-"""Read long results page by page."""
+"""Read long query results page by page, with keyset pagination."""
 
 from __future__ import annotations
 
@@ -7,7 +7,10 @@ from collections.abc import AsyncIterator, Mapping, Sequence
 from store.contract import Row, Transaction, Value
 
 Key = Mapping[str, tuple[str, Value]]
-"""How a query finds its next page. For each parameter: the column of the last row that fills it, and its first value."""
+"""The sort key of a paged query. It maps each parameter to a column, and to the parameter's value for the first page.
+
+For example, ``{"after": ("no", 0)}`` passes ``after=0`` first, and then the column ``no`` of each page's last row.
+"""
 
 
 async def paged(
@@ -15,8 +18,8 @@ async def paged(
 ) -> AsyncIterator[Sequence[Row]]:
     """Yield the rows of a query page by page. Empty pages are left out.
 
-    The query sorts by a unique key and returns only rows behind the key of the last page. It ends with ``LIMIT :most``. So each
-    page is equally fast, and rows that are added or deleted meanwhile cause no gap and no repetition.
+    The query sorts by a unique key and returns only the rows after the previous page. It ends with ``LIMIT :most``. Every
+    page is therefore equally fast, and rows that are added or deleted in the meantime cause no gap and no repetition.
 
     Args:
         tx: The transaction.
@@ -25,9 +28,9 @@ async def paged(
         after: The parameters and columns of the key by which the query sorts.
         values: The other parameters of the query.
     """
-    key = {parameter: first for parameter, (_, first) in after.items()}
-    while rows := await tx.rows(statement, **values, **key, most=page):
+    cursor = {parameter: first_value for parameter, (_, first_value) in after.items()}
+    while rows := await tx.rows(statement, **values, **cursor, most=page):
         yield rows
         if len(rows) < page:
             return
-        key = {parameter: rows[-1][column] for parameter, (column, _) in after.items()}
+        cursor = {parameter: rows[-1][column] for parameter, (column, _) in after.items()}

@@ -28,14 +28,16 @@ from store.fill_rows import FILL_COLUMN_NAMES, PATIENT_COLUMN_NAMES, FillKey
 
 Engine = Literal["sqlite", "postgres"]
 
-_HEAD = re.compile(r"^-- name: (\w+)(?: (sqlite|postgres))?$", re.MULTILINE)
+_STATEMENT_HEADER = re.compile(r"^-- name: (\w+)(?: (sqlite|postgres))?$", re.MULTILINE)
 _PARAMETER = re.compile(r"(?<![:\w]):([a-z_]\w*)")
-INSERT = re.compile(r"INSERT INTO (\w+)\s*\(([^)]*)\)\s*VALUES\s*\(([^)]*)\)", re.IGNORECASE)
-_TABLE = re.compile(r"CREATE TABLE (\w+) \((.*)", re.DOTALL)
-_PARENTHESES = re.compile(r"\([^()]*\)|--.*")  # and comments: a comma in them begins no column
+INSERT = re.compile(
+    r"INSERT INTO (?P<table>\w+)\s*\((?P<columns>[^)]*)\)\s*VALUES\s*\((?P<values>[^)]*)\)", re.IGNORECASE
+)
+_CREATE_TABLE = re.compile(r"CREATE TABLE (\w+) \((.*)", re.DOTALL)
+_PARENTHESES_AND_COMMENTS = re.compile(r"\([^()]*\)|--.*")  # A comma inside these does not begin a column.
 _COLUMN = re.compile(r"(?:^|,)\s*([a-z_]\w*) ")
-_ALTERED = re.compile(r"ALTER TABLE (\w+)")
-_DROPPED = re.compile(r"^DROP TABLE (\w+)", re.MULTILINE)
+_ALTER_TABLE = re.compile(r"ALTER TABLE (\w+)")
+_DROP_TABLE = re.compile(r"^DROP TABLE (\w+)", re.MULTILINE)
 
 _COLUMN_LIST_PLACEHOLDER = re.compile(r"\{(?P<prefix>\w+\.|)(?P<group>fill|fill_key|fill_patient)\}")
 _KEY_CONDITION_PLACEHOLDER = re.compile(
@@ -52,9 +54,11 @@ class Statement:
     name: str
     sql: str
     parameters: tuple[str, ...]
+    """The names of the parameters, in the order of their numbers in ``sql``."""
     table: str | None
     """The table, if the statement is a plain INSERT of its parameters. PostgreSQL can then insert many rows at once."""
     columns: tuple[str, ...]
+    """The columns that such an INSERT fills."""
     is_query: bool
     """Whether the statement changes nothing."""
 
@@ -65,34 +69,51 @@ class Statement:
     def from_staging(self, staging: str) -> str:
         """Return the INSERT so that it reads its rows from a staging table with the same columns."""
         columns = ", ".join(self.columns)
-        return INSERT.sub(
-            lambda m: f"INSERT INTO {m[1]} ({columns}) SELECT {columns} FROM {staging} WHERE true",  # noqa: S608 - names of our own SQL files
-            self.sql,
-            count=1,
-        )
+
+        def select_from_staging(insert: re.Match[str]) -> str:
+            return f"INSERT INTO {insert['table']} ({columns}) SELECT {columns} FROM {staging} WHERE true"  # noqa: S608 - names of our own SQL files
+
+        return INSERT.sub(select_from_staging, self.sql, count=1)
 
 
 def _statement(name: str, text: str, engine: Engine) -> Statement:
-    lines = [line for line in text.splitlines() if not line.lstrip().startswith("--")]
+    """Parse one statement: remove its comments, number its parameters, and recognize a plain INSERT."""
     parameters: list[str] = []
+    prefix = "?" if engine == "sqlite" else "$"
 
-    def numbered(match: re.Match[str]) -> str:
-        if match[1] not in parameters:
-            parameters.append(match[1])
-        return f"{'?' if engine == 'sqlite' else '$'}{parameters.index(match[1]) + 1}"
+    def number_parameter(match: re.Match[str]) -> str:
+        parameter = match[1]
+        if parameter not in parameters:
+            parameters.append(parameter)
+        return f"{prefix}{parameters.index(parameter) + 1}"
 
-    sql = _PARAMETER.sub(numbered, "\n".join(lines)).strip().rstrip(";")
-    insert = INSERT.search(sql)
-    if insert and [value.strip()[1:] for value in insert[3].split(",")] != [str(n + 1) for n in range(len(parameters))]:
-        insert = None  # the statement has other values than its parameters, so a staging table cannot replace them
+    sql = _PARAMETER.sub(number_parameter, _remove_comment_lines(text)).strip().rstrip(";")
+    table = None
+    columns: tuple[str, ...] = ()
+    if insert := INSERT.search(sql):
+        values = [value.strip() for value in insert["values"].split(",")]
+        # A staging table can replace the values only if they are exactly the parameters, in order.
+        if values == [f"{prefix}{index + 1}" for index in range(len(parameters))]:
+            table = insert["table"]
+            columns = tuple(column.strip() for column in insert["columns"].split(","))
     return Statement(
         name=name,
         sql=sql,
         parameters=tuple(parameters),
-        table=insert[1] if insert else None,
-        columns=tuple(column.strip() for column in insert[2].split(",")) if insert else (),
+        table=table,
+        columns=columns,
         is_query=sql.upper().startswith(("SELECT", "WITH")),
     )
+
+
+def _remove_comment_lines(sql: str) -> str:
+    return "\n".join(line for line in sql.splitlines() if not line.lstrip().startswith("--"))
+
+
+def _read_sql_files(folder: str) -> list[tuple[str, str]]:
+    """Return the name (without its extension) and the text of each SQL file in a folder, sorted by name."""
+    files = sorted(resources.files("store").joinpath(folder).iterdir(), key=lambda file: file.name)
+    return [(file.name.removesuffix(".sql"), file.read_text()) for file in files if file.name.endswith(".sql")]
 
 
 def _expand_placeholders(sql: str, engine: Engine) -> str:
@@ -124,50 +145,58 @@ def _format_key_condition(placeholder: re.Match[str], engine: Engine) -> str:
 @cache
 def statements(engine: Engine) -> Mapping[str, Statement]:
     """Return all statements for an engine, by ``<file>.<name>``."""
-    found: dict[str, Statement] = {}
-    for file in sorted(resources.files("store").joinpath("sql").iterdir(), key=lambda file: file.name):
-        if not file.name.endswith(".sql"):
-            continue
-        parts = _HEAD.split(_expand_placeholders(file.read_text(), engine))
-        for name, only, text in zip(parts[1::3], parts[2::3], parts[3::3], strict=True):
-            if only in (None, engine):
-                full = f"{file.name.removesuffix('.sql')}.{name}"
-                if full in found:
-                    raise ValueError(f"The statement {full} exists twice.")
-                found[full] = _statement(full, text, engine)
-    return MappingProxyType(found | _whole_tables(engine))
+    by_name: dict[str, Statement] = {}
+    for file_name, file_text in _read_sql_files("sql"):
+        # After the text before the first header, splitting gives three items for each statement.
+        _preamble, *items = _STATEMENT_HEADER.split(_expand_placeholders(file_text, engine))
+        for name, only_engine, text in zip(items[0::3], items[1::3], items[2::3], strict=True):
+            if only_engine not in (None, engine):
+                continue
+            full_name = f"{file_name}.{name}"
+            if full_name in by_name:
+                raise ValueError(f"The statement {full_name} exists twice.")
+            by_name[full_name] = _statement(full_name, text, engine)
+    return MappingProxyType(by_name | _build_table_statements(engine))
 
 
-def _whole_tables(engine: Engine) -> dict[str, Statement]:
-    """Return two statements for each table: ``every.<table>`` reads all rows, ``count.<table>`` counts them.
+def _build_table_statements(engine: Engine) -> dict[str, Statement]:
+    """Return two statements for each table: ``every.<table>`` reads all rows, and ``count.<table>`` counts them.
 
-    If the table has a number as its key, ``every.<table>`` reads page by page.
+    If the table's first column is the row number ``no``, ``every.<table>`` reads one page at a time.
     """
-    found: dict[str, Statement] = {}
+    sql_by_name = {}
     for table, columns in _columns_of_tables(engine).items():
-        pages = " WHERE no > :after ORDER BY no LIMIT :most" if columns[0] == "no" else ""
-        for verb, selected, end in (("count", "count(*) AS number", ""), ("every", ", ".join(columns), pages)):
-            found[f"{verb}.{table}"] = _statement(f"{verb}.{table}", f"SELECT {selected} FROM {table}{end}", engine)  # noqa: S608 - names of our own SQL files
-    return found
+        paging = " WHERE no > :after ORDER BY no LIMIT :most" if columns[0] == "no" else ""
+        sql_by_name[f"count.{table}"] = f"SELECT count(*) AS number FROM {table}"  # noqa: S608 - names of our own SQL files
+        sql_by_name[f"every.{table}"] = f"SELECT {', '.join(columns)} FROM {table}{paging}"  # noqa: S608 - the same
+    return {name: _statement(name, sql, engine) for name, sql in sql_by_name.items()}
 
 
 def _columns_of_tables(engine: Engine) -> dict[str, list[str]]:
-    """Return the columns that this release knows. ``SELECT *`` would fail in a running process when a newer one adds a column."""
+    """Return the columns of each table after all of this release's migrations.
+
+    They are listed because ``SELECT *`` would fail in a running process when a newer release adds a column.
+    """
     tables: dict[str, list[str]] = {}
-    for part in (part for _, script in migrations(engine) for part in script_parts(script)):
-        if created := _TABLE.match(part):
-            tables[created[1]] = _COLUMN.findall(_PARENTHESES.sub("", created[2]))
-        elif dropped := _DROPPED.match(part):
-            tables.pop(dropped[1], None)
-        elif (altered := _ALTERED.match(part)) and altered[1] in tables:
-            columns = tables[altered[1]] + re.findall(r"ADD COLUMN (\w+)", part)
-            tables[altered[1]] = [one for one in columns if one not in re.findall(r"DROP COLUMN (\w+)", part)]
+    for _name, script in migrations(engine):
+        for sql in script_parts(script):
+            if created := _CREATE_TABLE.match(sql):
+                table, definition = created.groups()
+                tables[table] = _COLUMN.findall(_PARENTHESES_AND_COMMENTS.sub("", definition))
+            elif dropped := _DROP_TABLE.match(sql):
+                tables.pop(dropped[1], None)
+            elif (altered := _ALTER_TABLE.match(sql)) and altered[1] in tables:
+                table = altered[1]
+                columns = tables[table] + re.findall(r"ADD COLUMN (\w+)", sql)
+                dropped_columns = re.findall(r"DROP COLUMN (\w+)", sql)
+                tables[table] = [column for column in columns if column not in dropped_columns]
     return tables
 
 
 def migrations(engine: Engine) -> tuple[tuple[str, str], ...]:
     """Return the name and script of each migration in order, written for an engine."""
-    words = {
+    # A line that begins with "{sqlite_only}" or "{postgres_only}" becomes a comment for the other engine.
+    replacements = {
         "sqlite": {
             "{identity}": "INTEGER PRIMARY KEY",
             "{blob}": "BLOB",
@@ -187,17 +216,16 @@ def migrations(engine: Engine) -> tuple[tuple[str, str], ...]:
             "{postgres_only}": "",
         },
     }[engine]
-    found = []
-    for file in sorted(resources.files("store").joinpath("migrations").iterdir(), key=lambda file: file.name):
-        if file.name.endswith(".sql"):
-            script = file.read_text()
-            for word, meaning in words.items():
-                script = script.replace(word, meaning)
-            found.append((file.name.removesuffix(".sql"), script))
-    return tuple(found)
+    scripts = []
+    for name, template in _read_sql_files("migrations"):
+        script = template
+        for placeholder, sql in replacements.items():
+            script = script.replace(placeholder, sql)
+        scripts.append((name, script))
+    return tuple(scripts)
 
 
 def script_parts(script: str) -> tuple[str, ...]:
     """Return the statements of a migration. None of them has a semicolon inside."""
-    lines = [line for line in script.splitlines() if not line.lstrip().startswith("--")]
-    return tuple(part.strip() for part in "\n".join(lines).split(";") if part.strip())
+    pieces = _remove_comment_lines(script).split(";")
+    return tuple(piece.strip() for piece in pieces if piece.strip())
