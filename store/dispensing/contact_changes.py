@@ -1,4 +1,8 @@
-"""Store the history of each dispenser's contacts (rule 61)."""
+"""Store the history of each dispenser's contacts (rule 61).
+
+A dispenser is usually a pharmacy. Its contacts are the email addresses that get its emails and may report for it. Its key
+is the DEA, NPI or NCPDP number under which it was first registered.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,8 @@
-"""Close the error of a rejected record that was never dispensed (rule 47)."""
+"""Close the open error of a rejected record whose prescription was never dispensed (rule 47).
+
+A rejected record leaves an open error until the pharmacy corrects it. If there is nothing to correct, one of the pharmacy's
+contacts can dismiss the error instead.
+"""
 
 from __future__ import annotations
 
@@ -32,7 +36,7 @@ async def load_rejected_record(tx: Transaction, error_id: int) -> RejectedRecord
 async def close_error(
     tx: Transaction, record: RejectedRecord, *, pharmacy_number: str, contact: str, now: datetime
 ) -> bool:
-    """Close the error of a record, and keep who did so. Return False if another transaction closed it first."""
+    """Close a record's error, and store which contact did so. Return False if another transaction closed it first."""
     if not await tx.run("dismissed_errors.close", error_id=record.error_id, closed_at=as_text(now)):
         return False
     await tx.run(

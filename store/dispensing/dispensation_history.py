@@ -1,7 +1,12 @@
-"""Apply messages about one record in the order of their transactions, even if one arrives late (rule 49).
+"""Apply the messages about one dispensation record in the order of their transactions, even if one arrives late (rule 49).
 
-Nearly always they arrive in this order. Then the store only compares two times. If one arrives late, this module computes what
-the record would contain if all messages had arrived in order.
+Each message contributes a version: the record as new, a revision or a void. Messages nearly always arrive in order, and
+then the caller only compares two times. If one arrives late, this module replays all versions to find what the record would
+contain if they had arrived in order. For example, Monday's record arrives after Tuesday's void. The replay applies the
+record and then the void, so the record stays void.
+
+An ``identity`` is the record's key, as a mapping from column name to value. ``by_seq`` is the message that is recorded as
+having superseded a version.
 """
 
 from __future__ import annotations
@@ -16,43 +21,51 @@ from store.dispensing.extracts import is_imported
 from store.dispensing.order import Order, Said
 
 Status = Literal["new", "revise", "void"]
-_LAST: Final = 1 << 62  # greater than every row number
+_AFTER_ALL_ROWS: Final = 1 << 62  # Greater than every row number.
 
 
 @dataclass(frozen=True, slots=True)
 class Version:
-    """What one message said about a record. ``said_at`` is the time of its transaction, ``seq`` the number of the message."""
+    """What one message reported about a record."""
 
     status: Status
     said_at: str
+    """The time at which the sender created the transaction."""
     seq: int
+    """The sequence number of the message."""
     content: Mapping[str, Value]
-    no: int = _LAST
+    """The record's columns, without its key."""
+    no: int = _AFTER_ALL_ROWS
+    """The row number in the history, which orders versions from one file. The current version and a new one come last."""
 
     @property
     def order(self) -> tuple[str, int, int]:
-        """Return the time of the transaction (TH05, TH06), the message, and the order in the file."""
+        """Return the sort key: the time of the transaction (ASAP fields TH05 and TH06), the message, and the row number."""
         return self.said_at, self.seq, self.no
 
     @property
     def said(self) -> Said:
-        """Return the message, as ``Order`` knows it."""
+        """Return the time and the sequence number of the message."""
         return Said(self.said_at, self.seq)
 
 
 class Placed(NamedTuple):
-    """Whether the record was active just before a version, and whether a newer message undoes that version."""
+    """The result of sorting a version into a record's history."""
 
     was_active: bool
+    """Whether the record was active just before this version."""
     is_outdated: bool = False
+    """Whether a newer message overrides this version."""
 
 
 @dataclass(frozen=True, slots=True)
 class RecordState:
-    """What a record contains after some versions. ``confirmed`` says when, and by which message, the same was last repeated."""
+    """What a record contains after some of its versions have been applied."""
 
     version: Version | None = None
+    """The version in effect, or None if the record does not exist yet."""
     confirmed: tuple[str, int] = ("", 0)
+    """The time and the sequence number of the last message that repeated that version. The time is empty if none did."""
 
     @property
     def is_active(self) -> bool:
@@ -69,7 +82,7 @@ class RecordState:
 async def store_version(
     tx: Transaction, identity: Mapping[str, Value], version: Version, *, now: datetime, by_seq: int
 ) -> None:
-    """Store a version that does not change the record."""
+    """Add a version to a record's history, without changing the record itself."""
     await tx.run(
         "dispensations.log",
         **{name: value for name, value in version.content.items() if name not in identity},
@@ -92,7 +105,7 @@ async def insert_in_order(
     by_seq: int,
     only_if_active: bool = False,
 ) -> bool:
-    """Do the same as ``place``. Return whether the record was active just before this version."""
+    """Sort a version into a record's history like ``place``. Return whether the record was active just before it."""
     return (await place(tx, identity, late, now=now, by_seq=by_seq, only_if_active=only_if_active)).was_active
 
 
@@ -105,56 +118,73 @@ async def place(
     by_seq: int,
     only_if_active: bool = False,
 ) -> Placed:
-    """Store a version that may be older than the record's present one, and correct the record.
+    """Sort a version that may have arrived late into a record's history, and correct the record if necessary.
 
-    The sender gets the same counts as without the delay. With ``only_if_active``, a version that finds no active record is not
-    stored.
+    The result lets the sender get the same counts as without the delay. With ``only_if_active``, the version is not stored
+    unless the record was active just before it.
     """
-    rows = await tx.rows("dispensations.said", **identity)
-    known = [_version(row, late.content) for row in rows]
-    current, confirmed = known[0], (rows[0]["confirmed_at"], rows[0]["confirmed_seq"])
-    added = [Version("new", *confirmed, current.content)] if confirmed[0] else []
-    added.append(late)
-    versions = [*known, *added]
+    rows = await tx.rows("dispensations.said", **identity)  # The current version comes first, and then the history.
+    stored_versions = [_read_version(row, late.content) for row in rows]
+    current = stored_versions[0]
+    confirmed_at = rows[0]["confirmed_at"]
+    confirmed_seq = rows[0]["confirmed_seq"]
+    # A repetition is not in the history yet. It needs its own version now, because the late one may fall before it.
+    new_versions = [Version("new", confirmed_at, confirmed_seq, current.content)] if confirmed_at else []
+    new_versions.append(late)
+
+    versions = [*stored_versions, *new_versions]
     order = await Order.among(tx, {version.seq for version in versions})
-    was_active, state = _apply_all(_in_order(versions, order), late)
+    was_active, state = _replay(_sort_versions(versions, order), late)
     assert state.version is not None
     if only_if_active and not was_active:
         return Placed(was_active=False, is_outdated=state.is_active and state.version is not late)
-    if state.version is not current:  # store this one first: row numbers give the order of versions from one file
+
+    is_current_replaced = state.version is not current
+    if is_current_replaced:  # Copy it into the history first, because row numbers order the versions from one file.
         await tx.run("dispensations.keep", **identity, by_seq=by_seq, superseded_at=as_text(now))
-    for version in added:
+    for version in new_versions:
         await store_version(tx, identity, version, now=now, by_seq=by_seq)
-    if state.version is not current or state.confirmed != confirmed:
+    if is_current_replaced or state.confirmed != (confirmed_at, confirmed_seq):
         await update_record(tx, identity, state)
-    return Placed(was_active, state.version.seq != late.seq and (state.is_active or late.status != "void"))
+
+    is_other_message_in_effect = state.version.seq != late.seq
+    agrees_on_void = late.status == "void" and not state.is_active
+    return Placed(was_active, is_outdated=is_other_message_in_effect and not agrees_on_void)
 
 
 async def update_record(tx: Transaction, identity: Mapping[str, Value], state: RecordState) -> None:
-    """Change the record to this state. The caller has stored its present version."""
+    """Change the record to this state. The caller has already copied its current version into the history."""
     version = state.version
     assert version is not None
     if version.status == "void":
         await tx.run("dispensations.void", **identity, said_at=version.said_at, seq=version.seq)
         return
     content = {name: value for name, value in version.content.items() if name not in identity and name != "received_on"}
+    confirmed_at, confirmed_seq = state.confirmed
     await tx.run(
         "dispensations.replace",
-        **identity, **content, said_at=version.said_at, basis=version.status, confirmed_at=state.confirmed[0],
-        confirmed_seq=state.confirmed[1], seq=version.seq,
-    )  # fmt: skip
+        **identity,
+        **content,
+        said_at=version.said_at,
+        basis=version.status,
+        confirmed_at=confirmed_at,
+        confirmed_seq=confirmed_seq,
+        seq=version.seq,
+    )
 
 
-def _in_order(versions: Sequence[Version], order: Order) -> list[Version]:
+def _sort_versions(versions: Sequence[Version], order: Order) -> list[Version]:
+    """Return the versions in the order in which they take effect."""
     messages = {version.said for version in versions}
-    changes = messages - {version.said for version in versions if version.status == "new"}
-    ranks = {said: rank for rank, said in enumerate(order.in_effect(messages, changes))}
+    change_messages = messages - {version.said for version in versions if version.status == "new"}
+    ranks = {said: rank for rank, said in enumerate(order.in_effect(messages, change_messages))}
     return sorted(versions, key=lambda version: (ranks[version.said], version.no))
 
 
-def _apply_all(versions: Sequence[Version], late: Version) -> tuple[bool, RecordState]:
+def _replay(versions: Sequence[Version], late: Version) -> tuple[bool, RecordState]:
     """Return whether the record was active before the late version, and its state after all versions."""
-    was_active, state = False, RecordState()
+    was_active = False
+    state = RecordState()
     for version in versions:
         if version is late:
             was_active = state.is_active
@@ -162,5 +192,7 @@ def _apply_all(versions: Sequence[Version], late: Version) -> tuple[bool, Record
     return was_active, state
 
 
-def _version(row: Row, columns: Mapping[str, Value]) -> Version:
-    return Version(row["status"], row["said_at"], row["seq"], {name: row[name] for name in columns}, row["no"] or _LAST)
+def _read_version(row: Row, columns: Mapping[str, Value]) -> Version:
+    content = {name: row[name] for name in columns}
+    row_number = row["no"] or _AFTER_ALL_ROWS  # The query gives the current version the number 0.
+    return Version(row["status"], row["said_at"], row["seq"], content, row_number)

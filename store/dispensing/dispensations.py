@@ -1,4 +1,15 @@
-"""Store each dispensing record once (rule 48), and all its earlier versions (rules 49 and 50)."""
+"""Store each dispensation record once (rule 48), together with all of its earlier versions (rules 49 and 50).
+
+A record describes one fill of a prescription. Its key, also called its identity, is the pharmacy, prescription number, date
+filled, fill number, quantity and partial fill. A pharmacy sends a record as new, as a revision or as a void.
+
+Messages can arrive out of order, so each version is stored with ``said_at``, the time at which the sender created the
+transaction, and ``seq``, the sequence number of the message. A ``Said`` is that pair. When an identical record is sent
+again, the stored one is "confirmed": it keeps the time and the message of the repetition, so that an older void no longer
+affects it.
+
+An extract is a file of fills exported from the state's previous system. Anything that a pharmacy sends overrides it.
+"""
 
 from __future__ import annotations
 
@@ -7,7 +18,7 @@ from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import date, datetime
 from functools import cache
-from typing import NamedTuple
+from typing import Literal, NamedTuple
 
 from store.contract import Conflict, Row, Transaction, Value, as_text
 from store.dispensing import dispensation_history
@@ -17,25 +28,23 @@ from store.dispensing.extracts import is_imported
 from store.dispensing.order import Order, Said
 from store.fill_rows import FillKey, RecordKey, read_fill_key
 
-_SLICE_ROWS = 5000  # rows in one statement: more need more memory, but are not faster
+_SLICE_ROWS = 5000  # The rows in one statement. Larger batches need more memory, but are not faster.
 
 
 class Content(NamedTuple):
-    """The content of one record, in the order of the table's columns. The first six columns identify it (rule 48).
-
-    * ``said_at``: The time of the transaction (rule 49).
-    * ``marks``: What the programme found out: late, not_reportable or exempt:…, imported, and returned.
-    * ``ingredients``: The NDCs of a compound, separated by spaces. An ingredient without NDC is ``-``.
-    """
+    """The values of one record, in the order of the table's columns. The first six are its key (rule 48)."""
 
     dispenser: str
+    """The pharmacy's DEA number, or else its NPI or NCPDP number."""
     prescription_number: str
     filled_on: str
     fill_number: int
     quantity: str
     partial_fill: int
     state: str
+    """Either ``active`` or ``voided``."""
     received_on: str
+    """The day on which the program received the record."""
     written_on: str
     days_supply: int
     product_id: str
@@ -49,11 +58,17 @@ class Content(NamedTuple):
     species: str
     payment_type: str
     original: str
+    """The record's text as the pharmacy sent it."""
     warnings: str
+    """The IDs of the checks that warned about the record, separated by spaces."""
     revision: int = 1
+    """The version number, starting at 1."""
     said_at: str = ""
+    """The time at which the sender created the transaction (rule 49)."""
     marks: str = ""
+    """The flags that the program has set: late, not_reportable or exempt:…, imported, and returned."""
     ingredients: str = ""
+    """The NDCs of a compound's ingredients, separated by spaces. An ingredient without an NDC is ``-``."""
 
     @property
     def identity(self) -> RecordKey:
@@ -67,21 +82,24 @@ class Content(NamedTuple):
 
 
 def with_marks(content: Content, marks: str, warnings: str) -> Content:
-    """Return the content with these marks and warnings.
+    """Return a copy of the record with these flags (``marks``) and warnings.
 
-    This is faster than ``_replace``. In a late file, all records need it.
+    This is faster than ``_replace``, which matters because every record of a late file needs it.
     """
-    kept = content[:_WARNINGS_AT]
-    return Content._make((*kept, warnings, content.revision, content.said_at, marks, content.ingredients))
+    leading_values = content[:_WARNINGS_INDEX]
+    return Content._make((*leading_values, warnings, content.revision, content.said_at, marks, content.ingredients))
 
 
-_WARNINGS_AT = Content._fields.index("warnings")
-_CONTENT = tuple(name for name in Content._fields if name not in (*FillKey._fields, "state", "revision", "said_at"))
+_WARNINGS_INDEX = Content._fields.index("warnings")
+_VERSION_COLUMNS = tuple(
+    name for name in Content._fields if name not in (*FillKey._fields, "state", "revision", "said_at")
+)
+"""The columns in which the versions of one record can differ."""
 
 
 @dataclass(slots=True)
 class Counts:
-    """Count the results for the records of one pharmacy. Together with the records in error they are its total (rule 47)."""
+    """What became of one pharmacy's records. Together with the rejected records, these add up to its total (rule 47)."""
 
     stored: int = 0
     duplicates: int = 0
@@ -100,68 +118,77 @@ class Counts:
 
 
 async def store_new(tx: Transaction, contents: Sequence[Content], *, now: datetime, seq: int, counts: Counts) -> None:
-    """Store new records of one dispenser (rules 48 and 49).
+    """Store the records that one dispenser sent as new, and add the results to ``counts`` (rules 48 and 49).
 
-    An active record is a duplicate. A voided one becomes active again, and an imported one is replaced.
+    If an active record has the same key, the new one is a duplicate. A voided record becomes active again, and an imported
+    one is replaced.
     """
-    message = (seq,)
+    seq_column = (seq,)
     for start in range(0, len(contents), _SLICE_ROWS):
-        part = contents[start : start + _SLICE_ROWS]
-        stored = await tx.insert_all("dispensations.insert", [content + message for content in part])
-        if stored < len(part):
-            stored += await _store_known(tx, part, now=now, seq=seq)
-        counts.stored += stored
-        counts.duplicates += len(part) - stored
+        batch = contents[start : start + _SLICE_ROWS]
+        stored_count = await tx.insert_all("dispensations.insert", [content + seq_column for content in batch])
+        if stored_count < len(batch):  # The insert skipped keys that exist already.
+            stored_count += await _store_existing(tx, batch, now=now, seq=seq)
+        counts.stored += stored_count
+        counts.duplicates += len(batch) - stored_count
 
 
 @dataclass(frozen=True, slots=True)
-class _Known:
-    """A record in the store. ``last_said`` is the time and message of the last version, even if that changed nothing."""
+class _StoredRecord:
+    """The current state of a record in the database."""
 
     is_active: bool
     seq: int
-    last_said: Said
+    """The message that brought the current version."""
+    last_message: Said
+    """The last message that contained the record, even if it only repeated it."""
     original: str
-    is_before: bool = True
-    """Whether the message at hand surely takes effect after all of its versions (rule 49)."""
+    is_older: bool = True
+    """Whether all of its versions certainly take effect before the message that is being processed (rule 49)."""
 
     @property
     def is_imported(self) -> bool:
-        """Whether no pharmacy has sent a version of it."""
-        return is_imported(self.last_said.at)
+        """Whether it came with an extract, and no pharmacy has sent a version of it."""
+        return is_imported(self.last_message.at)
 
 
-async def _store_known(tx: Transaction, contents: Sequence[Content], *, now: datetime, seq: int) -> int:
-    """Handle new records of which some were in the store before. Return how many of these are stored nevertheless."""
-    records = await _find(tx, contents, seq)
-    stored = 0
-    confirmed: dict[RecordKey, str] = {}
+async def _store_existing(tx: Transaction, contents: Sequence[Content], *, now: datetime, seq: int) -> int:
+    """Handle a batch of new records in which some keys existed already. Return how many of those count as stored."""
+    stored_by_key = await _load_stored(tx, contents, seq)
+    stored_count = 0
+    confirmed_times: dict[RecordKey, str] = {}
     for content in contents:
-        known = records[content.identity]
-        if known.seq == seq and known.is_active and known.original == content.original:
-            continue  # just inserted, or twice in this message
-        if not known.is_before:
-            was_active = await dispensation_history.insert_in_order(
-                tx, identity_of(content), _version(content, "new", seq), now=now, by_seq=seq
-            )
-            stored += not was_active
-            records |= await _find(tx, [content], seq)
-        elif known.is_active and not known.is_imported:
-            if known.seq != seq and known.original != content.original:
-                await dispensation_history.store_version(
-                    tx, identity_of(content), _version(content, "new", seq), now=now, by_seq=known.seq
-                )
-            if known.seq != seq:
-                confirmed[content.identity] = content.said_at
-        else:
+        key = content.identity
+        stored = stored_by_key[key]
+        is_from_this_message = stored.seq == seq
+        if is_from_this_message and stored.is_active and stored.original == content.original:
+            continue  # It was just inserted, or this message contains it twice.
+        if not stored.is_older:  # This message may have arrived late, so it is sorted into the record's history.
+            version = _build_version(content, "new", seq)
+            was_active = await dispensation_history.insert_in_order(tx, columns_of(key), version, now=now, by_seq=seq)
+            if not was_active:
+                stored_count += 1
+            stored_by_key |= await _load_stored(tx, [content], seq)
+        elif not stored.is_active or stored.is_imported:
             await _replace(tx, content, "new", now=now, seq=seq)
-            records[content.identity] = _Known(True, seq, Said(content.said_at, seq), content.original)
-            stored += 1
-    if confirmed:
-        repeated = [[*identity, said_at, seq] for identity, said_at in confirmed.items()]
-        await tx.run("dispensations.keep_confirmed", identities=json.dumps(repeated), superseded_at=as_text(now))
-        await tx.run("dispensations.confirm", identities=json.dumps(repeated))
-    return stored
+            stored_by_key[key] = _StoredRecord(True, seq, Said(content.said_at, seq), content.original)
+            stored_count += 1
+        elif not is_from_this_message:  # A duplicate. Its text goes into the history only if it differs.
+            if stored.original != content.original:
+                version = _build_version(content, "new", seq)
+                await dispensation_history.store_version(tx, columns_of(key), version, now=now, by_seq=stored.seq)
+            confirmed_times[key] = content.said_at
+    if confirmed_times:
+        confirmations = _encode_confirmations(confirmed_times, seq)
+        # The previous confirmation moves into the history before the new one overwrites it.
+        await tx.run("dispensations.keep_confirmed", identities=confirmations, superseded_at=as_text(now))
+        await tx.run("dispensations.confirm", identities=confirmations)
+    return stored_count
+
+
+def _encode_confirmations(confirmed_times: Mapping[RecordKey, str], seq: int) -> str:
+    """Return a JSON list with the key of each repeated record, followed by the time and the message of the repetition."""
+    return json.dumps([[*key, said_at, seq] for key, said_at in confirmed_times.items()])
 
 
 async def store_imported(
@@ -172,138 +199,174 @@ async def store_imported(
     seq: int,
     may_replace: Callable[[int, Said], Awaitable[bool]] | None = None,
 ) -> int:
-    """Store the rows of an extract in their order, also voided ones. Return how many of them changed the store.
+    """Store the rows of an extract in their order, including voided ones. Return how many of them changed a record.
 
-    A row changes nothing if a pharmacy has sent a version of its record, or if a later extract has it (rule 49).
-    ``may_replace`` decides whether a row replaces an active imported fill that has other content. It receives the index of
-    the row, and the last message that contained the fill.
+    A row changes nothing if a pharmacy has sent a version of its record, or if a later extract contains it (rule 49).
+    ``may_replace`` decides whether a row replaces an active imported fill that has different content. It receives the index
+    of the row, and the last message that contained the fill.
     """
-    stored = await tx.insert_all("dispensations.insert", [(*content, seq) for content in contents])
-    if stored == len(contents):
-        return stored
-    records = await _find(tx, contents, seq)
-    inserted = {identity for identity, known in records.items() if known.seq == seq}
-    confirmed: dict[RecordKey, str] = {}
+    changed_count = await tx.insert_all("dispensations.insert", [(*content, seq) for content in contents])
+    if changed_count == len(contents):
+        return changed_count
+    stored_by_key = await _load_stored(tx, contents, seq)
+    just_inserted = {key for key, stored in stored_by_key.items() if stored.seq == seq}
+    confirmed_times: dict[RecordKey, str] = {}
     for index, content in enumerate(contents):
-        identity, is_active = content.identity, content.state == "active"
-        known = records[identity]
-        if identity in inserted:
-            inserted.remove(identity)
-        elif known.is_imported and known.last_said <= (content.said_at, seq):
-            is_same = is_active == known.is_active and (not is_active or known.original == content.original)
-            if is_same and content.said_at == known.last_said[0]:
-                continue
-            if is_same and is_active:  # so that an extract between the two changes nothing
-                confirmed[identity] = content.said_at
-                records[identity] = _Known(True, known.seq, Said(content.said_at, seq), known.original)
-                continue
-            if is_active and known.is_active and may_replace and not await may_replace(index, known.last_said):
-                continue
-            confirmed.pop(identity, None)
-            if is_active:
-                await _replace(tx, content, "new", now=now, seq=seq)
-            else:
-                await _void(tx, identity_of(content), content.said_at, now=now, seq=seq)
-            records[identity] = _Known(is_active, seq, Said(content.said_at, seq), content.original)
-            stored += not is_same
-    if confirmed:
-        repeated = [[*identity, said_at, seq] for identity, said_at in confirmed.items()]
-        await tx.run("dispensations.confirm", identities=json.dumps(repeated))
-    return stored
+        key = content.identity
+        if (
+            key in just_inserted
+        ):  # The insert took the first row with this key. Further rows with it are compared below.
+            just_inserted.remove(key)
+            continue
+        stored = stored_by_key[key]
+        this_message = Said(content.said_at, seq)
+        effect = _classify_imported_row(content, stored, this_message)
+        if effect == "none":
+            continue
+        if effect == "confirms":  # Store its time, so that an extract dated between the two changes nothing.
+            confirmed_times[key] = content.said_at
+            stored_by_key[key] = _StoredRecord(True, stored.seq, this_message, stored.original)
+            continue
+        if effect == "replaces" and may_replace and not await may_replace(index, stored.last_message):
+            continue
+        is_active = content.state == "active"
+        confirmed_times.pop(key, None)
+        if is_active:
+            await _replace(tx, content, "new", now=now, seq=seq)
+        else:
+            await _void(tx, columns_of(key), content.said_at, now=now, seq=seq)
+        stored_by_key[key] = _StoredRecord(is_active, seq, this_message, content.original)
+        if effect != "repeats_void":
+            changed_count += 1
+    if confirmed_times:
+        await tx.run("dispensations.confirm", identities=_encode_confirmations(confirmed_times, seq))
+    return changed_count
 
 
-async def _find(tx: Transaction, contents: Sequence[Content], seq: int) -> dict[RecordKey, _Known]:
-    """Return the stored records that one message names."""
-    times: dict[RecordKey, str] = {content.identity: content.said_at for content in contents}
-    rows = await tx.rows("dispensations.known", identities=json.dumps(list(times)))
+def _classify_imported_row(
+    content: Content, stored: _StoredRecord, this_message: Said
+) -> Literal["none", "confirms", "replaces", "repeats_void", "changes_state"]:
+    """Return what a row of an extract does to the stored record with its key."""
+    if not stored.is_imported or stored.last_message > this_message:
+        return "none"
+    is_active = content.state == "active"
+    if is_active != stored.is_active:
+        return "changes_state"
+    if is_active and stored.original != content.original:
+        return "replaces"
+    if content.said_at == stored.last_message.at:  # The same extract is being imported again.
+        return "none"
+    return "confirms" if is_active else "repeats_void"
+
+
+async def _load_stored(tx: Transaction, contents: Sequence[Content], seq: int) -> dict[RecordKey, _StoredRecord]:
+    """Load and lock the stored records that have the same keys as these records of message ``seq``."""
+    times_by_key = {content.identity: content.said_at for content in contents}
+    rows = await tx.rows("dispensations.known", identities=json.dumps(list(times_by_key)))
     if not rows:
         return {}
-    follows = cache((await Order.among(tx, {seq, *(_last_said(row).seq for row in rows)})).surely_follows)
-    records = {}
+    order = await Order.among(tx, {seq, *(_read_last_message(row).seq for row in rows)})
+    surely_follows = cache(order.surely_follows)  # Most records share the same pair of messages.
+    stored_by_key: dict[RecordKey, _StoredRecord] = {}
     for row in rows:
-        identity, last = read_fill_key(row), _last_said(row)
-        is_before = follows(Said(times[identity], seq), last)
-        records[identity] = _Known(row["state"] == "active", row["seq"], last, row["original"], is_before)
-    return records
+        key = read_fill_key(row)
+        last_message = _read_last_message(row)
+        is_older = surely_follows(Said(times_by_key[key], seq), last_message)
+        stored_by_key[key] = _StoredRecord(
+            row["state"] == "active", row["seq"], last_message, row["original"], is_older
+        )
+    return stored_by_key
 
 
-def _last_said(row: Row) -> Said:
-    return Said(row["confirmed_at"], row["confirmed_seq"]) if row["confirmed_at"] else Said(row["said_at"], row["seq"])
+def _read_last_message(row: Row) -> Said:
+    """Return the message that last confirmed a record, or else the one that brought its current version."""
+    if row["confirmed_at"]:
+        return Said(row["confirmed_at"], row["confirmed_seq"])
+    return Said(row["said_at"], row["seq"])
 
 
 class LastVersion(NamedTuple):
-    """Whether a record is active, and the last message about it, even if that changed nothing."""
+    """Whether a record is active, and the last message that contained it, even if that changed nothing."""
 
     is_active: bool
     said: Said
 
 
 async def last_versions(tx: Transaction, identities: Collection[RecordKey]) -> dict[FillKey, LastVersion]:
-    """Return those of these records that are stored, and lock them."""
+    """Lock the stored records with these keys, and return the state of each. Unknown keys are left out."""
     rows = await tx.rows("dispensations.known", identities=json.dumps(list(identities))) if identities else ()
-    return {read_fill_key(row): LastVersion(row["state"] == "active", _last_said(row)) for row in rows}
+    return {read_fill_key(row): LastVersion(row["state"] == "active", _read_last_message(row)) for row in rows}
 
 
 async def void_stored(tx: Transaction, identity: RecordKey, said: Said, *, now: datetime) -> None:
-    """Void a stored record. The caller knows from ``last_versions`` that this comes after all of its versions."""
+    """Void a stored record. The caller has checked that the message ``said`` comes after all of its versions."""
     await _void(tx, columns_of(identity), said.at, now=now, seq=said.seq)
 
 
 async def revise(
     tx: Transaction, content: Content, *, now: datetime, seq: int, counts: Counts, stores_unknown: bool = True
 ) -> bool:
-    """Replace the active record with the same identity (rule 49). Return whether a newer message undoes the revision.
+    """Replace the active record that has the same key, and add the result to ``counts`` (rule 49).
 
-    If there is none, the revision is stored as a new record. Without ``stores_unknown`` it is neither stored nor counted.
+    If there is no active record, the revision is stored as a new one, unless ``stores_unknown`` is false: then it is neither
+    stored nor counted. Return whether the revision is outdated, because a newer message overrides it.
     """
-    content, known = await _find_target(tx, content, seq)
-    if not stores_unknown and (known is None or (known.is_before and not known.is_active)):
+    content, stored = await _find_target(tx, content, seq)
+    has_nothing_to_revise = stored is None or (stored.is_older and not stored.is_active)
+    if has_nothing_to_revise and not stores_unknown:
         return False
-    if known is None:
+    if stored is None:
         await _insert(tx, content, seq)
-        await tx.run("dispensations.basis", **identity_of(content))
-        placed = Placed(was_active=False)
-    elif known.is_before:
-        await _replace(tx, _without_late_mark(content), "revise", now=now, seq=seq)
-        placed = Placed(known.is_active)
+        await tx.run("dispensations.basis", **identity_of(content))  # Records that it began as a revision.
+        result = Placed(was_active=False)
+    elif stored.is_older:
+        await _replace(tx, _remove_late_flag(content), "revise", now=now, seq=seq)
+        result = Placed(was_active=stored.is_active)
     else:
-        version = _version(_without_late_mark(content), "revise", seq)
-        placed = await dispensation_history.place(
+        version = _build_version(_remove_late_flag(content), "revise", seq)
+        result = await dispensation_history.place(
             tx, identity_of(content), version, now=now, by_seq=seq, only_if_active=not stores_unknown
         )
-    counts.revised += placed.was_active
-    counts.stored += stores_unknown and not placed.was_active
-    return placed.is_outdated
+    if result.was_active:
+        counts.revised += 1
+    elif stores_unknown:
+        counts.stored += 1
+    return result.is_outdated
 
 
-def _without_late_mark(content: Content) -> Content:
-    """Remove the mark of a late revision. Only the first version decides whether the record was late (rule 40)."""
+def _remove_late_flag(content: Content) -> Content:
+    """Remove the flag ``late`` from a revision. Only the first version decides whether a record was late (rule 40)."""
     return content._replace(marks="") if content.marks == "late" else content
 
 
 async def void(tx: Transaction, content: Content, *, now: datetime, seq: int, counts: Counts) -> bool:
-    """Void the active record with this identity. The store keeps it. If there is none, count it as not found (rule 49).
+    """Void the active record that has the same key, or count the void as not found (rule 49). Nothing is deleted.
 
-    The void of an unknown record is stored, too. The record may arrive later, and must then be void. Return whether a newer
-    message keeps the record active.
+    The void of an unknown record is stored too, because the record may arrive later and must then be void. Return whether
+    the void is outdated, because a newer message keeps the record active.
     """
-    content, known = await _find_target(tx, content, seq)
-    if known is None:
+    content, stored = await _find_target(tx, content, seq)
+    if stored is None:
         await _insert(tx, content._replace(state="voided"), seq)
-        placed = Placed(was_active=False)
-    elif known.is_before:
-        placed = Placed(known.is_active)
+        result = Placed(was_active=False)
+    elif stored.is_older:
         await _void(tx, identity_of(content), content.said_at, now=now, seq=seq)
+        result = Placed(was_active=stored.is_active)
     else:
-        version = _version(content, "void", seq)
-        placed = await dispensation_history.place(tx, identity_of(content), version, now=now, by_seq=seq)
-    counts.voided += placed.was_active
-    counts.voids_not_found += not placed.was_active
-    return placed.is_outdated
+        version = _build_version(content, "void", seq)
+        result = await dispensation_history.place(tx, identity_of(content), version, now=now, by_seq=seq)
+    if result.was_active:
+        counts.voided += 1
+    else:
+        counts.voids_not_found += 1
+    return result.is_outdated
 
 
 async def repeating(tx: Transaction, seqs: Collection[int]) -> dict[RecordKey, int]:
-    """Return the new records of these messages that may report a stored fill again, each with its message (check R32)."""
+    """Find the new records of these messages that may report a stored fill a second time (check R32).
+
+    The result maps the key of each such record to the sequence number of its message.
+    """
     rows = await tx.rows("dispensations.repeating", seqs=json.dumps(sorted(seqs))) if seqs else ()
     return {read_fill_key(row): row["seq"] for row in rows}
 
@@ -314,7 +377,7 @@ async def dispensers_of(tx: Transaction, brought_by_seq: int) -> set[str]:
 
 
 async def last_filled_on(tx: Transaction, dispenser: str, from_on: date, to_on: date) -> date | None:
-    """Return the last of these days on which a registered dispenser has an active record, under any of its numbers."""
+    """Return the last day in a period on which a dispenser has an active record, under any of its numbers."""
     days = {"from_on": from_on.isoformat(), "to_on": to_on.isoformat()}
     (row,) = await tx.rows("dispensations.last_filled_on", dispenser=dispenser, **days)
     return date.fromisoformat(row["filled_on"]) if row["filled_on"] else None
@@ -323,33 +386,36 @@ async def last_filled_on(tx: Transaction, dispenser: str, from_on: date, to_on: 
 async def void_all(
     tx: Transaction, brought_by_seq: int, *, said_at: str, now: datetime, seq: int, but_of: Collection[str] = ()
 ) -> int:
-    """Do the same as ``withdraw``. Return how many records were voided."""
+    """Void the active records that came with one message, except those of the dispensers in ``but_of``. Return the count."""
     return len(await withdraw(tx, brought_by_seq, Said(said_at, seq), now=now, but_of=but_of))
 
 
 async def withdraw(
     tx: Transaction, brought_by_seq: int, by: Said, *, now: datetime, but_of: Collection[str] = ()
 ) -> list[Placed]:
-    """Void all active records that came with one message, except those of some dispensers (rule 49: TH03 = 04)."""
-    rows = [
-        row for row in await tx.rows("dispensations.brought_by", seq=brought_by_seq) if row["dispenser"] not in but_of
-    ]
-    follows = cache((await Order.among(tx, {by.seq, *(row["confirmed_seq"] for row in rows)})).surely_follows)
-    placed = []
+    """Void the active records that came with one message, except those of the dispensers in ``but_of``.
+
+    ``by`` is the message that voids the whole transaction (rule 49; ASAP field TH03 = 04). Return the result for each record.
+    """
+    all_rows = await tx.rows("dispensations.brought_by", seq=brought_by_seq)
+    rows = [row for row in all_rows if row["dispenser"] not in but_of]
+    order = await Order.among(tx, {by.seq, *(row["confirmed_seq"] for row in rows)})
+    surely_follows = cache(order.surely_follows)
+    results = []
     for row in rows:
-        identity = {name: row[name] for name in FillKey._fields}
-        if not row["confirmed_at"] or follows(by, _last_said(row)):
-            await _void(tx, identity, by.at, now=now, seq=by.seq)
-            placed.append(Placed(was_active=True))
-        else:  # another file contains the record, too, and may be newer
-            (current, *_) = await tx.rows("dispensations.said", **identity)
-            version = Version("void", by.at, by.seq, {name: current[name] for name in _CONTENT})
-            placed.append(await dispensation_history.place(tx, identity, version, now=now, by_seq=by.seq))
-    return placed
+        key_columns = {name: row[name] for name in FillKey._fields}
+        if not row["confirmed_at"] or surely_follows(by, _read_last_message(row)):
+            await _void(tx, key_columns, by.at, now=now, seq=by.seq)
+            results.append(Placed(was_active=True))
+        else:  # Another file contains the record too, and may be newer than the void.
+            current, *_earlier_versions = await tx.rows("dispensations.said", **key_columns)
+            version = Version("void", by.at, by.seq, {name: current[name] for name in _VERSION_COLUMNS})
+            results.append(await dispensation_history.place(tx, key_columns, version, now=now, by_seq=by.seq))
+    return results
 
 
 async def _store_current_version(tx: Transaction, identity: dict[str, Value], *, now: datetime, seq: int) -> None:
-    """Store what the record contains, and that it was repeated. A late version may belong between the two."""
+    """Copy a record's current version and its last confirmation into its history. A late version may fall between them."""
     await tx.run("dispensations.keep", **identity, by_seq=seq, superseded_at=as_text(now))
     identities = json.dumps([[*identity.values()]])
     await tx.run("dispensations.keep_confirmed", identities=identities, superseded_at=as_text(now))
@@ -360,9 +426,12 @@ async def _void(tx: Transaction, identity: dict[str, Value], said_at: str, *, no
     await tx.run("dispensations.void", **identity, said_at=said_at, seq=seq)
 
 
-async def _find_target(tx: Transaction, change: Content, seq: int) -> tuple[Content, _Known | None]:
-    """Return a revision or void under the key of the record that it refers to, and that record if it is stored."""
-    record = await _find_one(tx, change, seq)
+async def _find_target(tx: Transaction, change: Content, seq: int) -> tuple[Content, _StoredRecord | None]:
+    """Return a revision or void under the key of the record that it refers to, and that record if it is stored.
+
+    The two keys can differ in the pharmacy's number, and in leading zeros of the prescription number.
+    """
+    record = await _load_one(tx, change, seq)
     if record is not None and record.is_active:
         return change, record
     equivalent = await find_equivalent(
@@ -371,11 +440,11 @@ async def _find_target(tx: Transaction, change: Content, seq: int) -> tuple[Cont
     if equivalent is None:
         return change, record
     change = change._replace(dispenser=equivalent.dispenser, prescription_number=equivalent.prescription_number)
-    return change, await _find_one(tx, change, seq)
+    return change, await _load_one(tx, change, seq)
 
 
-async def _find_one(tx: Transaction, content: Content, seq: int) -> _Known | None:
-    return (await _find(tx, [content], seq)).get(content.identity)
+async def _load_one(tx: Transaction, content: Content, seq: int) -> _StoredRecord | None:
+    return (await _load_stored(tx, [content], seq)).get(content.identity)
 
 
 async def _insert(tx: Transaction, content: Content, seq: int) -> None:
@@ -386,24 +455,24 @@ async def _insert(tx: Transaction, content: Content, seq: int) -> None:
 async def _replace(tx: Transaction, content: Content, status: Status, *, now: datetime, seq: int) -> None:
     identity = identity_of(content)
     await _store_current_version(tx, identity, now=now, seq=seq)
-    await dispensation_history.update_record(tx, identity, RecordState(_version(content, status, seq)))
+    await dispensation_history.update_record(tx, identity, RecordState(_build_version(content, status, seq)))
 
 
-def _version(content: Content, status: Status, seq: int) -> Version:
-    return Version(status, content.said_at, seq, {name: getattr(content, name) for name in _CONTENT})
+def _build_version(content: Content, status: Status, seq: int) -> Version:
+    return Version(status, content.said_at, seq, {name: getattr(content, name) for name in _VERSION_COLUMNS})
 
 
 def identity_of(content: Content) -> dict[str, Value]:
-    """Return the columns that identify a record (rule 48)."""
+    """Return a record's key as a mapping from column name to value, to pass as statement parameters (rule 48)."""
     return columns_of(content.identity)
 
 
 def columns_of(identity: RecordKey) -> dict[str, Value]:
-    """Return the values of an identity with the names of their columns."""
+    """Return a key as a mapping from column name to value, to pass as statement parameters."""
     return dict(zip(FillKey._fields, identity, strict=True))
 
 
 async def is_from_message(tx: Transaction, content: Content, seq: int) -> bool:
-    """Return whether the record is active and has the content of this message."""
-    known = await tx.row("dispensations.one", **identity_of(content))
-    return known is not None and known["state"] == "active" and known["seq"] == seq
+    """Return whether the record with this key is active, and its current version came with message ``seq``."""
+    row = await tx.row("dispensations.one", **identity_of(content))
+    return row is not None and row["state"] == "active" and row["seq"] == seq

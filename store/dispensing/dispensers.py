@@ -1,4 +1,10 @@
-"""Store who must report, through which senders, how far each one reported, and who is exempt (rules 40–43 and 61)."""
+"""Store the register of dispensers: who must report, through which senders, how far, and who is exempt (rules 40–43, 61).
+
+A dispenser is a pharmacy, a practitioner or a veterinarian. It can have three numbers (DEA, NPI and NCPDP), and keeps the
+one under which it was first registered as its key. A parameter named ``dispenser`` is that key, while ``number`` can be any
+of the three. A submitter, or sender, is a broker user that may report for the dispenser. A zero report says that nothing
+was dispensed in a period. ``seq`` is the sequence number of the message that causes a change.
+"""
 
 from __future__ import annotations
 
@@ -18,9 +24,12 @@ Kind = Literal["pharmacy", "practitioner", "veterinarian"]
 Period = tuple[date, date]
 """The first and the last day of a period."""
 Facility = Literal["", "institutional", "treatment_programme", "licensed_facility"]
-_FOR_GOOD: Final = "9999-12-31"
+_NO_END_DATE: Final = "9999-12-31"
 _TEMPORARILY_CLOSED: Final = "temporarily_closed"
-"""It is stored as an exemption without a reason. So every release stops its reminders, and none marks a record as exempt."""
+"""A temporary closure is stored as an exemption with an empty reason.
+
+That way, every release of this software stops the dispenser's reminders, and none flags its records as exempt.
+"""
 
 
 class Exemption(NamedTuple):
@@ -33,42 +42,47 @@ class Exemption(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Dispenser:
-    """A registered dispenser. ``dispenser`` is the number that identifies it: DEA, or else NPI, or else NCPDP."""
+    """A registered dispenser."""
 
     dispenser: str
+    """The key: the DEA number at registration, or else the NPI, or else the NCPDP number."""
     name: str
     kind: Kind
     facility: Facility
+    """The type of facility, or an empty text for an ordinary dispenser."""
     dea: str
     npi: str
     ncpdp: str
     contact_email: str
     submitters: tuple[str, ...]
+    """The broker users that may report for it."""
     contact_phone: str = ""
     covered_to: str = ""
+    """The last day that its submissions cover, as YYYY-MM-DD."""
     exemptions: tuple[Exemption, ...] = ()
     further_contacts: tuple[str, ...] = ()
+    """The email addresses of its contacts other than ``contact_email``."""
     has_gaps: bool = field(default=False, compare=False)
-    """Whether days before ``covered_to`` are missing (rule 42). Only ``by_number`` and ``get`` load it."""
+    """Whether days before ``covered_to`` are missing (rule 42). It is loaded only when a dispenser is looked up by number."""
 
     @property
     def contacts(self) -> tuple[str, ...]:
-        """Return the addresses that get the dispenser's e-mails and may report for it, each once."""
-        return _distinct((self.contact_email, *self.further_contacts))
+        """Return the addresses that get the dispenser's emails and may report for it, without duplicates."""
+        return _deduplicate_addresses((self.contact_email, *self.further_contacts))
 
     @property
     def numbers(self) -> tuple[str, ...]:
-        """Return all numbers of the dispenser."""
+        """Return the dispenser's DEA, NPI and NCPDP numbers in this order, without those that it lacks."""
         return tuple(number for number in (self.dea, self.npi, self.ncpdp) if number)
 
     def exempt_on(self, day: str) -> str | None:
         """Return the reason why the dispenser is exempt on a day, or None."""
-        reasons = (e.reason for e in self.exemptions if e.from_on <= day <= e.to_on)
+        reasons = (exemption.reason for exemption in self.exemptions if exemption.from_on <= day <= exemption.to_on)
         return next((reason for reason in reasons if reason != _TEMPORARILY_CLOSED), None)
 
 
 class Report(NamedTuple):
-    """A report of a dispenser: the last day that it covers, and the day on which it arrived (rule 42)."""
+    """A dispenser's submission: its number, the last day that it covers, and the day on which it arrived (rule 42)."""
 
     number: str
     covered_to: str
@@ -93,13 +107,14 @@ class OverdueDispenser:
     covered_to: date
     closed_on: date | None
     zero_periods: tuple[Period, ...]
+    """The periods of its zero reports."""
     exemptions: tuple[Period, ...]
 
 
 async def register(tx: Transaction, one: Dispenser, *, on: date, seq: int) -> None:
-    """Store the data of a dispenser and replace earlier data.
+    """Register a dispenser on the day ``on``, or replace its registration.
 
-    Its further contacts stay. How far it reported changes only if it had closed.
+    Its additional contacts stay. The day through which it has reported changes only if it had closed.
     """
     await run_with(tx, "dispensers.put", one, submitters=json.dumps(one.submitters), registered_on=on, seq=seq)
     await _put_numbers(tx, one)
@@ -119,11 +134,12 @@ async def _put_numbers(tx: Transaction, dispenser: Dispenser) -> None:
 
 
 async def set_further_contacts(tx: Transaction, dispenser: Dispenser) -> None:
-    """Replace the contacts that a dispenser has beside its first one."""
-    key, further = dispenser.dispenser, dispenser.contacts[1:]
-    await tx.run("dispensers.set_further_contacts", dispenser=key, further_contacts=json.dumps(further))
+    """Replace the contacts that a dispenser has in addition to its first one."""
+    key = dispenser.dispenser
+    additional = dispenser.contacts[1:]
+    await tx.run("dispensers.set_further_contacts", dispenser=key, further_contacts=json.dumps(additional))
     await tx.run("dispensers.forget_further_contacts", dispenser=key)
-    await tx.insert_all("dispensers.put_further_contact", [(normalise_address(address), key) for address in further])
+    await tx.insert_all("dispensers.put_further_contact", [(normalise_address(address), key) for address in additional])
 
 
 async def is_key(tx: Transaction, number: str) -> bool:
@@ -132,17 +148,17 @@ async def is_key(tx: Transaction, number: str) -> bool:
 
 
 async def by_number(tx: Transaction, numbers: Collection[str]) -> Mapping[str, Dispenser] | None:
-    """Return the dispensers with these numbers. Return None if the programme has registered no dispensers at all."""
+    """Return the registered dispenser for each of these numbers, or None if the whole register is empty."""
     rows = await tx.rows("dispensers.among", numbers=json.dumps(sorted(numbers)))
     if not rows:
-        return None if await tx.row("dispensers.any") is None else {}
+        is_register_empty = await tx.row("dispensers.any") is None
+        return None if is_register_empty else {}
     keys = json.dumps(sorted({row["dispenser"] for row in rows}))
     exemptions = defaultdict(list)
     for row in await tx.rows("dispensers.exemptions", dispensers=keys):
-        exemptions[row["dispenser"]].append(
-            Exemption(row["reason"] or _TEMPORARILY_CLOSED, row["from_on"], row["to_on"])
-        )
-    return {row["number"]: _dispenser(row, exemptions[row["dispenser"]], has_gaps=row["gaps"] > 0) for row in rows}
+        exemption = Exemption(row["reason"] or _TEMPORARILY_CLOSED, row["from_on"], row["to_on"])
+        exemptions[row["dispenser"]].append(exemption)
+    return {row["number"]: _read_dispenser(row, exemptions[row["dispenser"]], has_gaps=row["gaps"] > 0) for row in rows}
 
 
 async def has_closed(tx: Transaction, number: str, *, by: date) -> bool:
@@ -152,35 +168,43 @@ async def has_closed(tx: Transaction, number: str, *, by: date) -> bool:
 
 async def get(tx: Transaction, number: str) -> Dispenser | None:
     """Return the dispenser with this number, or None."""
-    return ((await by_number(tx, [number])) or {}).get(number)
+    registered = await by_number(tx, [number]) or {}
+    return registered.get(number)
 
 
 async def contact_of_submitter(tx: Transaction, sender: str) -> str | None:
-    """Return the first of ``contacts_of_submitter``, or None."""
+    """Return the first address that is a contact of all of a sender's open dispensers, or None."""
     return next(iter(await contacts_of_submitter(tx, sender)), None)
 
 
 async def contacts_of_submitter(tx: Transaction, sender: str) -> Sequence[str]:
     """Return the addresses that are contacts of all open dispensers for which a sender is registered."""
-    first = await tx.row("dispensers.first_of_submitter", sender=sender)
-    contacts = _distinct((first["contact_email"], *json.loads(first["further_contacts"]))) if first else ()
-    return [
-        address
-        for address in contacts
-        if await tx.row("dispensers.other_of_submitter", sender=sender, address=normalise_address(address)) is None
-    ]
+    first_dispenser = await tx.row("dispensers.first_of_submitter", sender=sender)
+    if not first_dispenser:
+        return []
+    candidates = (first_dispenser["contact_email"], *json.loads(first_dispenser["further_contacts"]))
+    shared_contacts = []
+    for address in _deduplicate_addresses(candidates):
+        dispenser_without_it = await tx.row(
+            "dispensers.other_of_submitter", sender=sender, address=normalise_address(address)
+        )
+        if dispenser_without_it is None:
+            shared_contacts.append(address)
+    return shared_contacts
 
 
-def _distinct(addresses: Sequence[str]) -> tuple[str, ...]:
-    found: dict[str, str] = {}
+def _deduplicate_addresses(addresses: Sequence[str]) -> tuple[str, ...]:
+    first_spellings: dict[str, str] = {}
     for address in filter(None, addresses):
-        found.setdefault(normalise_address(address), address)
-    return tuple(found.values())
+        first_spellings.setdefault(normalise_address(address), address)
+    return tuple(first_spellings.values())
 
 
 async def of_contact(tx: Transaction, address: str) -> Sequence[Dispenser]:
     """Return the dispensers with this contact address, without their exemptions."""
-    return [_dispenser(row, ()) for row in await tx.rows("dispensers.of_contact", address=normalise_address(address))]
+    return [
+        _read_dispenser(row, ()) for row in await tx.rows("dispensers.of_contact", address=normalise_address(address))
+    ]
 
 
 async def submitters_of_contact(tx: Transaction, address: str) -> Sequence[str]:
@@ -190,16 +214,16 @@ async def submitters_of_contact(tx: Transaction, address: str) -> Sequence[str]:
 
 
 async def record_reports(tx: Transaction, reports: Sequence[Report]) -> None:
-    """Store how far dispensers have reported. An earlier day changes nothing, and unknown numbers are ignored."""
+    """Advance the day through which each dispenser has reported. Earlier days and unknown numbers are ignored."""
     if reports:
         await tx.run("dispensers.reported", reports=json.dumps(reports))
 
 
 async def exempt(tx: Transaction, dispenser: str, *, reason: str, from_on: date, to_on: date | None, seq: int) -> None:
-    """Store an exemption (rule 43)."""
-    days = {"from_on": from_on.isoformat(), "to_on": to_on.isoformat() if to_on else _FOR_GOOD}
-    stored = "" if reason == _TEMPORARILY_CLOSED else reason
-    await tx.run("dispensers.exempt", dispenser=dispenser, reason=stored, seq=seq, **days)
+    """Store an exemption from reporting (rule 43). Without ``to_on``, it never ends."""
+    days = {"from_on": from_on.isoformat(), "to_on": to_on.isoformat() if to_on else _NO_END_DATE}
+    stored_reason = "" if reason == _TEMPORARILY_CLOSED else reason
+    await tx.run("dispensers.exempt", dispenser=dispenser, reason=stored_reason, seq=seq, **days)
 
 
 async def end_exemption(tx: Transaction, dispenser: str, *, ended_on: date) -> bool:
@@ -216,7 +240,11 @@ async def close(
     corrects: bool = False,
     stops_reminders: bool = False,
 ) -> bool:
-    """Store the last day for which the dispenser must report. Return False if it closed before, unless this corrects the day."""
+    """Store the day on which a dispenser closes, which is the last day for which it must report.
+
+    Return False if it has already closed, unless ``corrects`` is set to change that day. With ``stops_reminders``, it is no
+    longer reminded of overdue days.
+    """
     days = {"closed_on": closed_on.isoformat(), "today": today.isoformat()}
     flags = {"corrects": int(corrects), "stops_reminders": int(stops_reminders)}
     return await tx.run("dispensers.close", dispenser=dispenser, **days, **flags) > 0
@@ -233,11 +261,11 @@ async def count_reporting(tx: Transaction) -> int:
 
 
 async def zero_periods(tx: Transaction, dispensers: Collection[str]) -> Mapping[str, Sequence[Period]]:
-    """Return the periods of zero reports that are later than the other reports of each dispenser (rule 42)."""
-    found = defaultdict(list)
+    """Return the periods of each dispenser's zero reports that come after its last reported day (rule 42)."""
+    periods = defaultdict(list)
     for row in await tx.rows("dispensers.zero_periods", dispensers=json.dumps(sorted(dispensers))):
-        found[row["dispenser"]].append((date.fromisoformat(row["period_from"]), date.fromisoformat(row["period_to"])))
-    return found
+        periods[row["dispenser"]].append((date.fromisoformat(row["period_from"]), date.fromisoformat(row["period_to"])))
+    return periods
 
 
 async def overdue(
@@ -262,22 +290,24 @@ async def load_histories(tx: Transaction, keys: Collection[str]) -> Mapping[str,
 
 
 async def with_periods(tx: Transaction, rows: Sequence[Row]) -> Sequence[OverdueDispenser]:
-    """Return the dispensers in these rows, with their zero reports and exemptions."""
-    names = [row["dispenser"] for row in rows]
-    zeros, exemptions = await zero_periods(tx, names), defaultdict(list)
-    for row in await tx.rows("dispensers.exemptions", dispensers=json.dumps(names)):
-        exemptions[row["dispenser"]].append((date.fromisoformat(row["from_on"]), date.fromisoformat(row["to_on"])))
+    """Build dispensers from rows of the register, and load their zero reports and exemptions."""
+    keys = [row["dispenser"] for row in rows]
+    zero_reports = await zero_periods(tx, keys)
+    exemptions = defaultdict(list)
+    for row in await tx.rows("dispensers.exemptions", dispensers=json.dumps(keys)):
+        period = (date.fromisoformat(row["from_on"]), date.fromisoformat(row["to_on"]))
+        exemptions[row["dispenser"]].append(period)
     return [
         read(
             OverdueDispenser,
             row,
-            zero_periods=tuple(zeros.get(row["dispenser"], ())),
+            zero_periods=tuple(zero_reports.get(row["dispenser"], ())),
             exemptions=tuple(exemptions[row["dispenser"]]),
         )
         for row in rows
     ]
 
 
-def _dispenser(row: Row, exemptions: Sequence[Exemption], *, has_gaps: bool = False) -> Dispenser:
-    lists = {name: tuple(json.loads(row[name])) for name in ("submitters", "further_contacts")}
-    return read(Dispenser, row, **lists, contact_phone="", exemptions=tuple(exemptions), has_gaps=has_gaps)
+def _read_dispenser(row: Row, exemptions: Sequence[Exemption], *, has_gaps: bool = False) -> Dispenser:
+    json_columns = {name: tuple(json.loads(row[name])) for name in ("submitters", "further_contacts")}
+    return read(Dispenser, row, **json_columns, contact_phone="", exemptions=tuple(exemptions), has_gaps=has_gaps)

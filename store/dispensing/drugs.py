@@ -1,4 +1,13 @@
-"""Store which drugs are monitored, and how. The programme loads this table (rule 44)."""
+"""Store the drug table, which says which drugs are monitored and how. The program's staff loads it (rule 44).
+
+Drugs are identified by their National Drug Code (NDC). In 00406-0123-01, the labeler (the company) is 00406, the product is
+00406-0123, and the last two digits are the package. NDCs are stored without dashes, and an entry can be for any of the
+three levels. Most entries come from the FDA's NDC directory. A correction is an operator's entry that overrides one of
+those.
+
+A device is a diabetes supply, such as test strips. The directory does not list devices, so they are recognized by their
+labeler.
+"""
 
 from __future__ import annotations
 
@@ -21,7 +30,8 @@ from store.reviews.treatments import request_recount
 Monitoring = Literal["over_48_hours", "any_supply"]
 PACKAGE_DIGITS = 2
 """The last digits of an NDC are the package. The others identify the product."""
-_AFTER_LABELER_DIGITS = 4 + PACKAGE_DIGITS
+_PRODUCT_DIGITS = 4
+_AFTER_LABELER_DIGITS = _PRODUCT_DIGITS + PACKAGE_DIGITS
 
 
 class Composition(NamedTuple):
@@ -54,8 +64,8 @@ class Drug:
         drug_class: Such as ``opioid``, ``benzodiazepine``, ``stimulant`` or ``device``. May be empty.
         monitoring: Whether every supply is reported, or only one for more than 48 hours.
         for_animals: Whether it is also reported for animals.
-        amounts: The strength as numbers. Empty if it is not understood. None if nobody has read ``composition`` yet; the
-            fields that follow then say nothing.
+        amounts: The strength as numbers. Empty if it is not understood. None if ``composition`` has not been parsed yet;
+            the fields that follow are then meaningless.
         route: ``oral``, ``transmucosal``, ``nasal``, ``rectal``, ``transdermal``, ``injection`` or ``other``. Empty if unknown.
         release: ``extended`` or ``immediate``. Empty if unknown.
         is_sedative: Whether it is a benzodiazepine, a sleep aid, a barbiturate or the like.
@@ -82,11 +92,11 @@ class Drug:
 
 
 Source = Literal["directory", "operator", "example", "earlier", "bulk"]
-"""The FDA's directory, a correction, the made-up drugs, a load that did not note its source, or the FDA's unfinished drugs."""
+"""The FDA's directory, a correction, the sample drugs, a load that did not record its source, or the FDA's bulk drugs."""
 
 
 class Entry(NamedTuple):
-    """A row of the table. ``loaded_at`` is a time as the store keeps it."""
+    """A row of the drug table. ``loaded_at`` is a stored timestamp."""
 
     drug: Drug
     source: Source
@@ -117,21 +127,27 @@ class Knowledge:
 
 @dataclass(frozen=True, slots=True)
 class Contents:
-    """The whole table by NDC, and the entries that corrections have replaced."""
+    """The whole drug table. All mappings are by NDC."""
 
     entries: dict[str, Entry]
     covered: dict[str, Entry]
+    """The entries that corrections have replaced."""
     changed_at: str = ""
+    """The time of the table's last change, which serves as its version."""
     others: dict[str, OtherProduct] = field(default_factory=dict)
+    """The bulk ingredients without a monitored substance, and the products that could not be classified."""
 
 
 @dataclass(frozen=True, slots=True)
 class Changes:
-    """The rows for each statement that turn the table, as it was after the change at ``seen``, into another."""
+    """The writes that turn one state of the drug table into another."""
 
     seen: str
+    """The version (``changed_at``) of the table from which the changes were computed."""
     rows: Mapping[str, Sequence[Sequence[Value]]]
+    """The rows to write, by the name of their SQL statement."""
     has_other_drugs: bool
+    """Whether any NDC now stands for a different drug, as opposed to only a new source or load time."""
 
 
 class Dispensed(NamedTuple):
@@ -143,60 +159,74 @@ class Dispensed(NamedTuple):
 
 
 async def by_ndc(tx: Transaction, ndcs: Collection[str]) -> Mapping[str, Drug] | None:
-    """Return the monitored drugs and devices among these NDCs, or None if the table is empty.
+    """Return the monitored drug or device for each of these NDCs that has one, or None if the table is empty.
 
-    A package goes before its product, and a product before its labeler.
+    An entry for a package takes precedence over its product, and a product over its labeler.
     """
     numbers = sorted({number for ndc in ndcs for number in (ndc, ndc[:-PACKAGE_DIGITS], labeler_of(ndc)) if number})
     rows = await tx.rows("drugs.among", numbers=json.dumps(numbers)) if numbers else ()
     if not rows and await tx.row("drugs.any") is None:
         return None
-    known = {row["ndc"]: _familiar(cast("Hashable", row)) for row in rows}
-    found = {ndc: drug for ndc in ndcs if (drug := in_force(known, ndc)) is not None}
-    candidates = [ndc for ndc in ndcs if ndc not in found and is_device_labeler(known, labeler_of(ndc))]
-    return found | await _devices_among(tx, candidates) if candidates else found
+    entries = {row["ndc"]: _read_entry_cached(cast("Hashable", row)) for row in rows}
+    drugs = {ndc: drug for ndc in ndcs if (drug := in_force(entries, ndc)) is not None}
+    possible_devices = [ndc for ndc in ndcs if ndc not in drugs and is_device_labeler(entries, labeler_of(ndc))]
+    if possible_devices:
+        drugs |= await _find_devices(tx, possible_devices)
+    return drugs
 
 
-async def _devices_among(tx: Transaction, ndcs: Collection[str]) -> dict[str, Drug]:
-    """Return the devices among these NDCs of device labelers. What the FDA lists is a drug, so it is no device."""
-    if (await last_loads(tx)).keys() <= {"example"}:
-        return {}  # nothing could tell yet whether a labeler also sells monitored drugs
+async def _find_devices(tx: Transaction, ndcs: Collection[str]) -> dict[str, Drug]:
+    """Return the devices among these NDCs of device labelers. A product that the FDA lists is a drug, and so not a device."""
+    loaded_sources = (await last_loads(tx)).keys()
+    if loaded_sources <= {"example"}:
+        return {}  # Without real data, it is unknown whether a labeler also sells monitored drugs.
     devices: dict[str, Drug] = {}
     for labeler in sorted(set(map(labeler_of, ndcs))):
-        rows = await tx.rows("drugs.of_labeler", labeler=labeler, last=labeler + "9" * _AFTER_LABELER_DIGITS)
-        if not any(rules_out_devices(row["source"], row["schedule"]) for row in rows):
-            listed, device = {row["ndc"] for row in rows}, device_of(labeler)
-            devices |= {
-                ndc: device for ndc in ndcs if labeler_of(ndc) == labeler and ndc[:-PACKAGE_DIGITS] not in listed
-            }
+        highest_ndc = labeler + "9" * _AFTER_LABELER_DIGITS
+        rows = await tx.rows("drugs.of_labeler", labeler=labeler, last=highest_ndc)
+        if any(rules_out_devices(row["source"], row["schedule"]) for row in rows):
+            continue
+        listed_products = {row["ndc"] for row in rows}
+        device = device_of(labeler)
+        for ndc in ndcs:
+            if labeler_of(ndc) == labeler and ndc[:-PACKAGE_DIGITS] not in listed_products:
+                devices[ndc] = device
     return devices
 
 
 def labeler_of(ndc: str) -> str:
-    """Return the labeler's digits in the NDC of a package, or an empty text if it is none."""
+    """Return the labeler's digits in the NDC of a package, or an empty text if it is not such an NDC."""
     return ndc[:-_AFTER_LABELER_DIGITS] if len(ndc) >= NDC_DIGITS and is_digits(ndc) else ""
 
 
 def is_device_labeler(entries: Mapping[str, Entry], labeler: str) -> bool:
-    """Tell whether this release or an operator's entry names a labeler as one of diabetes supplies."""
-    return labeler in entries or labeler.lstrip("0") in _released_labelers()
+    """Return whether an operator's entry or the built-in list names a labeler as a maker of diabetes supplies."""
+    return labeler in entries or labeler.lstrip("0") in _load_builtin_labelers()
 
 
 @cache
-def _released_labelers() -> frozenset[str]:
-    """Return the codes without leading zeros, because an NDC of 12 digits has one more."""
+def _load_builtin_labelers() -> frozenset[str]:
+    """Return the built-in device labelers without leading zeros, because an NDC of 12 digits has one more."""
     text = resources.files("store.dispensing").joinpath("device_labelers.toml").read_text("utf-8")
     return frozenset(labeler.lstrip("0") for labeler in tomllib.loads(text)["labelers"])
 
 
 def rules_out_devices(source: str, schedule: str) -> bool:
-    """Tell whether an entry shows that its labeler sells monitored drugs. A correction without a schedule may be a device."""
+    """Return whether an entry shows that its labeler sells monitored drugs. An unscheduled correction may be a device."""
     return bool(schedule) or source in ("directory", "earlier", "bulk")
 
 
 def device_of(labeler: str) -> Drug:
     """Return the entry for all diabetes supplies of a labeler. They are reported at any supply, but not for animals."""
-    return Drug(labeler, "Diabetes supply", "", "device", "any_supply", for_animals=False, amounts=())
+    return Drug(
+        ndc=labeler,
+        name="Diabetes supply",
+        schedule="",
+        drug_class="device",
+        monitoring="any_supply",
+        for_animals=False,
+        amounts=(),
+    )
 
 
 async def knowledge_of(tx: Transaction, ndcs: Collection[str]) -> Knowledge:
@@ -208,12 +238,16 @@ async def knowledge_of(tx: Transaction, ndcs: Collection[str]) -> Knowledge:
 
 
 def in_force(entries: Mapping[str, Entry], ndc: str) -> Drug | None:
-    """Return the drug of an NDC. A package of the directory has no facts of its own, so its product's apply."""
-    own, product = entries.get(ndc), entries.get(ndc[:-PACKAGE_DIGITS])
-    if own is None:
+    """Return the drug that an NDC stands for, or None if neither the package nor its product has an entry.
+
+    A package from the directory has no details of its own, so those of its product apply.
+    """
+    package = entries.get(ndc)
+    product = entries.get(ndc[:-PACKAGE_DIGITS])
+    if package is None:
         return product.drug if product else None
-    if product is None or own.source == "operator" or own.source == product.source == "example":
-        return own.drug
+    if product is None or package.source == "operator" or package.source == product.source == "example":
+        return package.drug
     return _as_package(product.drug, ndc)
 
 
@@ -226,13 +260,14 @@ async def contents(tx: Transaction) -> Contents:
     """Return the whole table."""
     pages = paged(tx, "drugs.listed", page=10_000, after={"after": ("ndc", "")}, schedule="")
     entries = _by_number([row async for rows in pages for row in rows])
-    last = await tx.row("drugs.last_change")
+    last_change = await tx.row("drugs.last_change")
     others = {row["ndc"]: OtherProduct(row["name"], row["kind"]) for row in await tx.rows("drugs.others")}
-    return Contents(entries, _by_number(await tx.rows("drugs.covered")), last["changed_at"] if last else "", others)
+    covered = _by_number(await tx.rows("drugs.covered"))
+    return Contents(entries, covered, changed_at=last_change["changed_at"] if last_change else "", others=others)
 
 
 def changes_between(before: Contents, after: Contents) -> Changes:
-    """Return the differences. This takes seconds, so it is done before the transaction that writes them."""
+    """Return the writes that turn one table into the other. This takes seconds, so it runs before the write transaction."""
     rows: dict[str, Sequence[Sequence[Value]]] = {
         "drugs.remove": [(ndc,) for ndc in before.entries.keys() - after.entries.keys()],
         "drugs.put": [_values(entry) for ndc, entry in after.entries.items() if entry != before.entries.get(ndc)],
@@ -249,8 +284,9 @@ def changes_between(before: Contents, after: Contents) -> Changes:
 async def write_changes(tx: Transaction, changes: Changes, *, now: datetime) -> bool:
     """Store the differences. Return False, and store nothing, if another change came first.
 
-    All patients are counted again only if a drug has changed.
+    If a drug has changed, the treatments and clinical alerts of all patients are recalculated.
     """
+    # This updates the table's version, but only if it is still the one from which the changes were computed.
     if not await tx.run("drugs.take_turn", changed_at=as_text(now), seen=changes.seen):
         return False
     for statement, rows in changes.rows.items():
@@ -272,24 +308,24 @@ async def all_unmonitored(tx: Transaction) -> dict[str, str]:
 
 
 async def change_unmonitored(tx: Transaction, names: Mapping[str, str], *, no_longer: Iterable[str]) -> None:
-    """Store products without a monitored substance, and remove others from them."""
+    """Store the names of products without a monitored substance, and remove the NDCs in ``no_longer`` from that list."""
     await tx.insert_all("drugs.put_unmonitored", sorted(names.items()))
     await tx.insert_all("drugs.remove_unmonitored", [(ndc,) for ndc in no_longer])
 
 
 async def last_loads(tx: Transaction) -> dict[Source, datetime]:
-    """Return when each source that has finished drugs in the table was last loaded."""
+    """Return when each source of the table's entries was last loaded. Bulk drugs are left out."""
     (row,) = await tx.rows("drugs.last_loads")
     return {source: as_moment(row[source]) for source in get_args(Source) if source != "bulk" and row[source]}
 
 
 async def has_bulk(tx: Transaction) -> bool:
-    """Return whether the table has any of the FDA's unfinished drugs."""
+    """Return whether the table has any of the FDA's bulk (unfinished) drugs."""
     return await tx.row("drugs.any_bulk") is not None
 
 
 async def dispensed(tx: Transaction, *, received_from: date, received_to: date) -> list[Dispensed]:
-    """Return what the active records name that were received on these days."""
+    """Count the active records that were received in a period, by product or list of ingredients."""
     rows = await tx.rows(
         "drugs.dispensed", received_from=received_from.isoformat(), received_to=received_to.isoformat()
     )
@@ -297,33 +333,47 @@ async def dispensed(tx: Transaction, *, received_from: date, received_to: date) 
 
 
 def _by_number(rows: Iterable[Row]) -> dict[str, Entry]:
-    return {row["ndc"]: _entry(row) for row in rows}
+    """Return the entries in these rows, by NDC."""
+    return {row["ndc"]: _read_entry(row) for row in rows}
 
 
-def _entry(row: Row) -> Entry:
-    return Entry(_drug(row), row["source"], row["loaded_at"])
+def _read_entry(row: Row) -> Entry:
+    return Entry(_read_drug(row), row["source"], row["loaded_at"])
 
 
-_familiar = lru_cache(maxsize=4096)(_entry)
+_read_entry_cached = lru_cache(maxsize=4096)(_read_entry)
 """Most fills are of the same few drugs. The whole row is the key, so a changed one is read again."""
 
 
 def _values(entry: Entry) -> tuple[Value, ...]:
-    d = entry.drug
+    """Return an entry's columns in the order of the INSERT statements."""
+    drug = entry.drug
     return (
-        d.ndc, d.name, d.schedule, d.drug_class, d.monitoring, int(d.for_animals), *d.composition, entry.loaded_at,
-        _as_json(d.amounts), d.route, d.release, int(d.is_sedative), int(d.is_hidden), entry.source,
-    )  # fmt: skip
+        drug.ndc,
+        drug.name,
+        drug.schedule,
+        drug.drug_class,
+        drug.monitoring,
+        int(drug.for_animals),
+        *drug.composition,
+        entry.loaded_at,
+        _encode_amounts(drug.amounts),
+        drug.route,
+        drug.release,
+        int(drug.is_sedative),
+        int(drug.is_hidden),
+        entry.source,
+    )
 
 
-def _drug(row: Row) -> Drug:
+def _read_drug(row: Row) -> Drug:
     composition = Composition(row["ingredient"], row["strength"], row["form"])
-    return read(Drug, row, drug_class=row["class"], composition=composition, amounts=_amounts(row["amounts"]))
+    return read(Drug, row, drug_class=row["class"], composition=composition, amounts=_decode_amounts(row["amounts"]))
 
 
-def _as_json(amounts: tuple[Amount, ...] | None) -> str:
+def _encode_amounts(amounts: tuple[Amount, ...] | None) -> str:
     return "" if amounts is None else json.dumps([(name, str(mg), per) for name, mg, per in amounts])
 
 
-def _amounts(text: str) -> tuple[Amount, ...] | None:
+def _decode_amounts(text: str) -> tuple[Amount, ...] | None:
     return tuple(Amount(name, Decimal(mg), per) for name, mg, per in json.loads(text)) if text else None

@@ -15,7 +15,7 @@ from store.contract import Transaction, Value
 from store.fields import read
 
 _PADDED_LENGTH_MAX: Final = 25
-"""The length of DSP02 in the ASAP standard."""
+"""The maximum length of a prescription number (field DSP02) in ASAP, the format in which pharmacies report."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -82,5 +82,5 @@ def _is_other_patient(record: EquivalentRecord, last_name: str, born_on: str) ->
 
 
 async def _was_ever_active(tx: Transaction, key: Mapping[str, Value]) -> bool:
-    versions = await tx.rows("dispensations.said", **key)
+    versions = await tx.rows("dispensations.said", **key)  # The current version and all earlier ones.
     return any(version["state"] == "active" for version in versions)

@@ -1,8 +1,9 @@
-"""Place the extracts of another system in the order of transactions (rule 49).
+"""Give imported fills a time that sorts before everything that pharmacies send (rule 49).
 
-Whatever a pharmacy sends here is newer than every extract, and a later extract is newer than an earlier one. So the ``said_at``
-of an imported row is the time of its extract, moved back to before all times that a message can name. Every comparison of two
-versions then needs no further column.
+An extract is a file of fills exported from the state's previous system. Each version of a record has a time, ``said_at``,
+which decides which version wins. Whatever a pharmacy sends here is newer than every extract, and a later extract is newer
+than an earlier one. So an imported row gets the time of its extract, moved back by 1,600 years: 2026-12-17 becomes
+0426-12-17. Comparing two versions then needs no additional column.
 """
 
 from __future__ import annotations
@@ -13,8 +14,8 @@ from typing import Final
 from store.contract import as_text
 
 IMPORTED: Final = "imported"
-"""The mark of a record whose content came with an extract."""
-_YEARS_BACK: Final = 1600  # leap years repeat after 400 years, so the result is a real day
+"""The flag of a record whose content came with an extract."""
+_YEARS_BACK: Final = 1600  # Leap years repeat every 400 years, so the result is a valid date.
 
 
 def said_at_of(extracted_at: datetime) -> str:
@@ -29,5 +30,5 @@ def is_imported(said_at: str) -> bool:
 
 
 def real_time_of(said_at: str) -> str:
-    """Return when a transaction or an extract was made."""
+    """Return the actual time of a transaction or an extract, given its ``said_at``."""
     return f"{int(said_at[:4]) + _YEARS_BACK}{said_at[4:]}" if is_imported(said_at) else said_at

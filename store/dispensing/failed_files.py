@@ -1,4 +1,8 @@
-"""Store the open errors of files that failed completely (rule 47)."""
+"""Store the open errors of files that were rejected as a whole (rule 47).
+
+An open error is a problem that a pharmacy still has to correct. For a failed file, it lists the records that could be read
+from the file, so that it can be closed when they have all arrived in later files.
+"""
 
 from __future__ import annotations
 
@@ -24,13 +28,13 @@ class FailedFile:
     """The open error of one pharmacy in a failed file."""
 
     no: int
-    """The row of the open error."""
+    """The row number of the open error."""
     sender: str
     """The broker user that sent the file."""
     contact: str
     """The person who uploaded it through a portal, if any."""
     transaction_control: str
-    """TH02, or an empty text if it could not be read."""
+    """The sender's number for the transaction (ASAP field TH02), or an empty text if it could not be read."""
     number: str
     """The pharmacy's number. It is empty if the file names no pharmacy for which the sender may report."""
     reported_on: date
@@ -54,7 +58,7 @@ async def insert(
     file_digest: str,
     awaited_records: Collection[AwaitedRecord],
 ) -> None:
-    """Open an error for one pharmacy in a failed file."""
+    """Open an error for the pharmacy with this number in the failed file that message ``seq`` contained."""
     await tx.run(
         "failed_files.insert",
         seq=seq,
@@ -78,7 +82,7 @@ async def load_open(tx: Transaction, numbers: Collection[str], senders: Collecti
 async def load_open_under_number(
     tx: Transaction, sender: str, transaction_control: str, contact: str
 ) -> Sequence[FailedFile]:
-    """Return the open errors of the files that failed under a transaction number."""
+    """Return the open errors of a sender's failed files that have this transaction control number."""
     rows = await tx.rows(
         "failed_files.open_under_number", sender=sender, transaction_control=transaction_control, contact=contact
     )

@@ -1,6 +1,16 @@
-"""Decide in which order the messages about one record take effect (rule 49).
+"""Decide in which order the messages about one dispensation record take effect (rule 49).
 
-They are ordered by the time of their transactions, capped at a time of receipt that never runs backward. Ties go by receipt.
+Messages are ordered by the time at which the sender created the transaction. A sender's clock can be wrong, so that time is
+capped at the time of receipt, which is never allowed to run backward. Ties are decided by the order of receipt.
+
+For example, a record that is dated 5 PM arrives at 2 PM, and its void, dated 3 PM, arrives at 3 PM. The record's time is
+capped at 2 PM, so the void takes effect after it.
+
+A ``Receipt`` says how a message reached us:
+
+* ``place`` is its position in the order in which workers took messages from the broker. No clock is involved.
+* ``taken_at`` is our clock's time when a worker took it, and ``arrived_at`` is when it reached the broker.
+* ``made_at`` is the time in its header. It is set only if that time was ahead of our clock, so that an earlier one was stored.
 """
 
 from __future__ import annotations
@@ -17,35 +27,48 @@ from store.messaging import receipts
 from store.messaging.receipts import Receipt
 
 _JITTER: Final = timedelta(seconds=10)
-"""Processes read the clock before they get the write lock, so it may seem to run backward by so much."""
-_CLOCKS_DIFFER: Final = timedelta(minutes=5)
-_PROMPT: Final = timedelta(seconds=2)
+"""Processes read the clock before they get the write lock, so it may appear to run backward by this much."""
+_CLOCK_SKEW_MAX: Final = timedelta(minutes=5)
+"""Two correct clocks may differ by this much."""
+_PROMPT_DELIVERY: Final = timedelta(seconds=2)
+"""A message that arrives within this time was sent as soon as it was created."""
 
 
 class Said(NamedTuple):
-    """A message about a record: the stored time of its transaction, and its number in the inbox."""
+    """Identifies a message about a record."""
 
     at: str
+    """The stored time at which the sender created the transaction."""
     seq: int
+    """The message's sequence number in the inbox, the table of received messages."""
 
 
 @dataclass(slots=True)
 class _Message:
+    """A message with its receipt, while it is being sorted."""
+
     said: Said
     receipt: Receipt
-    counts_at: datetime
-    """The time by which it is ordered."""
+    effective_at: datetime
+    """The time by which the message is ordered. It starts as the sender's time, and is then capped."""
     is_change: bool
-    clock_run: int = 0
-    """How often our clock was set back before it was received."""
+    """Whether the message only revises or voids the record."""
+    clock_resets: int = 0
+    """How often our clock was set back before the message was received."""
 
     @property
-    def arrival(self) -> tuple[int, datetime, tuple[int, int]]:
-        """Return the key of the order of receipt. A timestamp has whole seconds, and within one a change follows its record."""
+    def arrived_at(self) -> datetime:
+        """The time of arrival. The broker's timestamps have whole seconds, and within a second a change follows its record."""
         arrived_at = self.receipt.arrived_at
-        if self.is_change and not arrived_at.microsecond and self.receipt.place[1]:
-            arrived_at = min(arrived_at.replace(microsecond=999_999), self.receipt.taken_at)
-        return self.clock_run, arrived_at, self.receipt.place
+        _after_seq, backlog_position = self.receipt.place  # The position is 0 unless the message waited in a backlog.
+        if self.is_change and not arrived_at.microsecond and backlog_position:
+            return min(arrived_at.replace(microsecond=999_999), self.receipt.taken_at)
+        return arrived_at
+
+    @property
+    def receipt_order(self) -> tuple[int, datetime, tuple[int, int]]:
+        """The sort key for the order of receipt."""
+        return self.clock_resets, self.arrived_at, self.receipt.place
 
 
 @dataclass(frozen=True, slots=True)
@@ -53,6 +76,7 @@ class Order:
     """Orders the messages whose receipts it has loaded. Without a receipt, a message has only its time and number."""
 
     receipts: Mapping[int, Receipt]
+    """The receipt of each message, by sequence number."""
 
     @classmethod
     async def among(cls, tx: Transaction, seqs: Collection[int]) -> Order:
@@ -60,79 +84,93 @@ class Order:
         return cls(await receipts.among(tx, seqs))
 
     def in_effect(self, messages: Collection[Said], changes: Collection[Said] = ()) -> list[Said]:
-        """Return the messages in the order of their effect. ``changes`` are those that only revise or void."""
-        plain = {said for said in messages if not self._has_receipt(said)}
+        """Return the messages in the order in which they take effect. ``changes`` are those that only revise or void."""
+        without_receipt = {said for said in messages if not self._has_receipt(said)}
         ordered: list[_Message] = []
-        received_to: datetime | None = None
-        for message in self._by_receipt(set(messages) - plain, changes):
-            received_to = max(message.arrival[1], received_to or message.receipt.arrived_at)
-            message.counts_at = min(message.counts_at, received_to)
+        latest_arrival: datetime | None = None
+        for message in self._sort_by_receipt(set(messages) - without_receipt, changes):
+            latest_arrival = max(message.arrived_at, latest_arrival or message.receipt.arrived_at)
+            message.effective_at = min(message.effective_at, latest_arrival)
+            # Two quirks of clocks can make an earlier message look newer. A tie leaves the two in the order of receipt.
             for earlier in ordered:
                 if _is_from_future(earlier, message):
-                    earlier.counts_at = message.counts_at
+                    earlier.effective_at = message.effective_at
                 elif _may_be_in_same_second(earlier, message):
-                    message.counts_at = earlier.counts_at
-            ordered.sort(key=_time)
-            insort(ordered, message, key=_time)
-        return [*sorted(plain), *(message.said for message in ordered)]
+                    message.effective_at = earlier.effective_at
+            ordered.sort(key=_get_effective_time)
+            insort(ordered, message, key=_get_effective_time)
+        return [*sorted(without_receipt), *(message.said for message in ordered)]
 
     def surely_follows(self, message: Said, last: Said) -> bool:
-        """Tell whether a message takes effect after the last one of a record, whatever came before that."""
+        """Return whether a message takes effect after a record's ``last`` message, whatever came before that."""
         if not (self._has_receipt(message) and self._has_receipt(last)):
             return last <= message
-        mine, its = self.receipts[message.seq], self.receipts[last.seq]
-        # How far the last one's header is capped depends on the receipts before it.
-        if mine.place < its.place or (its.made_at and its.made_at > (mine.made_at or as_moment(message.at))):
+        receipt = self.receipts[message.seq]
+        last_receipt = self.receipts[last.seq]
+        if receipt.place < last_receipt.place:
+            return False
+        # How far the last message's time is capped depends on the receipts before it, so this case is uncertain.
+        if last_receipt.made_at and last_receipt.made_at > (receipt.made_at or as_moment(message.at)):
             return False
         return self.in_effect([last, message])[-1] == message
 
     def withdrawal(self, void: Said, transaction: Said) -> Said | None:
-        """Return as what the void of a whole transaction takes effect, or None if the number was used again after it.
+        """Return the time and sequence number under which the void of a whole transaction takes effect.
 
-        A void cannot precede what it names. So one that has the same time, or was received later, directly follows it.
+        A void cannot precede the transaction that it names. If it has the same time or was received later, it therefore
+        directly follows that transaction. Return None if the void is older, which means that the sender has used the
+        transaction's number again.
         """
-        both, changes = [void, transaction], [void]
+        both = [void, transaction]
+        changes = [void]
         if self.in_effect(both, changes)[-1] == void:
             return void
-        is_received_later = all(map(self._has_receipt, both)) and self._by_receipt(both, changes)[-1].said == void
+        have_receipts = all(map(self._has_receipt, both))
+        is_received_later = have_receipts and self._sort_by_receipt(both, changes)[-1].said == void
         if is_received_later or void.at == transaction.at:
             return Said(transaction.at, max(void.seq, transaction.seq))
         return None
 
     def _has_receipt(self, said: Said) -> bool:
-        """Tell whether it can be ordered by receipt. Extracts, and messages that have left the inbox, cannot."""
+        """Return whether a message can be ordered by receipt. Imported data, and messages no longer in the inbox, cannot."""
         return said.seq in self.receipts and bool(said.at) and not is_imported(said.at)
 
-    def _by_receipt(self, messages: Iterable[Said], changes: Collection[Said]) -> list[_Message]:
-        taken: list[_Message] = []
+    def _sort_by_receipt(self, messages: Iterable[Said], changes: Collection[Said]) -> list[_Message]:
+        """Return the messages in the order in which they were received, even if our clock was set back in between."""
+        received: list[_Message] = []
         for said in sorted(messages, key=lambda said: (self.receipts[said.seq].place, said.at)):
             receipt = self.receipts[said.seq]
-            message = _Message(said, receipt, receipt.made_at or as_moment(said.at), said in changes)
-            if taken:
-                is_set_back = receipt.taken_at < taken[-1].receipt.taken_at - _JITTER
-                message.clock_run = taken[-1].clock_run + is_set_back
-            taken.append(message)
-        return sorted(taken, key=lambda message: message.arrival)
+            senders_time = receipt.made_at or as_moment(said.at)
+            message = _Message(said, receipt, effective_at=senders_time, is_change=said in changes)
+            if received:
+                previous = received[-1]
+                message.clock_resets = previous.clock_resets
+                if receipt.taken_at < previous.receipt.taken_at - _JITTER:
+                    message.clock_resets += 1
+            received.append(message)
+        return sorted(received, key=lambda message: message.receipt_order)
 
 
-def _time(message: _Message) -> datetime:
-    return message.counts_at
+def _get_effective_time(message: _Message) -> datetime:
+    return message.effective_at
 
 
 def _is_from_future(earlier: _Message, message: _Message) -> bool:
-    """Tell whether the earlier one's time had not come yet when the message was received.
+    """Return whether our clock was set back, and the earlier message's time had not come yet when this one was received.
 
     If both senders name times that our clock had not reached, it is our clock that is behind, and their times count.
     """
     now = message.receipt.taken_at
-    if earlier.clock_run == message.clock_run or earlier.counts_at <= max(now, message.counts_at):
+    if earlier.clock_resets == message.clock_resets or earlier.effective_at <= max(now, message.effective_at):
         return False
-    is_senders_time = earlier.counts_at < earlier.receipt.arrived_at - _CLOCKS_DIFFER
-    return not (is_senders_time and message.counts_at > now + _CLOCKS_DIFFER)
+    earlier_has_senders_time = earlier.effective_at < earlier.receipt.arrived_at - _CLOCK_SKEW_MAX
+    is_our_clock_behind = earlier_has_senders_time and message.effective_at > now + _CLOCK_SKEW_MAX
+    return not is_our_clock_behind
 
 
 def _may_be_in_same_second(earlier: _Message, message: _Message) -> bool:
-    """Tell whether the message only seems older because headers have whole seconds, and our clock has not."""
-    second = earlier.counts_at.replace(microsecond=0)
-    is_cut = second <= message.counts_at < earlier.counts_at and not as_moment(message.said.at).microsecond
-    return is_cut and (message.is_change or message.receipt.arrived_at - message.counts_at < _PROMPT)
+    """Return whether the message only appears older because headers have whole seconds, while our clock has fractions."""
+    start_of_second = earlier.effective_at.replace(microsecond=0)
+    is_in_same_second = start_of_second <= message.effective_at < earlier.effective_at
+    is_truncated = is_in_same_second and not as_moment(message.said.at).microsecond
+    return is_truncated and (message.is_change or message.receipt.arrived_at - message.effective_at < _PROMPT_DELIVERY)

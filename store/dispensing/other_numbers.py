@@ -1,7 +1,10 @@
-"""Keep an imported fill once, although its pharmacy has a DEA number, an NPI and an NCPDP number (rules 48, 130).
+"""Keep only one copy of an imported fill, although a pharmacy has a DEA, an NPI and an NCPDP number (rules 48 and 130).
 
-The key of a record has only one of them, and an extract may name another than the pharmacy does. The same record under another
-number of the register's entry is its twin. Nearly always no record is stored under those, which one query shows.
+A record's key contains only one of these numbers, and an extract (a file of fills from the state's previous system) may use
+a different one than the pharmacy does. The same record under another of the pharmacy's registered numbers is called its
+twin. Nearly always, nothing is stored under the other numbers, which a single query shows.
+
+A ``Said`` identifies a message by ``at``, the time of its transaction, and ``seq``, its sequence number.
 """
 
 from __future__ import annotations
@@ -20,49 +23,63 @@ from store.fill_rows import FillKey, RecordKey, read_fill_key
 
 
 async def take_over(tx: Transaction, sent: Sequence[tuple[Sequence[Content], int]], *, now: datetime) -> None:
-    """Move imported twins to the number that a pharmacy uses, so that its records replace, revise or void them.
+    """Move imported twins to the number that a pharmacy uses, so that its own records replace, revise or void them.
 
-    ``sent`` has runs of records of one dispenser, each with its message.
+    Each item of ``sent`` has some records of one dispenser, and the sequence number of their message.
     """
-    others = await _in_use(tx, {contents[0].dispenser for contents, _ in sent if contents})
-    for contents, seq in sent if others else ():
-        for identity, twins in (await _twins(tx, contents, others)).items():
-            for twin, last in twins.items():
-                if last.is_active and is_imported(last.said.at):
-                    await tx.run("other_numbers.copy", **columns_of(twin), number=read_fill_key(identity).dispenser)
-                    await _retire(tx, twin, Said(last.said.at, seq), now)
+    dispensers = {contents[0].dispenser for contents, _ in sent if contents}
+    other_numbers = await _load_other_numbers(tx, dispensers)
+    if not other_numbers:
+        return
+    for contents, seq in sent:
+        twins_by_key = await _load_twins(tx, contents, other_numbers)
+        for key, twins in twins_by_key.items():
+            for twin_key, twin in twins.items():
+                if twin.is_active and is_imported(twin.said.at):
+                    await tx.run("other_numbers.copy", **columns_of(twin_key), number=read_fill_key(key).dispenser)
+                    await _void_twin(tx, twin_key, Said(twin.said.at, seq), now)
 
 
 async def replace_twins(tx: Transaction, contents: Sequence[Content], *, now: datetime, seq: int) -> Sequence[Content]:
-    """Void the twins from older extracts. Return the rows of an extract without those whose twin wins over them."""
-    others = await _in_use(tx, {content.dispenser for content in contents})
-    if not others:
+    """Void the twins that came with older extracts, and return the rows of this extract that should be stored.
+
+    A row is left out if one of its twins came from the pharmacy itself or from a newer extract.
+    """
+    other_numbers = await _load_other_numbers(tx, {content.dispenser for content in contents})
+    if not other_numbers:
         return contents
-    found, kept = await _twins(tx, contents, others), []
+    twins_by_key = await _load_twins(tx, contents, other_numbers)
+    rows_to_store = []
     for content in contents:
-        said, twins = Said(content.said_at, seq), found.get(content.identity, {})
-        if all(is_imported(last.said.at) and last.said <= said for last in twins.values()):
-            kept.append(content)
-            for twin, last in found.pop(content.identity, {}).items():
-                if last.is_active:
-                    await _retire(tx, twin, said, now)
-    return kept
+        key = content.identity
+        this_message = Said(content.said_at, seq)
+        twins = twins_by_key.get(key, {})
+        if not all(is_imported(twin.said.at) and twin.said <= this_message for twin in twins.values()):
+            continue
+        rows_to_store.append(content)
+        twins_by_key.pop(key, None)  # A later row with the same key must not void them again.
+        for twin_key, twin in twins.items():
+            if twin.is_active:
+                await _void_twin(tx, twin_key, this_message, now)
+    return rows_to_store
 
 
-async def _in_use(tx: Transaction, numbers: Collection[str]) -> Mapping[str, Sequence[str]]:
-    others = defaultdict(list)
-    for row in await tx.rows("other_numbers.in_use", numbers=json.dumps(sorted(numbers))) if numbers else ():
-        others[row["number"]].append(row["other_number"])
-    return others
+async def _load_other_numbers(tx: Transaction, numbers: Collection[str]) -> Mapping[str, Sequence[str]]:
+    """Return, for each of these numbers, the same pharmacy's other numbers under which records are stored."""
+    rows = await tx.rows("other_numbers.in_use", numbers=json.dumps(sorted(numbers))) if numbers else ()
+    other_numbers = defaultdict(list)
+    for row in rows:
+        other_numbers[row["number"]].append(row["other_number"])
+    return other_numbers
 
 
-async def _twins(
-    tx: Transaction, contents: Sequence[Content], others: Mapping[str, Sequence[str]]
+async def _load_twins(
+    tx: Transaction, contents: Sequence[Content], other_numbers: Mapping[str, Sequence[str]]
 ) -> dict[RecordKey, dict[FillKey, LastVersion]]:
-    """Return the stored twins of each record that has some."""
-    identity_by_twin: dict[RecordKey, RecordKey] = {}
+    """Return, by the key of each record that has twins, the key and the state of each twin."""
+    key_by_twin_key: dict[RecordKey, RecordKey] = {}
     for content in contents:
-        for number in others.get(content.dispenser, ()):
+        for number in other_numbers.get(content.dispenser, ()):
             twin_key = (
                 number,
                 content.prescription_number,
@@ -71,13 +88,15 @@ async def _twins(
                 content.quantity,
                 content.partial_fill,
             )
-            identity_by_twin[twin_key] = content.identity
-    twins: dict[RecordKey, dict[FillKey, LastVersion]] = {}
-    for twin, last in (await dispensations.last_versions(tx, identity_by_twin)).items():
-        twins.setdefault(identity_by_twin[twin], {})[twin] = last
-    return twins
+            key_by_twin_key[twin_key] = content.identity
+    twins_by_key: dict[RecordKey, dict[FillKey, LastVersion]] = {}
+    stored_twins = await dispensations.last_versions(tx, key_by_twin_key)
+    for twin_key, twin in stored_twins.items():
+        twins_by_key.setdefault(key_by_twin_key[twin_key], {})[twin_key] = twin
+    return twins_by_key
 
 
-async def _retire(tx: Transaction, twin: RecordKey, said: Said, now: datetime) -> None:
-    await dispensations.void_stored(tx, twin, said, now=now)
-    await tx.run("other_numbers.mark_moved", **columns_of(twin))
+async def _void_twin(tx: Transaction, twin_key: RecordKey, message: Said, now: datetime) -> None:
+    """Void a twin, and flag it as moved, so that exports leave its void out."""
+    await dispensations.void_stored(tx, twin_key, message, now=now)
+    await tx.run("other_numbers.mark_moved", **columns_of(twin_key))

@@ -1,4 +1,8 @@
-"""Store the broker users that an operator has added, and the dispensers for which they report (rule 61)."""
+"""Store the publishers that an operator has added, and the dispensers for which they report (rule 61).
+
+A publisher is a RabbitMQ user that sends dispensation data, and ``name`` is its user name. A dispenser is usually a
+pharmacy, and its submitters are the users that may report for it.
+"""
 
 from __future__ import annotations
 
@@ -10,12 +14,12 @@ from store.contract import Transaction
 from store.paging import paged
 
 State = Literal["unknown", "active", "removed"]
-"""``removed``: the right has ended, but RabbitMQ may still have the user."""
+"""``removed``: the permission has ended, but RabbitMQ may still have the user."""
 _PAGE: Final = 1000
 
 
 async def state_of(tx: Transaction, name: str) -> State:
-    """Return whether this broker user was added."""
+    """Return whether this broker user was never added, is active, or was removed."""
     row = await tx.row("publishers.get", name=name)
     if row is None:
         return "unknown"
@@ -28,7 +32,7 @@ async def active_among(tx: Transaction, names: Collection[str]) -> set[str]:
 
 
 async def with_dispensers(tx: Transaction) -> Mapping[str, Sequence[str]]:
-    """Return all active publishers, each with its dispensers."""
+    """Return the name of each active publisher, with the keys of its dispensers."""
     pages = paged(tx, "publishers.page", page=_PAGE, after={"after": ("name", "")})
     return {row["name"]: await dispensers_of(tx, row["name"]) async for rows in pages for row in rows}
 
@@ -39,20 +43,20 @@ async def dispensers_of(tx: Transaction, name: str) -> Sequence[str]:
 
 
 async def added_for(tx: Transaction, dispenser: str) -> Sequence[str]:
-    """Return the added broker users that report for a dispenser. Until the transaction ends, nobody else changes them."""
+    """Return the active publishers of a dispenser. Its list of submitters is locked until the transaction ends."""
     row = await tx.row("publishers.submitters", dispenser=dispenser)
     return sorted(await active_among(tx, json.loads(row["submitters"]))) if row else ()
 
 
 async def add(tx: Transaction, name: str, dispensers: Collection[str]) -> None:
-    """Let a broker user report for these registered dispensers, besides those that it has."""
+    """Add a publisher, and let it report for these registered dispensers in addition to those that it already has."""
     await tx.run("publishers.put", name=name, is_removed=0)
     for dispenser in sorted(dispensers):
         await _set_submitter(tx, dispenser, name, is_allowed=True)
 
 
 async def remove(tx: Transaction, name: str) -> None:
-    """End the right of a broker user, and take it from the submitters of all dispensers."""
+    """Mark a publisher as removed, and take it off the submitters of all dispensers."""
     await tx.run("publishers.put", name=name, is_removed=1)
     await take_from(tx, name, await dispensers_of(tx, name))
 
@@ -63,7 +67,7 @@ async def allow(tx: Transaction, name: str, dispenser: str) -> None:
 
 
 async def contact_of(tx: Transaction, name: str) -> str | None:
-    """Return who gets the reports on a sender's files that would reach nobody else, or None."""
+    """Return the address that gets a sender's file status reports if they would reach nobody else, or None."""
     row = await tx.row("publishers.contact", name=name)
     return None if row is None else str(row["contact_email"])
 
@@ -80,14 +84,15 @@ async def take_from(tx: Transaction, name: str, dispensers: Collection[str]) -> 
 
 
 async def forget(tx: Transaction, name: str) -> None:
-    """Forget a removed publisher, after RabbitMQ has deleted its user."""
+    """Delete a removed publisher, after RabbitMQ has deleted its user."""
     await tx.run("publishers.forget", name=name)
 
 
 async def _set_submitter(tx: Transaction, dispenser: str, name: str, *, is_allowed: bool) -> None:
+    """Add or remove a submitter, both in the dispenser's own row and in the table for lookups by submitter."""
     row = await tx.row("publishers.submitters", dispenser=dispenser)
     assert row is not None  # Dispensers are never deleted.
-    submitters = [one for one in json.loads(row["submitters"]) if one != name]
+    submitters = [submitter for submitter in json.loads(row["submitters"]) if submitter != name]
     if is_allowed:
         submitters.append(name)
     await tx.run("publishers.set_submitters", dispenser=dispenser, submitters=json.dumps(submitters))

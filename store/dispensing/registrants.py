@@ -1,4 +1,8 @@
-"""Store how to reach the pharmacies that report: name, phone and address from their newest file or record."""
+"""Store the name, phone number and address of each reporting pharmacy, as its newest file or record gave them.
+
+Each version has a time, ``said_at``, at which its sender created the transaction. Data imported from the state's previous
+system has a time that sorts before all others.
+"""
 
 from __future__ import annotations
 
@@ -12,9 +16,10 @@ from store.dispensing.extracts import is_imported
 
 
 class Registrant(NamedTuple):
-    """The particulars of a pharmacy. ``number`` is the one by which its records are known (rule 48)."""
+    """The contact details of a pharmacy."""
 
     number: str
+    """The number in the keys of its records: its DEA number, or else its NPI or NCPDP number (rule 48)."""
     dea: str
     npi: str
     name: str
@@ -23,12 +28,11 @@ class Registrant(NamedTuple):
 
 
 def registrant_of(pha: Sequence[str]) -> Registrant:
-    """Return the particulars in a PHA segment. ``pha[4]`` is PHA04."""
-    npi, ncpdp, dea, name, street, street_2, town, state, zip_code, phone = (text.strip() for text in pha[1:11])
+    """Return the contact details in a PHA segment, which describes the pharmacy in an ASAP file. ``pha[4]`` is field PHA04."""
+    npi, ncpdp, dea, name, street, street_2, city, state, zip_code, phone = (text.strip() for text in pha[1:11])
     dea = dea.upper()
-    return Registrant(
-        dea or npi or ncpdp, dea, npi, name, phone, written_address(street, street_2, town, f"{state} {zip_code}")
-    )
+    address = written_address(street, street_2, city, f"{state} {zip_code}")
+    return Registrant(number=dea or npi or ncpdp, dea=dea, npi=npi, name=name, phone=phone, address=address)
 
 
 @lru_cache(maxsize=4096)
@@ -38,32 +42,39 @@ def written_address(*parts: str) -> str:
 
 
 async def among(tx: Transaction, numbers: Collection[str]) -> Mapping[str, Registrant]:
-    """Return the known pharmacies with these numbers."""
-    return {number: one for number, (one, _) in (await _known(tx, numbers)).items()}
+    """Return the contact details of the pharmacies with these numbers. Unknown numbers are left out."""
+    stored = await _load_with_times(tx, numbers)
+    return {number: registrant for number, (registrant, _said_at) in stored.items()}
 
 
 async def update(tx: Transaction, given: Collection[tuple[Registrant, str, int]]) -> None:
-    """Store new or newer particulars, each with the time and the message that brought them.
+    """Store contact details that are new or newer. Each comes with its ``said_at`` and the sequence number of its message.
 
-    Most files say the same as the last one, and then nothing is written.
+    Most files repeat the details of the previous one, and then nothing is written.
     """
-    named = {one.number: (one, said_at, seq) for one, said_at, seq in given if one.name or one.phone}
-    known = await _known(tx, named) if named else {}
-    changed = [
-        (*one, said_at, seq)
-        for number, (one, said_at, seq) in sorted(named.items())
-        if number not in known or _replaces(one, said_at, *known[number])
-    ]
-    if changed:
-        await tx.insert_all("registrants.put", changed)
+    reported = {
+        registrant.number: (registrant, said_at, seq)
+        for registrant, said_at, seq in given
+        if registrant.name or registrant.phone
+    }
+    stored = await _load_with_times(tx, reported) if reported else {}
+    changed_rows = []
+    for number, (registrant, said_at, seq) in sorted(reported.items()):
+        if number not in stored or _should_replace(registrant, said_at, *stored[number]):
+            changed_rows.append((*registrant, said_at, seq))
+    if changed_rows:
+        await tx.insert_all("registrants.put", changed_rows)
 
 
-def _replaces(one: Registrant, said_at: str, known: Registrant, known_at: str) -> bool:
-    # Imported particulars get the newer time even if they are equal. Otherwise an extract in between would replace them.
-    return known_at <= said_at if known != one else is_imported(known_at) and known_at < said_at
+def _should_replace(registrant: Registrant, said_at: str, stored: Registrant, stored_at: str) -> bool:
+    if registrant != stored:
+        return stored_at <= said_at
+    # Imported details get the newer time even if they are equal. Otherwise an import dated in between would replace them.
+    return is_imported(stored_at) and stored_at < said_at
 
 
-async def _known(tx: Transaction, numbers: Collection[str]) -> dict[str, tuple[Registrant, str]]:
+async def _load_with_times(tx: Transaction, numbers: Collection[str]) -> dict[str, tuple[Registrant, str]]:
+    """Return the stored details and their ``said_at``, by number."""
     rows = await tx.rows("registrants.among", numbers=json.dumps(sorted(numbers)))
     return {
         row["number"]: (

@@ -1,4 +1,9 @@
-"""Read what is stored of files and records that are sent again (rule 48)."""
+"""Read the stored files and records that a pharmacy may be sending for a second time (rule 48).
+
+A record describes one fill. Its key, also called its identity, is the pharmacy, prescription number, date filled, fill
+number, quantity and partial fill. A transaction is one submitted file, and ``seq`` is the sequence number of a received
+message.
+"""
 
 from __future__ import annotations
 
@@ -17,7 +22,7 @@ _KeyWithoutQuantity = tuple[str, str, str, int, int]
 
 @dataclass(frozen=True, slots=True)
 class FirstAttempt:
-    """The message that first brought a transaction, and the time that it got (rule 49)."""
+    """The message that first contained a transaction, and the creation time that was stored for it (rule 49)."""
 
     seq: int
     created_at: str
@@ -25,11 +30,14 @@ class FirstAttempt:
 
 @dataclass(frozen=True, slots=True)
 class StoredFill:
-    """The drug, prescriber and patient of a stored record, under the names of ``Content``."""
+    """The fields of a stored record that are compared with a duplicate: its drug, prescriber and patient."""
 
     said_at: str
+    """The time at which the sender created the transaction."""
     product_id: str
+    """The NDC, or another product number."""
     ingredients: str
+    """The NDCs of a compound's ingredients, separated by spaces."""
     days_supply: int
     prescriber_dea: str
     prescriber_npi: str
@@ -43,7 +51,7 @@ class RecordVersion(NamedTuple):
 
     Args:
         said_at: The time of the transaction (rule 49).
-        is_revision: Whether it was sent as a revision (DSP01 = 01).
+        is_revision: Whether it was sent as a revision (ASAP field DSP01 = 01).
         is_first: Whether its key had no earlier version.
     """
 
@@ -63,7 +71,7 @@ class RecordVersion(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class ActiveRecord:
-    """An active record, with what tells whether another one is the same fill."""
+    """An active record, with the fields that decide whether another record is the same fill."""
 
     identity: RecordKey
     """The record's key (rule 48)."""
@@ -82,7 +90,7 @@ class ActiveRecord:
 async def first_attempt(
     tx: Transaction, sender: str, transaction_control: str, *, content_digest: str, contact: str
 ) -> FirstAttempt | None:
-    """Return the first submission with this number and content, or None."""
+    """Return a sender's first submission with this transaction control number and content hash, or None."""
     return await read_one(
         tx,
         FirstAttempt,
@@ -97,7 +105,7 @@ async def first_attempt(
 async def changed_since(
     tx: Transaction, prescriptions: Collection[tuple[str, str]], seq: int
 ) -> Mapping[RecordKey, str]:
-    """Return the records whose last version was first sent after a message, each with that version's time.
+    """Return the key and the time of each record of these prescriptions whose last version was first sent after message ``seq``.
 
     A prescription is a dispenser and a prescription number.
     """
@@ -106,7 +114,7 @@ async def changed_since(
 
 
 async def unrevised(tx: Transaction, identities: Collection[RecordKey]) -> Mapping[RecordKey, StoredFill]:
-    """Return those of these records that are active and were never revised."""
+    """Return the records with these keys that are active and were never revised."""
     rows = await tx.rows("repeats.unrevised", identities=json.dumps(list(identities)))
     return {read_fill_key(row): read(StoredFill, row) for row in rows}
 
@@ -115,7 +123,7 @@ async def active_by_fill(tx: Transaction, identities: Collection[RecordKey]) -> 
     """Return the active records whose keys equal one of these in everything but the quantity, grouped by fill."""
     fills = {_without_quantity(identity) for identity in identities}
     rows = await tx.rows("repeats.active_of_fills", fills=json.dumps(list(fills))) if fills else ()
-    records: dict[_KeyWithoutQuantity, list[ActiveRecord]] = defaultdict(list)
+    records_by_fill: dict[_KeyWithoutQuantity, list[ActiveRecord]] = defaultdict(list)
     for row in rows:
         record = ActiveRecord(
             identity=read_fill_key(row),
@@ -123,10 +131,11 @@ async def active_by_fill(tx: Transaction, identities: Collection[RecordKey]) -> 
             product_id=row["product_id"],
             ingredients=row["ingredients"],
             patient=FillPatient._make(row[column] for column in PATIENT_COLUMN_NAMES),
+            # ``basis`` says how the current version was sent, and ``revision`` is its version number.
             version=RecordVersion(row["said_at"], is_revision=row["basis"] == "revise", is_first=row["revision"] == 1),
         )
-        records[_without_quantity(record.identity)].append(record)
-    return list(records.values())
+        records_by_fill[_without_quantity(record.identity)].append(record)
+    return list(records_by_fill.values())
 
 
 def _without_quantity(identity: RecordKey) -> _KeyWithoutQuantity:

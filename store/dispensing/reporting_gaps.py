@@ -1,4 +1,8 @@
-"""Store the overdue days that a dispenser skipped when it resumed reporting (rule 42)."""
+"""Store the overdue days that a dispenser skipped when it resumed reporting (rule 42).
+
+A dispenser, usually a pharmacy, must report every day. The gaps that one message leaves share an open error, which is the
+item that the program follows up on until the missing days have been reported.
+"""
 
 from __future__ import annotations
 
@@ -58,7 +62,8 @@ async def load_by_number(tx: Transaction, numbers: Collection[str]) -> Mapping[s
     """Return the gaps of the dispensers with these numbers, oldest first."""
     rows_by_number = defaultdict(list)
     for row in await tx.rows("reporting_gaps.of_numbers", numbers=json.dumps(sorted(numbers))):
-        rows_by_number[row["asked"]].append(row)
+        requested_number = row["asked"]
+        rows_by_number[requested_number].append(row)
     return {number: _read_in_order(rows) for number, rows in rows_by_number.items()}
 
 

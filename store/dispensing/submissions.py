@@ -1,4 +1,12 @@
-"""Store submissions, the reports on them, and the records that need a correction (rules 42, 46 and 47)."""
+"""Store submissions, their file status reports, and the records that need a correction (rules 42, 46 and 47).
+
+A submission, or transaction, is a file that a sender (a broker user) sends for one or more pharmacies. The sender numbers
+it with ``transaction_control``. ``contact`` is the person who uploaded it through a portal, if any; each such person has
+separate numbers. ``seq`` is the sequence number of the message that contained the file, and ``report`` is our answer to it.
+
+A rejected record leaves an open error, until the pharmacy corrects it or an administrator closes it. The register is the
+list of dispensers that may report.
+"""
 
 from __future__ import annotations
 
@@ -25,10 +33,13 @@ class EarlierSubmission:
 
     seq: int
     verdict: str
+    """The result: ``accepted``, ``partly_accepted`` or ``refused``."""
     report: str
     created_at: str
+    """The time at which the sender created the transaction."""
     body_bytes: int
     content_digest: str
+    """A hash of the content. It is empty if an earlier release stored the submission."""
 
     @property
     def is_used(self) -> bool:
@@ -52,6 +63,7 @@ class UncorrectedSubmission:
     file_name: str
     errors: int
     reported_on: date
+    """The day on which the sender was first told of the errors."""
     dispenser: str
     """The dispenser of the records in error. Empty if there are several, or if it is unknown."""
     contact: str = ""
@@ -62,7 +74,7 @@ class UncorrectedSubmission:
 
 @dataclass(frozen=True, slots=True)
 class KeptOut:
-    """The records of one pharmacy and sender that were refused only because of the register (check R21)."""
+    """The records of one pharmacy and sender that were rejected only because the register did not allow them (check R21)."""
 
     dispenser: str
     sender: str
@@ -80,18 +92,25 @@ class OpenError(NamedTuple):
     fill_number: str
     partial_fill: str
     checks: str
+    """The IDs of the checks that rejected the record, separated by spaces."""
 
     def is_corrected_by(self, key: Sequence[str]) -> bool:
-        """Return whether the record with this ``correction_key`` corrects the error."""
-        return all(own_value in ("", value) for own_value, value in zip(self[:5], key, strict=True))
+        """Return whether the record with this ``correction_key`` corrects the error. An empty field matches any value."""
+        return all(own_value in ("", value) for own_value, value in zip(self[_CORRECTION_KEY_FIELDS], key, strict=True))
+
+
+_CORRECTION_KEY_FIELDS: Final = slice(OpenError._fields.index("checks"))
 
 
 def correction_key(content: Content) -> tuple[str, str, str, str, str]:
     """Return the fields by which a correction is found: those of ``OpenError`` before ``checks`` (rule 47)."""
     return (
-        content.dispenser, content.prescription_number, content.filled_on, str(content.fill_number),
+        content.dispenser,
+        content.prescription_number,
+        content.filled_on,
+        str(content.fill_number),
         str(content.partial_fill),
-    )  # fmt: skip
+    )
 
 
 async def find_processed(
@@ -106,7 +125,7 @@ async def find_processed(
 
 
 async def parts_of(tx: Transaction, sender: str, transaction_control: str, contact: str = "") -> Sequence[int]:
-    """Return the messages by which a transaction took effect. There are several if it was sent again (rule 48)."""
+    """Return the sequence numbers of the messages that applied a transaction: several, if it was sent again (rule 48)."""
     rows = await tx.rows("submissions.parts", sender=sender, transaction_control=transaction_control, contact=contact)
     return [row["seq"] for row in rows]
 
@@ -118,13 +137,13 @@ async def last_void_report(tx: Transaction, sender: str, transaction_control: st
 
 
 async def close_errors_of(tx: Transaction, left_by_seq: int, *, but_of: Collection[str], now: datetime) -> None:
-    """Close the open errors of one message, except those of some dispensers (rules 47 and 49)."""
-    kept = json.dumps(sorted(but_of))
-    await tx.run("submissions.end_errors", seq=left_by_seq, but_of=kept, corrected_at=as_text(now))
+    """Close the open errors of a voided message, except those of the dispensers in ``but_of`` (rules 47 and 49)."""
+    excluded_dispensers = json.dumps(sorted(but_of))
+    await tx.run("submissions.end_errors", seq=left_by_seq, but_of=excluded_dispensers, corrected_at=as_text(now))
 
 
 async def voids_of(tx: Transaction, sender: str, transaction_control: str, contact: str = "") -> list[Said]:
-    """Return the processed voids of a transaction (rule 49)."""
+    """Return the creation time and the sequence number of each processed void of a transaction (rule 49)."""
     rows = await tx.rows("submissions.voids", sender=sender, transaction_control=transaction_control, contact=contact)
     return [Said(row["created_at"], row["seq"]) for row in rows]
 
@@ -161,15 +180,23 @@ async def insert(
     contact: str = "",
     completes_seq: int = 0,
 ) -> None:
-    """Store a submission and the report on it. ``completes_seq`` is the message that used its number before, if any."""
-    statement, further = "submissions.insert", dict[str, str | int]()
+    """Store a submission and its file status report.
+
+    ``verdict`` is the result, such as ``accepted``, and ``version`` is the version of the ASAP format. If the sender has
+    sent the same transaction again, to store the records that the register rejected before, ``completes_seq`` is the first
+    message.
+    """
+    statement = "submissions.insert"
+    optional_columns: dict[str, str | int] = {}
     if completes_seq:
-        statement, further = "submissions.insert_completing", {"contact": contact, "completes_seq": completes_seq}
+        statement = "submissions.insert_completing"
+        optional_columns = {"contact": contact, "completes_seq": completes_seq}
     elif contact:
-        statement, further = "submissions.insert_of_contact", {"contact": contact}
+        statement = "submissions.insert_of_contact"
+        optional_columns = {"contact": contact}
     await tx.run(
         statement,
-        **further,
+        **optional_columns,
         sender=sender,
         transaction_control=transaction_control,
         status=status,
@@ -186,26 +213,28 @@ async def insert(
 
 
 async def name_pharmacies(tx: Transaction, named: Collection[tuple[str, str]], *, is_alone: bool, seq: int) -> None:
-    """Store on which pharmacies the submission of a message reports: each dispenser with the number that it has there."""
+    """Store which pharmacies a submission reports on, each as its key in the register and its number in the file.
+
+    ``is_alone`` says that the submission is about a single pharmacy.
+    """
     if named:
         await tx.run("submissions.name_pharmacies", named=json.dumps(sorted(named)), is_alone=int(is_alone), seq=seq)
 
 
 async def numbers_in(tx: Transaction, no: int, dispensers: Collection[str]) -> set[str]:
-    """Return the numbers that these dispensers have in a submission."""
+    """Return the numbers that these dispensers have in the submission with the row number ``no``."""
     rows = await tx.rows("submissions.numbers_in", no=no, dispensers=json.dumps(sorted(dispensers)))
     return {row["number"] for row in rows}
 
 
 async def count_open(tx: Transaction, seq: int, numbers: Collection[str]) -> int:
     """Return how many records of these pharmacies in one message wait for their correction."""
-    return sum(
-        row["errors"] for row in await tx.rows("submissions.open_by_pharmacy", seq=seq) if row["dispenser"] in numbers
-    )
+    rows = await tx.rows("submissions.open_by_pharmacy", seq=seq)
+    return sum(row["errors"] for row in rows if row["dispenser"] in numbers)
 
 
 async def reports_on(tx: Transaction, messages: Collection[int]) -> Mapping[int, Mapping[str, Any]]:
-    """Return the report on each of these messages."""
+    """Return the file status report of each of these messages, by sequence number."""
     rows = await tx.rows("submissions.reports_of", seqs=json.dumps(sorted(messages)))
     return {row["seq"]: json.loads(row["report"]) for row in rows}
 
@@ -234,9 +263,9 @@ async def store_errors(
     if not errors:
         return
     day = reported_on.isoformat()
-    await tx.insert_all("submissions.keep_error", [(seq, sender, *one, day) for one in errors])
-    await tx.run("submissions.told_before", seq=seq)
-    await close_corrected(tx, [(sender, *one[:5]) for one in errors], now=now, seq=seq)
+    await tx.insert_all("submissions.keep_error", [(seq, sender, *error, day) for error in errors])
+    await tx.run("submissions.told_before", seq=seq)  # Copies the day from earlier errors of the same records.
+    await close_corrected(tx, [(sender, *error[_CORRECTION_KEY_FIELDS]) for error in errors], now=now, seq=seq)
 
 
 async def count_open_errors(tx: Transaction) -> int:
@@ -254,8 +283,8 @@ async def has_open_errors(tx: Transaction, dispensers: Collection[str], senders:
 
 async def load_open_problems(tx: Transaction, dispensers: Collection[str], senders: Collection[str]) -> set[Problem]:
     """Return what the open errors of these dispensers are about, and those of these senders that name no dispenser."""
-    named = json.dumps(sorted({*dispensers, ""}))
-    rows = await tx.rows("submissions.open_problems", dispensers=named, senders=json.dumps(sorted(senders)))
+    dispensers_json = json.dumps(sorted({*dispensers, ""}))
+    rows = await tx.rows("submissions.open_problems", dispensers=dispensers_json, senders=json.dumps(sorted(senders)))
     return {row["problem"] for row in rows}
 
 
@@ -268,8 +297,8 @@ async def load_record_times(tx: Transaction, prescriptions: Collection[tuple[str
     storable = [prescription for prescription in prescriptions if "\0" not in "".join(prescription)]
     times: dict[RecordKey, str] = {}
     for start in range(0, len(storable), _SLICE_ROWS):
-        part = json.dumps(storable[start : start + _SLICE_ROWS])
-        for row in await tx.rows("submissions.record_times", prescriptions=part):
+        batch = json.dumps(storable[start : start + _SLICE_ROWS])
+        for row in await tx.rows("submissions.record_times", prescriptions=batch):
             times[read_fill_key(row)] = row["said_at"]
     return times
 
@@ -277,25 +306,29 @@ async def load_record_times(tx: Transaction, prescriptions: Collection[tuple[str
 async def close_corrected(tx: Transaction, records: Sequence[tuple[str, ...]], *, now: datetime, seq: int) -> None:
     """Close the open errors of these records.
 
-    A record is a list: sender, dispenser, prescription number, day, fill number, partial fill.
+    Each record is a tuple: sender, dispenser, prescription number, date filled, fill number, partial fill.
     """
     for start in range(0, len(records), _SLICE_ROWS):
-        part = json.dumps(records[start : start + _SLICE_ROWS])
-        await tx.run("submissions.correct", records=part, corrected_at=as_text(now), seq=seq)
+        batch = json.dumps(records[start : start + _SLICE_ROWS])
+        await tx.run("submissions.correct", records=batch, corrected_at=as_text(now), seq=seq)
 
 
 async def uncorrected(
     tx: Transaction, *, reported_from: date, reported_to: date, also_foreign: bool = True, page: int = 1000
 ) -> AsyncIterator[Sequence[UncorrectedSubmission]]:
-    """Yield submissions of some days that still have records in error, page by page (rule 47).
+    """Yield the submissions of a period that still have open errors, page by page (rule 47).
 
     Without ``also_foreign``, records are left out if their sender may no longer send for the dispenser (rule 61).
     """
     pages = paged(
-        tx, "submissions.uncorrected", page=page,
+        tx,
+        "submissions.uncorrected",
+        page=page,
         after={"after_day": ("reported_on", ""), "after_seq": ("seq", 0)},
-        reported_from=reported_from.isoformat(), reported_to=reported_to.isoformat(), also_foreign=int(also_foreign),
-    )  # fmt: skip
+        reported_from=reported_from.isoformat(),
+        reported_to=reported_to.isoformat(),
+        also_foreign=int(also_foreign),
+    )
     async for rows in pages:
         yield [read(UncorrectedSubmission, row, problem="records") for row in rows]
 
@@ -314,42 +347,43 @@ async def load_unreported(tx: Transaction, *, reported_from: date, reported_to: 
 
 
 async def open_faults(tx: Transaction, messages: Sequence[int], *, most: int) -> Sequence[Mapping[str, Any]]:
-    """Return the faults of records that still need a correction, as the reports on these messages describe them (rule 47)."""
+    """Return the validation errors of the records that still need a correction (rule 47).
+
+    They are taken from the file status reports of the messages with these sequence numbers.
+    """
     seqs = json.dumps(messages)
-    waiting = {
-        (row["seq"], row["prescription_number"], row["filled_on"])
-        for row in await tx.rows("submissions.open_of", seqs=seqs)
-    }
-    found = []
+    open_rows = await tx.rows("submissions.open_of", seqs=seqs)
+    uncorrected_records = {(row["seq"], row["prescription_number"], row["filled_on"]) for row in open_rows}
+    errors = []
     for row in await tx.rows("submissions.reports_of", seqs=seqs):
-        for fault in json.loads(row["report"])["faults"]:
-            record = (row["seq"], fault["prescription"] or "", fault["fill_date"] or "")
-            if fault["severity"] == "error" and record in waiting:
-                found.append(fault)
-    return found[:most]
+        for finding in json.loads(row["report"])["faults"]:
+            record = (row["seq"], finding["prescription"] or "", finding["fill_date"] or "")
+            if finding["severity"] == "error" and record in uncorrected_records:
+                errors.append(finding)
+    return errors[:most]
 
 
 async def told_nobody(tx: Transaction, *, since: datetime, until: datetime) -> Sequence[tuple[str, int]]:
-    """Return the senders whose reports reached nobody in a period, with the number of files."""
+    """Return each sender whose file status reports were emailed to nobody in a period, with the number of files."""
     rows = await tx.rows("submissions.told_nobody", since=as_text(since), until=as_text(until))
     return [(row["sender"], row["files"]) for row in rows]
 
 
 async def kept_out(tx: Transaction, *, reported_from: date) -> Sequence[KeptOut]:
-    """Return the pharmacies whose records only the register keeps out, the oldest first."""
+    """Return the pharmacies whose records were rejected only because of the register, oldest first."""
     return [
         read(KeptOut, row) for row in await tx.rows("submissions.kept_out", reported_from=reported_from.isoformat())
     ]
 
 
 async def only_pharmacy(tx: Transaction, seq: int) -> tuple[str, str] | None:
-    """Return the number and name of the registered pharmacy of a message that names no other, or None."""
+    """Return the number and name of a message's pharmacy, or None unless it names exactly one registered pharmacy."""
     row = await tx.row("submissions.only_pharmacy", seq=seq)
     return None if row is None else (row["number"], row["name"])
 
 
 async def ask_for_kept_out(tx: Transaction, number: str, sender: str) -> int:
-    """Note that a pharmacy is asked to send again what the register kept out. Return the number of records."""
+    """Record that a pharmacy was asked to resend the records that the register rejected. Return how many there are."""
     return await tx.run("submissions.ask_for_kept_out", dispenser=number, sender=sender)
 
 
@@ -363,21 +397,22 @@ async def close_uncorrected(
     now: datetime,
     problem: Problem | None = None,
 ) -> int:
-    """Close the open errors of one pharmacy in one message, and keep who did it and why. Return how many there were.
+    """Close the open errors of the pharmacy with this number in one message, and store who did it and why. Return the count.
 
     With ``problem``, errors that are about something else stay open.
     """
     closed_at = as_text(now)
     if problem is None:
-        errors = await tx.run("submissions.close_errors", seq=seq, dispenser=number, closed_at=closed_at)
+        closed_count = await tx.run("submissions.close_errors", seq=seq, dispenser=number, closed_at=closed_at)
     else:
-        errors = await tx.run(
+        closed_count = await tx.run(
             "submissions.close_problem", seq=seq, dispenser=number, problem=problem, closed_at=closed_at
         )
-    if errors:
-        number = number or (await only_pharmacy(tx, seq) or ("",))[0]
-        await insert_closing(tx, seq, number, errors=errors, administrator=administrator, reason=reason, now=now)
-    return errors
+    if closed_count:
+        if not number and (pharmacy := await only_pharmacy(tx, seq)):  # The records named no valid pharmacy.
+            number, _name = pharmacy
+        await insert_closing(tx, seq, number, errors=closed_count, administrator=administrator, reason=reason, now=now)
+    return closed_count
 
 
 async def insert_closing(
@@ -398,10 +433,10 @@ async def insert_closing(
 async def listed(
     tx: Transaction, *, sender: str = "", status: str = "", before: int = 1 << 62, most: int = 100, verdict: str = ""
 ) -> Sequence[Row]:
-    """Return submissions without their reports, newest first."""
+    """Return a page of submissions without their reports, newest first. ``before`` is a row number. Empty filters match all."""
     return await tx.rows("submissions.listed", sender=sender, status=status, verdict=verdict, before=before, most=most)
 
 
 async def get(tx: Transaction, no: int) -> Row | None:
-    """Return one submission with its report (JSON), or None."""
+    """Return the submission with this row number, including its file status report (JSON), or None."""
     return await tx.row("submissions.one", no=no)

@@ -1,6 +1,12 @@
-"""Store the patients of a message by the sound of their names, until the projection has read it (rule 90).
+"""Index the patients of a message by the sound of their names, until the projection has read the message (rule 90).
 
-Many patients share a row, because a row for each would make storing a file much slower.
+The projection is the background job that builds the patient index from new records. Until it catches up, a search finds new
+patients in this table. A sound is a number computed from the pronunciation of a name, and ``seq`` is the sequence number of
+a message.
+
+Many patients share a row, because one row for each would make storing a file much slower. A row is a JSON object from sound
+to patients, and is stored under its greatest sound. A message's last row has a fixed, maximal sound instead. As long as
+that row exists, the message counts as awaiting projection.
 """
 
 from __future__ import annotations
@@ -11,10 +17,10 @@ from typing import Final
 
 from store.contract import Transaction
 
-_LAST: Final = 2**31 - 1
-"""Greater than the number of any sound. The migration and the statements have it, too."""
-_SOUNDS_A_ROW: Final = 24  # Such a row fits into a page, and PostgreSQL does not compress it.
-_as_json: Final = json.JSONEncoder(separators=(",", ":"), check_circular=False).encode
+_LAST_ROW_SOUND: Final = 2**31 - 1
+"""Greater than any real sound. The migration and the SQL statements contain the same number."""
+_SOUNDS_A_ROW: Final = 24  # A row with this many sounds fits into a database page, and PostgreSQL does not compress it.
+_encode_json: Final = json.JSONEncoder(separators=(",", ":"), check_circular=False).encode
 
 Written = Sequence[str]
 """Last name, first name, birth date, sex, ZIP code and species, as a record has them."""
@@ -23,12 +29,14 @@ Packed = Sequence[tuple[int, str]]
 
 
 def pack(by_sound: Mapping[int, Sequence[Written]]) -> Packed:
-    """Return the rows for the patients of one message."""
-    sounds, rows = sorted(by_sound), []
+    """Group the patients of one message into rows."""
+    sounds = sorted(by_sound)
+    rows = []
     for start in range(0, len(sounds), _SOUNDS_A_ROW):
-        some = sounds[start : start + _SOUNDS_A_ROW]
-        persons = _as_json({sound: by_sound[sound] for sound in some})
-        rows.append((_LAST if some[-1] == sounds[-1] else some[-1], persons))
+        row_sounds = sounds[start : start + _SOUNDS_A_ROW]
+        patients_json = _encode_json({sound: by_sound[sound] for sound in row_sounds})
+        is_last_row = row_sounds[-1] == sounds[-1]
+        rows.append((_LAST_ROW_SOUND if is_last_row else row_sounds[-1], patients_json))
     return rows
 
 
@@ -38,21 +46,24 @@ async def add(tx: Transaction, packed: Packed, *, seq: int) -> None:
 
 
 async def messages(tx: Transaction, *, most: int) -> list[int]:
-    """Return the messages whose patients are stored, oldest first."""
+    """Return the sequence numbers of the messages that have patients in this table, oldest first."""
     return [row["seq"] for row in await tx.rows("unread.messages", most=most)]
 
 
 async def inner_rows(tx: Transaction, *, after: int, upto: int) -> list[tuple[int, int]]:
-    """Return message and sound of each row that may be deleted while its message still counts as unread."""
+    """Return the sequence number and the sound of all rows in a range of messages, except each message's last row.
+
+    These rows can be deleted while their message still counts as awaiting projection.
+    """
     return [(seq, sound) for seq, sound in await tx.rows("unread.inner_rows", after=after, upto=upto)]
 
 
 async def drop_rows(tx: Transaction, rows: Sequence[tuple[int, int]]) -> None:
-    """Delete rows. A search must find their patients among the written forms by now."""
+    """Delete rows, each given by sequence number and sound. Their patients must be in the patient index by now."""
     await tx.insert_all("unread.drop_row", rows)
 
 
 async def of_sound(tx: Transaction, seqs: Collection[int], sound: int) -> list[Written]:
     """Return the patients of these messages whose names have this sound."""
     rows = await tx.rows("unread.of_sound", seqs=json.dumps(sorted(seqs)), sound=sound, pattern=f'%"{sound}":%')
-    return [one for row in rows for one in json.loads(row["persons"]).get(str(sound), ())]
+    return [patient for row in rows for patient in json.loads(row["persons"]).get(str(sound), ())]
