@@ -1,1 +1,1 @@
-"""The tables of patients' histories: requests and stored answers."""
+"""The tables behind patient reports: fills, requests and stored replies."""

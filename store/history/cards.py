@@ -1,4 +1,7 @@
-"""Store medical marijuana cards, without their numbers and the names of the holders (rule 101)."""
+"""Store medical marijuana cards, without their numbers and the names of their holders (rule 101).
+
+The state sends complete lists of the valid cards. A long list may arrive in several messages.
+"""
 
 from __future__ import annotations
 
@@ -13,50 +16,56 @@ from store.fields import count_with, read_one, run_with
 
 
 class Card(NamedTuple):
-    """One card. Both texts are keyed hashes: of the number, and of the number with the holder's birth date."""
+    """One card, as two keyed hashes."""
 
     card: str
+    """The hash of the card's number."""
     holder: str
+    """The hash of the number together with the holder's birth date."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class CardList:
-    """A list that was loaded. ``counts_from`` is its ``as_of``, but never later than its arrival."""
+    """A list of cards that was loaded, or one message of such a list."""
 
     as_of: datetime
+    """The time at which the list was current, according to its sender."""
     counts_from: datetime
+    """The time by which lists are ordered: ``as_of``, but never later than the list's arrival."""
     loaded_at: datetime
     cards: int
+    """The number of cards that have arrived."""
     total: int | None = None
+    """The number of cards in the whole list, if the sender stated it."""
     administrator: str | None = None
     source: str | None = None
 
 
 async def put_all(tx: Transaction, cards: Iterable[tuple[Card, date]], *, as_of: datetime) -> None:
-    """Store cards with their last day. What is known from a later list stays."""
-    rows = {card.card: (*card, valid_until.isoformat(), as_text(as_of)) for card, valid_until in cards}
-    await tx.insert_all("cards.put", [row for _, row in sorted(rows.items())])
+    """Store cards, each with its last valid day. A card that a later list has already supplied stays as it is."""
+    rows_by_card = {card.card: (*card, valid_until.isoformat(), as_text(as_of)) for card, valid_until in cards}
+    await tx.insert_all("cards.put", [row for _, row in sorted(rows_by_card.items())])
 
 
 async def is_valid(tx: Transaction, card: Card, *, today: date) -> bool:
-    """Tell whether the card belongs to this holder and is valid today."""
+    """Return whether the card belongs to this holder and is valid today."""
     return await tx.row("cards.valid", card=card.card, holder=card.holder, today=today.isoformat()) is not None
 
 
 async def has_any(tx: Transaction) -> bool:
-    """Tell whether any card was ever loaded."""
+    """Return whether any card was ever loaded."""
     return await tx.row("cards.any") is not None
 
 
 async def valid_among(tx: Transaction, cards: Iterable[Card], *, today: date, as_of: datetime) -> set[Card]:
-    """Return the valid cards with these numbers, whoever holds them, that a list of this time can change."""
+    """Return the stored, valid cards with these numbers, whoever holds them, unless a list after ``as_of`` supplied them."""
     numbers = json.dumps([card.card for card in cards])
     rows = await tx.rows("cards.valid_among", cards=numbers, today=today.isoformat(), as_of=as_text(as_of))
     return {Card(*row) for row in rows}
 
 
 async def note_list(tx: Transaction, part: CardList) -> None:
-    """Store that a list, or a further part of it, has arrived."""
+    """Record that a list, or another message of it, has arrived."""
     await run_with(tx, "cards.note_list", part)
 
 
@@ -71,5 +80,5 @@ async def count_unlisted(tx: Transaction, newest: CardList, *, today: date) -> i
 
 
 async def end_unlisted(tx: Transaction, newest: CardList, *, today: date) -> int:
-    """End the valid cards that only earlier lists have, and return their number."""
+    """Expire the valid cards that only earlier lists have, and return how many there were."""
     return await run_with(tx, "cards.end_unlisted", newest, yesterday=today - timedelta(days=1))

@@ -1,4 +1,14 @@
-"""Read the dispensed supplies of a patient, also those that the projection has not read yet (rules 88 to 90)."""
+"""Read the fills of a patient, a prescriber or a pharmacy, including the very newest ones (rules 88 to 90).
+
+The projection is a background job that indexes records by patient key (a hash of the name, birth date and sex) and by
+prescriber. It reads messages in the order of their sequence numbers (``seq``). Messages and records that it has not reached
+are called unread, and must be searched in other ways:
+
+* Files, lists and imports have a temporary index of their patients by the sound of the name (``unprojected_patients``).
+* All other unread messages are scanned by ranges of sequence numbers, called spans.
+
+A late message is one that stored its records after the projection had passed its number. It counts as unread too.
+"""
 
 from __future__ import annotations
 
@@ -17,21 +27,22 @@ from store.fill_rows import KEY_COLUMNS, RecordKey
 from store.reviews.treatments import month_of, months
 
 UNREAD_MAX = 5000
-"""So many new records are read for a list of all patients. This takes about ten milliseconds."""
+"""The most unread records that are scanned when all patients are needed. This takes about ten milliseconds."""
 SEARCHED_MAX = 25_000
-"""A search covers so many unread files, lists and imports of any size, and so many unread single records."""
+"""A search covers at most this many unread files, lists and imports of any size, and this many unread single records."""
 
 
 @dataclass(frozen=True, slots=True)
 class Found:
-    """Some records. If there were too many new ones to search, those that came after ``complete_to`` are missing."""
+    """The records that a search found."""
 
     rows: Sequence[Row]
     complete_to: datetime | None
+    """None if the result is complete. Otherwise there were too many unread records, and those received later are missing."""
 
 
 async def of_keys(tx: Transaction, keys: Collection[str], *, from_on: date, to_on: date, most: int) -> Sequence[Row]:
-    """Return the active records under these patient keys that were filled between two days."""
+    """Return the rows of the active, indexed records under these patient keys that were filled in a period."""
     return await tx.rows(
         "fills.of_keys",
         keys=json.dumps(sorted(keys)),
@@ -44,12 +55,12 @@ async def of_keys(tx: Transaction, keys: Collection[str], *, from_on: date, to_o
 
 
 async def all_of_keys(tx: Transaction, keys: Collection[str]) -> Sequence[Row]:
-    """Return the active records of all times under these patient keys."""
+    """Return the rows of all active, indexed records under these patient keys."""
     return await of_keys(tx, keys, from_on=date.min, to_on=date.max, most=sys.maxsize)
 
 
 async def newest(tx: Transaction, keys: Collection[str]) -> Sequence[Row]:
-    """Return the newest active record of each written form under these patient keys."""
+    """Return the newest active record of each name variant (spelling and ZIP code) under these patient keys."""
     return await tx.rows("fills.newest", keys=json.dumps(sorted(keys)))
 
 
@@ -66,19 +77,24 @@ class NpiSearch:
 async def of_prescriber(
     tx: Transaction, numbers: Collection[str], *, from_on: date, to_on: date, most: int, by_npi: NpiSearch | None = None
 ) -> Found:
-    """Return the active records under these numbers of a prescriber, the newest months first, until there are ``most``.
+    """Return the active records under a prescriber's DEA numbers and NPI that were filled in a period, newest first.
 
-    The projection's index finds them. A record that was corrected to another prescriber is still in it for a while.
+    Whole months are read, newest first, until the limit is reached. The projection's index may still list a record that was
+    corrected to another prescriber, so each row is checked again.
     """
-    span = {"from_on": from_on.isoformat(), "to_on": to_on.isoformat()}
-    searched_numbers = json.dumps(sorted({*numbers, *(by_npi.dea_numbers if by_npi else ())}))
-    new = await unread(tx, (), from_on=from_on, to_on=to_on)
-    found = await _select_prescribed(new.rows, numbers, by_npi)
+    period = {"from_on": from_on.isoformat(), "to_on": to_on.isoformat()}
+    first_month = month_of(period["from_on"])
+    last_month = month_of(period["to_on"])
+    possible_numbers = by_npi.dea_numbers if by_npi else ()
+    searched_numbers = json.dumps(sorted({*numbers, *possible_numbers}))
+    unprojected = await unread(tx, (), from_on=from_on, to_on=to_on)
+    rows_by_key = await _select_prescribed(unprojected.rows, numbers, by_npi)
     for month in reversed(await months(tx)):
-        if month_of(span["from_on"]) <= month <= month_of(span["to_on"]) and len(found) < most:
-            rows = await tx.rows("fills.of_prescriber", month=month, numbers=searched_numbers, **span)
-            found |= await _select_prescribed(rows, numbers, by_npi)
-    return Found(sorted(found.values(), key=lambda row: str(row["filled_on"]), reverse=True), new.complete_to)
+        if first_month <= month <= last_month and len(rows_by_key) < most:
+            rows = await tx.rows("fills.of_prescriber", month=month, numbers=searched_numbers, **period)
+            rows_by_key |= await _select_prescribed(rows, numbers, by_npi)
+    newest_first = sorted(rows_by_key.values(), key=lambda row: str(row["filled_on"]), reverse=True)
+    return Found(newest_first, unprojected.complete_to)
 
 
 async def _select_prescribed(
@@ -88,152 +104,188 @@ async def _select_prescribed(
     own_rows = []
     candidates = []
     for row in rows:
-        if _prescriber(row) in numbers:
+        if _read_prescriber_number(row) in numbers:
             own_rows.append(row)
-        elif by_npi and (_prescriber(row) in by_npi.dea_numbers or row["prescriber_npi"].strip() in numbers):
+        elif by_npi and (
+            _read_prescriber_number(row) in by_npi.dea_numbers or row["prescriber_npi"].strip() in numbers
+        ):
             candidates.append(row)
     if by_npi and candidates:
         own_rows += await by_npi.select_own_rows(candidates)
     return {row[KEY_COLUMNS]: row for row in own_rows}
 
 
-def _prescriber(row: Row) -> str:
+def _read_prescriber_number(row: Row) -> str:
     return str(row["prescriber_dea"].strip().upper() or row["prescriber_npi"].strip())
 
 
 async def of_dispenser(tx: Transaction, dispenser: str, *, from_on: date, to_on: date, most: int) -> Found:
     """Return the newest active records of a pharmacy that were filled between two days."""
-    span = {"from_on": from_on.isoformat(), "to_on": to_on.isoformat()}
-    return Found(await tx.rows("fills.of_dispenser", dispenser=dispenser, **span, most=most), None)
+    period = {"from_on": from_on.isoformat(), "to_on": to_on.isoformat()}
+    return Found(await tx.rows("fills.of_dispenser", dispenser=dispenser, **period, most=most), None)
 
 
 async def unread(tx: Transaction, born_on: Collection[str], *, from_on: date, to_on: date) -> Found:
-    """Return the active records that the projection has not read yet, of people who were born on one of these days.
+    """Return the active, unread records of the people who were born on one of these days, or of everybody if none is given.
 
-    Without a day, it returns the records of all.
-
-    Call this before you read the tables of the projection. On PostgreSQL it may move on meanwhile, and both would lack a record.
+    Call this before reading the projection's tables. On PostgreSQL the projection may advance in between, and in the other
+    order both reads could miss a record.
     """
     rows: list[Row] = []
     if born_on:
-        among = await searched(tx)
-        missing = among.missing
+        scope = await searched(tx)
+        first_omitted_seq = scope.missing
         for day in sorted(set(born_on)):
-            rows += await of_birth_date(tx, among, day, from_on=from_on, to_on=to_on)
+            rows += await of_birth_date(tx, scope, day, from_on=from_on, to_on=to_on)
     else:
-        passed, upto, missing = await _first_records(tx, await _progress(tx))
+        after_seq, last_seq, first_omitted_seq = await _find_oldest_unread_range(tx, await _load_progress(tx))
         rows += await tx.rows(
-            "fills.unread", after=passed, upto=upto, from_on=from_on.isoformat(), to_on=to_on.isoformat()
+            "fills.unread", after=after_seq, upto=last_seq, from_on=from_on.isoformat(), to_on=to_on.isoformat()
         )
-    return Found(rows, await received_at(tx, missing))
+    return Found(rows, complete_to=await received_at(tx, first_omitted_seq))
 
 
 async def received_at(tx: Transaction, seq: int | None) -> datetime | None:
-    """Return when a message was received, if one is given."""
+    """Return when the message with this sequence number was received, or None if there is no such message."""
     message = await tx.row("fills.received_at", seq=seq) if seq else None
     return as_moment(message["received_at"]) if message else None
 
 
 @dataclass(frozen=True, slots=True)
 class Searched:
-    """The unread messages that a search covers, the first one that it leaves out, and the ``first`` of them all.
-
-    The patients of ``seqs`` are in ``unread_persons``. All other messages lie in ``spans``, each with its first and last number.
-    There is no span if nothing is unread.
-    """
+    """The unread messages that a search covers."""
 
     seqs: Sequence[int] = ()
+    """The messages whose patients are in the temporary index."""
     spans: Sequence[tuple[int, int]] = ()
+    """The first and last sequence number of each range of other messages. It is empty if nothing is unread."""
     missing: int | None = None
+    """The first message that the search leaves out, or None if it covers everything."""
     first: int | None = None
+    """The oldest unread message."""
 
 
 async def of_birth_date(tx: Transaction, among: Searched, born_on: str, *, from_on: date, to_on: date) -> Sequence[Row]:
-    """Return the active records of a birth date in these messages."""
+    """Return the active records in these unread messages whose patient was born on this day."""
     if not among.spans:
         return ()
-    where = {"seqs": json.dumps(among.seqs), "spans": json.dumps(among.spans)}
+    messages = {"seqs": json.dumps(among.seqs), "spans": json.dumps(among.spans)}
     return await tx.rows(
-        "unread.born_on", born_on=born_on, **where, from_on=from_on.isoformat(), to_on=to_on.isoformat()
+        "unread.born_on", born_on=born_on, **messages, from_on=from_on.isoformat(), to_on=to_on.isoformat()
     )
 
 
 async def patients_of_sound(tx: Transaction, among: Searched, sound: int) -> Sequence[Written]:
-    """Return patients in these messages: all whose names have this sound, and maybe others.
+    """Return the patients in these unread messages whose names have this phonetic code, and possibly others.
 
-    Call this before you read the written forms that the projection has stored, because it deletes a file's patients afterwards.
+    Call this before reading the projection's name variants, because it deletes a file's temporary index after storing them.
     """
-    seqs, spans = among.seqs, among.spans
-    # On PostgreSQL a file may have been committed since. A span would read it whole.
+    seqs = among.seqs
+    spans = among.spans
+    # On PostgreSQL, another file may have been committed since. A span would scan all of its records.
     if spans and among.missing is None:
         seqs = sorted({*seqs, *await unprojected_patients.messages(tx, most=SEARCHED_MAX + 1)})
-        spans = _without(seqs, spans)
-    found = await unprojected_patients.of_sound(tx, seqs, sound) if seqs else []
-    rows = await tx.rows("unread.persons", spans=json.dumps(spans)) if spans else ()
-    return [*found, *map(tuple, rows)]
+        spans = _exclude_messages(seqs, spans)
+    indexed_patients = await unprojected_patients.of_sound(tx, seqs, sound) if seqs else []
+    scanned_rows = await tx.rows("unread.persons", spans=json.dumps(spans)) if spans else ()
+    return [*indexed_patients, *map(tuple, scanned_rows)]
 
 
 async def all_patients(tx: Transaction, among: Searched) -> set[Written] | None:
-    """Return all patients in these messages, or None if they have more than ``UNREAD_MAX`` records."""
+    """Return all patients in these unread messages, or None if the messages have more than ``UNREAD_MAX`` records."""
     spans = json.dumps([*among.spans, *((seq, seq) for seq in among.seqs)])
-    if await tx.row("unread.beyond", spans=spans, most=UNREAD_MAX):
+    if await _has_more_records(tx, spans, limit=UNREAD_MAX):
         return None
     return {tuple(row) for row in await tx.rows("unread.persons", spans=spans)}
 
 
+async def _has_more_records(tx: Transaction, spans_json: str, *, limit: int) -> bool:
+    return await tx.row("unread.beyond", spans=spans_json, most=limit) is not None
+
+
 async def searched(tx: Transaction, *, looks: int = 3) -> Searched:
-    """Return which messages are unread. That stays enough for a whole request, even if the projection moves on."""
-    progress = await _progress(tx)
+    """Return the unread messages that a search must cover. The result stays valid even if the projection advances.
+
+    If there are too many, it covers only the oldest. The count is tried up to ``looks`` times if concurrent writes disturb it.
+    """
+    progress = await _load_progress(tx)
     if progress["late_seq"] is None and progress["unread_seq"] is None:
         return Searched(missing=progress["unkeyed_seq"])
-    first = min(filter(None, (progress["unkeyed_seq"], progress["late_seq"], progress["unread_seq"])))
-    seqs = await unprojected_patients.messages(tx, most=SEARCHED_MAX + 1)
-    late = {row["seq"] for row in await tx.rows("unread.late")} if progress["late_seq"] else set()
-    # The last span has no end, because on PostgreSQL a revision may give a record a newer message meanwhile.
-    spans = _without(seqs, [*((seq, seq) for seq in late), (progress["passed_seq"] + 1, sys.maxsize - 1)])
-    spans = await _with_gaps_apart(tx, spans, progress)
-    if len(seqs) <= SEARCHED_MAX and not await tx.row("unread.beyond", spans=json.dumps(spans), most=SEARCHED_MAX):
-        return Searched(seqs, spans, progress["unkeyed_seq"], first)
-    # On PostgreSQL a file may have been stored or read between these statements. Its records then counted as single ones.
-    if looks > 1 and (
-        (await _progress(tx))["passed_seq"] != progress["passed_seq"]
-        or await unprojected_patients.messages(tx, most=SEARCHED_MAX + 1) != seqs
-    ):
+    first_seq = min(filter(None, (progress["unkeyed_seq"], progress["late_seq"], progress["unread_seq"])))
+    indexed_seqs = await unprojected_patients.messages(tx, most=SEARCHED_MAX + 1)
+    late_seqs = {row["seq"] for row in await tx.rows("unread.late")} if progress["late_seq"] else set()
+    spans = [(seq, seq) for seq in late_seqs]
+    # The last span has no end, because on PostgreSQL a concurrent revision may give a record a newer sequence number.
+    spans.append((progress["passed_seq"] + 1, sys.maxsize - 1))
+    spans = _exclude_messages(indexed_seqs, spans)
+    spans = await _split_at_gaps(tx, spans, progress)
+    if len(indexed_seqs) <= SEARCHED_MAX and not await _has_more_records(tx, json.dumps(spans), limit=SEARCHED_MAX):
+        return Searched(indexed_seqs, spans, missing=progress["unkeyed_seq"], first=first_seq)
+    # On PostgreSQL, a file may have been stored or projected between these statements. Its records then counted as single ones.
+    if looks > 1 and await _has_changed(tx, progress, indexed_seqs):
         return await searched(tx, looks=looks - 1)
-    passed, upto, missing = await _first_records(tx, progress)
-    return Searched((), [(passed + 1, upto)], missing, first)
+    after_seq, last_seq, first_omitted_seq = await _find_oldest_unread_range(tx, progress)
+    return Searched((), [(after_seq + 1, last_seq)], missing=first_omitted_seq, first=first_seq)
 
 
-def _without(seqs: Sequence[int], spans: Sequence[tuple[int, int]]) -> list[tuple[int, int]]:
-    """Cut messages, which are in order, out of spans."""
-    return [
-        (before + 1, after - 1)
-        for first, last in spans
-        for before, after in pairwise([first - 1, *seqs[bisect(seqs, first - 1) : bisect(seqs, last)], last + 1])
-        if after - before > 1
-    ]
+async def _has_changed(tx: Transaction, progress: Row, indexed_seqs: list[int]) -> bool:
+    """Return whether the projection has advanced, or the temporary index has changed, since these were read."""
+    current_progress = await _load_progress(tx)
+    if current_progress["passed_seq"] != progress["passed_seq"]:
+        return True
+    return await unprojected_patients.messages(tx, most=SEARCHED_MAX + 1) != indexed_seqs
 
 
-async def _with_gaps_apart(tx: Transaction, spans: Sequence[tuple[int, int]], progress: Row) -> list[tuple[int, int]]:
-    """Give the numbers of unfinished messages their own spans, so that statements can skip a file while it is being stored."""
-    gaps = await tx.rows("unread.gaps", after=progress["passed_seq"])
-    starts = sorted({progress["newest_seq"] + 1, *(one for gap in gaps for one in (gap["first"], gap["last"] + 1))})
-    return [
-        (start, next_start - 1)
-        for first, last in spans
-        for start, next_start in pairwise([first, *starts[bisect(starts, first) : bisect(starts, last)], last + 1])
-    ]
+def _exclude_messages(seqs: Sequence[int], spans: Sequence[tuple[int, int]]) -> list[tuple[int, int]]:
+    """Cut sorted sequence numbers out of spans. For example, cutting 5 out of (1, 9) leaves (1, 4) and (6, 9)."""
+    remaining = []
+    for first, last in spans:
+        excluded = seqs[bisect(seqs, first - 1) : bisect(seqs, last)]
+        for before, after in pairwise([first - 1, *excluded, last + 1]):
+            if after - before > 1:
+                remaining.append((before + 1, after - 1))
+    return remaining
 
 
-async def _first_records(tx: Transaction, progress: Row) -> tuple[int, int, int | None]:
-    """Return the messages after which and up to which the first unread records came, and the first message that is left out."""
-    passed, upto = progress["passed_seq"], progress["newest_seq"]
-    missing = progress["unkeyed_seq"] or progress["late_seq"]
-    if beyond := await tx.row("stream.page_end", after=passed, upto=upto, most=UNREAD_MAX):
-        upto, missing = beyond["seq"] - 1, missing or beyond["seq"]
-    return passed, upto, missing
+async def _split_at_gaps(tx: Transaction, spans: Sequence[tuple[int, int]], progress: Row) -> list[tuple[int, int]]:
+    """Give each gap in the sequence numbers its own span.
+
+    A gap may belong to a file that another transaction is still storing. The statements skip a span without a visible message.
+    """
+    boundaries = {progress["newest_seq"] + 1}
+    for gap in await tx.rows("unread.gaps", after=progress["passed_seq"]):
+        boundaries.update((gap["first"], gap["last"] + 1))
+    starts = sorted(boundaries)
+    split_spans = []
+    for first, last in spans:
+        inner_starts = starts[bisect(starts, first) : bisect(starts, last)]
+        for start, next_start in pairwise([first, *inner_starts, last + 1]):
+            split_spans.append((start, next_start - 1))
+    return split_spans
 
 
-async def _progress(tx: Transaction) -> Row:
-    (progress,) = await tx.rows("fills.unread_messages")  # The migration makes the row.
+async def _find_oldest_unread_range(tx: Transaction, progress: Row) -> tuple[int, int, int | None]:
+    """Return the range of the oldest unread messages that have at most ``UNREAD_MAX`` records together.
+
+    The result is the sequence number before the range, the last one in it, and the first message that is left out, if any.
+    """
+    after_seq = progress["passed_seq"]
+    last_seq = progress["newest_seq"]
+    first_omitted_seq = progress["unkeyed_seq"] or progress["late_seq"]
+    if overflow := await tx.row("stream.page_end", after=after_seq, upto=last_seq, most=UNREAD_MAX):
+        last_seq = overflow["seq"] - 1
+        first_omitted_seq = first_omitted_seq or overflow["seq"]
+    return after_seq, last_seq, first_omitted_seq
+
+
+async def _load_progress(tx: Transaction) -> Row:
+    """Return a row of sequence numbers that say how far the projection has come. The last three may be None.
+
+    * ``passed_seq``: the last message that it has read.
+    * ``newest_seq``: the newest message.
+    * ``unread_seq``: the first later message that may have records.
+    * ``late_seq``: the first late message.
+    * ``unkeyed_seq``: the first message with records, as long as patient keys are being recomputed after an upgrade.
+    """
+    (progress,) = await tx.rows("fills.unread_messages")  # The migration creates the row.
     return progress

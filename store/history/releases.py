@@ -1,4 +1,7 @@
-"""Store who got which patient's fills, when and why (rules 104, 112)."""
+"""Log each release of a patient's fills: who received them, when and why (rules 104 and 112).
+
+A patient ID begins with the patient key, which is a hash of the name, birth date and sex.
+"""
 
 from __future__ import annotations
 
@@ -12,28 +15,36 @@ from store.contract import Row, Transaction, as_text
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Release:
-    """An answer with fills: to whom it went, for which request, and why. Texts that do not apply are empty."""
+    """A reply that contained fills: who received it, for which request, and why. Fields that do not apply are empty."""
 
     request_id: str
     account_id: str
     role: str
     on_behalf_of: str = ""
+    """The supervisor's account, if a delegate made the request."""
     case_number: str = ""
     reason: str = ""
 
 
 async def insert(tx: Transaction, release: Release, patient_ids: Iterable[str], *, now: datetime, seq: int) -> None:
-    """Store that these patients' fills were in the answer to a message."""
-    one = release
-    facts = as_text(now), one.request_id, one.account_id, one.on_behalf_of, one.role, one.case_number, one.reason
-    await tx.insert_all("releases.add", [(patient_id, seq, *facts) for patient_id in sorted(set(patient_ids))])
+    """Log that these patients' fills were in the reply to the message with the sequence number ``seq``."""
+    details = (
+        as_text(now),
+        release.request_id,
+        release.account_id,
+        release.on_behalf_of,
+        release.role,
+        release.case_number,
+        release.reason,
+    )
+    await tx.insert_all("releases.add", [(patient_id, seq, *details) for patient_id in sorted(set(patient_ids))])
 
 
 async def of_keys(tx: Transaction, keys: Collection[str], *, most: int) -> Sequence[Row]:
-    """Return who got the fills of patients with these keys, newest first."""
+    """Return the logged releases of the patients with these keys, newest first."""
     return await tx.rows("releases.of_keys", keys=json.dumps(sorted(keys)), most=most)
 
 
 async def patients(tx: Transaction, request_id: str) -> Sequence[str]:
-    """Return the patients whose fills were in the answers to a request."""
+    """Return the IDs of the patients whose fills were in the replies to a request."""
     return [row["patient_id"] for row in await tx.rows("releases.patients", request_id=request_id)]

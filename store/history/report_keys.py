@@ -1,4 +1,7 @@
-"""Find the stored reports of each key (rule 112)."""
+"""Find the stored patient reports that each encryption key protects (rule 112).
+
+An encrypted ``Copy`` of every report is kept as it was sent.
+"""
 
 from __future__ import annotations
 
@@ -14,7 +17,7 @@ _PAGE = 100
 
 
 async def reports(tx: Transaction) -> dict[str, int]:
-    """Return the number of stored reports by the id of their key."""
+    """Return the number of stored reports for each key ID."""
     return {row["key_id"]: int(row["number"]) for row in await tx.rows("key_uses.reports")}
 
 
@@ -30,7 +33,7 @@ async def oldest_reports(tx: Transaction, key_id: str, *, limit: int) -> list[Co
 
 async def every_report(tx: Transaction, *, kept_since: datetime) -> AsyncIterator[Copy]:
     """Yield the stored reports. Erased ones are left out if they are older than ``kept_since``."""
-    first = {"after": ("no", 0)}
-    async for page in paged(tx, "key_uses.every_report", page=_PAGE, after=first, kept_since=as_text(kept_since)):
+    sort_key = {"after": ("no", 0)}
+    async for page in paged(tx, "key_uses.every_report", page=_PAGE, after=sort_key, kept_since=as_text(kept_since)):
         for row in page:
             yield read(Copy, row)

@@ -1,4 +1,9 @@
-"""Store who asked for whose prescription history, and each answer as it was (rules 84, 109, 112 and 114)."""
+"""Store the requests for patient reports, and an encrypted copy of each reply (rules 84, 109, 112 and 114).
+
+A request searches for a patient, and may first be answered with a list of candidates to choose from. Fills are "released"
+when a reply contains them. An investigator's request waits for an administrator's approval, and the investigator then
+collects the report. ``seq`` is the sequence number of the message being handled.
+"""
 
 from __future__ import annotations
 
@@ -15,65 +20,79 @@ from store.paging import Key, paged
 
 
 class Look(NamedTuple):
-    """A user got a patient's fills, for the supervisor ``acts_for`` or for themselves."""
+    """One access to a patient's fills."""
 
     requester_id: str
     acts_for: str
+    """The supervisor's account if the requester is a delegate, and otherwise the requester's own."""
     patient_id: str
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Request:
-    """One request for a history. ``criteria``, ``animal`` and ``persons`` are JSON. Texts that do not apply are empty.
-
-    ``subject`` is the prescriber or pharmacy whose fills were asked for. Then there are no criteria.
-    ``identity_document`` has the kind and the SHA-256 of the document that a patient showed (rule 104).
-    """
+    """One request for a prescription history. Text fields that do not apply are empty."""
 
     request_id: str
     requester_id: str
     on_behalf_of: str = ""
+    """The supervisor's account, if a delegate made the request."""
     audience: str
+    """The kind of reader, which decides what the report shows."""
     state: str
     criteria: str = ""
+    """The patient's details that were searched for, as JSON."""
     animal: str = ""
+    """The animal that was searched for, as JSON."""
     subject: str = ""
+    """The prescriber or pharmacy whose fills were requested. Such a request has no criteria."""
     identity_document: str = ""
+    """The type and the SHA-256 hash of the document that a patient showed (rule 104)."""
     from_on: date
     to_on: date
     case_number: str = ""
     reason: str = ""
     persons: str = "[]"
+    """The candidates that were offered as a choice, as JSON."""
     patient_ids: tuple[str, ...] = ()
+    """The patients whose fills were released."""
     asked_at: datetime
     answered_at: datetime | None = None
     collect_until: date | None = None
+    """The last day on which an approved report can be collected."""
     no: int = 0
+    """The row number. It is 0 until the request is stored."""
     other_names: str = ""
-    """Further names of the patient that were searched for, as JSON."""
+    """Additional names of the patient that were searched for, as JSON."""
 
     @property
     def question(self) -> tuple[str, ...]:
-        """Return what makes this request another one than others with the same id."""
+        """Return the values that must be equal for a message with the same request ID to count as the same request."""
         return (
-            self.requester_id, self.on_behalf_of, self.audience, self.case_number, self.criteria, self.subject, self.animal,
+            self.requester_id,
+            self.on_behalf_of,
+            self.audience,
+            self.case_number,
+            self.criteria,
+            self.subject,
+            self.animal,
             self.other_names,
-        )  # fmt: skip
+        )
 
     @property
     def looks(self) -> Sequence[Look]:
-        """Return one look for each patient whose fills were released."""
-        return [Look(self.requester_id, self.on_behalf_of or self.requester_id, one) for one in self.patient_ids]
+        """Return one access for each patient whose fills were released."""
+        acts_for = self.on_behalf_of or self.requester_id
+        return [Look(self.requester_id, acts_for, patient_id) for patient_id in self.patient_ids]
 
     @property
     def record(self) -> str:
-        """Return whose fills were released, for the audit trail. Without a release it is the request."""
+        """Return whose fills were released, for the audit trail. If none were, return the request ID."""
         return self.subject or " ".join(self.patient_ids) or self.request_id
 
 
 @dataclass(frozen=True, slots=True)
 class Copy:
-    """An answer as it was sent, packed and encrypted with the key ``key_id``."""
+    """A reply as it was sent, compressed and encrypted with the key ``key_id``."""
 
     request_id: str
     made_at: datetime
@@ -83,7 +102,7 @@ class Copy:
 
 
 async def insert(tx: Transaction, request: Request, *, seq: int) -> Request | None:
-    """Store a request and return it with its number. Return None if its id was used before."""
+    """Store a request and return it with its row number. Return None if its ID was used before."""
     if not await run_with(tx, "history.insert", request, patient_ids=json.dumps(request.patient_ids), seq=seq):
         return None
     if request.other_names:
@@ -92,7 +111,7 @@ async def insert(tx: Transaction, request: Request, *, seq: int) -> Request | No
 
 
 async def get(tx: Transaction, request_id: str) -> Request | None:
-    """Return a request, or None. Other transactions cannot use it until this one ends."""
+    """Return a request, or None. The request stays locked until this transaction ends."""
     row = await tx.row("history.one", request_id=request_id)
     return None if row is None else request_from_row(row)
 
@@ -105,11 +124,15 @@ def request_from_row(row: Row) -> Request:
 async def settle(
     tx: Transaction, request_id: str, state: str, *, persons: str = "", patient_ids: Sequence[str] = (), now: datetime
 ) -> None:
-    """Store the outcome of a request: the list that was shown, or whose fills were released."""
+    """Store the outcome of a request: the candidates that were offered (``persons``, as JSON), or the released patients."""
     await tx.run(
-        "history.settle", request_id=request_id, state=state, persons=persons, patient_ids=json.dumps(patient_ids),
+        "history.settle",
+        request_id=request_id,
+        state=state,
+        persons=persons,
+        patient_ids=json.dumps(patient_ids),
         answered_at=as_text(now),
-    )  # fmt: skip
+    )
 
 
 async def decide(
@@ -124,12 +147,15 @@ async def decide(
     now: datetime,
 ) -> None:
     """Store an administrator's decision on an investigator's request, and the period of the report."""
-    more = {"state": state, "decided_by": by, "decided_at": now, "reason": reason, "collect_until": collect_until}
-    await run_with(tx, "history.decide", period, request_id=request_id, **more)
+    columns = {"state": state, "decided_by": by, "decided_at": now, "reason": reason, "collect_until": collect_until}
+    await run_with(tx, "history.decide", period, request_id=request_id, **columns)
 
 
 async def listed(tx: Transaction, account_id: str, *, before: int, most: int) -> Sequence[Request]:
-    """Return the requests by a user and by delegates for this user, newest first. An empty account selects all."""
+    """Return a page of the requests by a user and by that user's delegates, newest first.
+
+    An empty ``account_id`` selects everybody's. ``before`` is the last row number of the previous page.
+    """
     query = "history.of_user" if account_id else "history.of_all"
     rows = await tx.rows(query, account_id=account_id, before=before, most=most)
     return [request_from_row(row) for row in rows]
@@ -142,11 +168,11 @@ async def waiting(tx: Transaction, *, page: int = 1000) -> AsyncIterator[Sequenc
 
 
 async def looks(tx: Transaction, *, since: datetime, page: int = 1000) -> AsyncIterator[Sequence[Look]]:
-    """Yield who got which patients' fills since a moment, page by page. Only those who treat patients are here."""
-    first = await tx.row("history.first_since", since=as_text(since))
-    if first is None:
+    """Yield the accesses to patients' fills since a time, page by page. Only users who treat patients are included."""
+    first_request = await tx.row("history.first_since", since=as_text(since))
+    if first_request is None:
         return
-    async for rows in paged(tx, "history.looks", page=page, after={"after": ("no", first["no"] - 1)}):
+    async for rows in paged(tx, "history.looks", page=page, after={"after": ("no", first_request["no"] - 1)}):
         yield [
             Look(row["requester_id"], row["on_behalf_of"] or row["requester_id"], patient_id)
             for row in rows
@@ -155,27 +181,27 @@ async def looks(tx: Transaction, *, since: datetime, page: int = 1000) -> AsyncI
 
 
 async def uncollected(tx: Transaction, *, today: date, page: int = 1000) -> AsyncIterator[Sequence[int]]:
-    """Yield the numbers of approved requests whose last day has passed, page by page."""
+    """Yield the row numbers of the approved requests that were not collected in time, page by page."""
     async for rows in paged(tx, "history.uncollected", page=page, after={"after": ("no", 0)}, today=today.isoformat()):
         yield [row["no"] for row in rows]
 
 
 async def expire_one(tx: Transaction, no: int, *, today: date) -> None:
-    """End a request if it is still approved and its last day has passed."""
+    """Expire the request with this row number, if it is still approved and its last day has passed."""
     await tx.run("history.expire_one", no=no, today=today.isoformat())
 
 
 async def pages_between(
     tx: Transaction, from_at: datetime, to_at: datetime, *, page: int = 500
 ) -> AsyncIterator[Sequence[Request]]:
-    """Yield the requests that were made between two moments, oldest first, page by page."""
+    """Yield the requests that were made in a period, oldest first, page by page."""
     after: Key = {"from_at": ("asked_at", as_text(from_at)), "after": ("no", 0)}
     async for rows in paged(tx, "history.page_between", page=page, after=after, to_at=as_text(to_at)):
         yield [request_from_row(row) for row in rows]
 
 
 async def count_since(tx: Transaction, since: datetime, *, limit: int) -> int:
-    """Return how many requests were made since a moment. Counting stops at the limit."""
+    """Return how many requests were made since a time. Counting stops at the limit."""
     return await count_with(tx, "history.count_since", since=since, most=limit)
 
 
@@ -187,15 +213,15 @@ async def searches_since(tx: Transaction, requester_id: str, *, now: datetime, m
 
 
 async def keep_copy(tx: Transaction, copy: Copy, *, seq: int) -> None:
-    """Store an answer as it was sent."""
+    """Store the encrypted copy of a reply."""
     await run_with(tx, "history.keep_copy", copy, seq=seq)
 
 
 async def copies(tx: Transaction, request_id: str) -> Sequence[Copy]:
-    """Return the answers to a request, oldest first."""
+    """Return the copies of the replies to a request, oldest first."""
     return [read(Copy, row) for row in await tx.rows("history.copies", request_id=request_id)]
 
 
 async def copy_of_message(tx: Transaction, seq: int) -> Copy | None:
-    """Return the answer to a message, or None."""
+    """Return the copy of the reply to a message, or None."""
     return await read_one(tx, Copy, "history.copy_of_message", seq=seq)

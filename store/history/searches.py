@@ -1,4 +1,8 @@
-"""Find everything that a user asked about patients, or that users asked about a patient (rule 124)."""
+"""Read the search history for audits: what one user asked about patients, or who asked about one patient (rule 124).
+
+The history is combined from several logs: requests for patient reports, releases of fills, refusals, other queries about a
+patient, and audits themselves. A patient key is a hash of the name, birth date and sex.
+"""
 
 from __future__ import annotations
 
@@ -17,36 +21,43 @@ AuditAct = Literal["user_audit", "patient_audit", "reopened"]
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Search:
-    """What one message asked or got. Fields are as in ``Request``, and empty if they do not apply.
-
-    A refusal has its code in ``state``. ``patient_id`` is the patient of a query, or the one by whom the row was found.
-    """
+    """One entry of the search history: what one message asked for or received. Fields that do not apply are empty."""
 
     asked_at: datetime
     seq: int
+    """The sequence number of the message."""
     act: Literal["request", "released", "refused", "query"] | AuditAct
+    """The kind of entry."""
     requester_id: str
     on_behalf_of: str = ""
+    """The supervisor's account, if a delegate asked."""
     state: str = ""
+    """The state of the request, or the error code of a refusal."""
     audience: str = ""
+    """The kind of reader, which decides what the report shows."""
     criteria: str = ""
+    """The patient's details that were searched for, as JSON. ``other_names`` and ``animal`` add to them."""
     other_names: str = ""
     animal: str = ""
     subject: str = ""
+    """The prescriber, pharmacy or user that was asked about, if it was not a patient."""
     case_number: str = ""
     reason: str = ""
     persons: str = "[]"
+    """The candidates that were offered as a choice, as JSON."""
     patient_ids: tuple[str, ...] = ()
+    """The patients whose fills were released."""
     patient_id: str = ""
+    """The patient of a query, or the patient by whom this entry was found."""
 
     @property
     def place(self) -> tuple[datetime, int]:
-        """Return what orders searches by time."""
+        """Return the key that sorts entries by time."""
         return self.asked_at, self.seq
 
 
 class Span(NamedTuple):
-    """The time from ``from_at`` to ``to_at``. Of that last moment, it has only the messages before ``before_seq``."""
+    """The period from ``from_at`` to ``to_at``. At exactly ``to_at``, it includes only the messages before ``before_seq``."""
 
     from_at: datetime
     to_at: datetime
@@ -54,7 +65,7 @@ class Span(NamedTuple):
 
 
 async def by_user(tx: Transaction, account_id: str, span: Span, *, limit: int) -> list[Search]:
-    """Return the newest searches of each sort by a user and by delegates for this user, up to ``limit`` of each."""
+    """Return the newest entries by a user and by that user's delegates, up to ``limit`` from each log."""
     statements = (
         "searches.requests_by",
         "searches.releases_by",
@@ -62,28 +73,32 @@ async def by_user(tx: Transaction, account_id: str, span: Span, *, limit: int) -
         "searches.queries_by",
         "searches.audits_by",
     )
-    return await _read(tx, statements, span, account_id=account_id, most=limit)
+    return await _run_queries(tx, statements, span, account_id=account_id, most=limit)
 
 
 async def by_key(tx: Transaction, key: str, span: Span) -> list[Search]:
-    """Return the searches that got or offered a patient with this key."""
-    return await _read(tx, ("searches.releases_of", "searches.offers_of", "searches.queries_of"), span, key=key)
+    """Return the entries in which a patient with this key was released, offered as a choice, or queried."""
+    return await _run_queries(tx, ("searches.releases_of", "searches.offers_of", "searches.queries_of"), span, key=key)
 
 
 async def by_birth_date(tx: Transaction, born_on: str, span: Span) -> list[Search]:
     """Return the searches in which a user typed this birth date."""
-    return await _read(tx, ("searches.requests_born_on", "searches.audits_born_on"), span, born_on=born_on)
+    return await _run_queries(tx, ("searches.requests_born_on", "searches.audits_born_on"), span, born_on=born_on)
 
 
-async def _read(tx: Transaction, statements: Iterable[str], span: Span, **values: object) -> list[Search]:
-    found: list[Search] = []
-    for name in statements:
-        found += map(_search, await tx.rows(name, **values_of(name, span, **values)))
-    return [search for search in found if search.place < (span.to_at, span.before_seq)]
+async def _run_queries(tx: Transaction, statements: Iterable[str], span: Span, **values: object) -> list[Search]:
+    """Run each query for the period, and return all entries."""
+    searches: list[Search] = []
+    for statement in statements:
+        rows = await tx.rows(statement, **values_of(statement, span, **values))
+        searches += map(_read_search, rows)
+    return [search for search in searches if search.place < (span.to_at, span.before_seq)]
 
 
-def _search(row: Row) -> Search:
-    columns = {name: value for name, value in dict(cast("Mapping[str, Any]", row)).items() if value is not None}
+def _read_search(row: Row) -> Search:
+    # Each query returns only some of the fields. The others, and those that are NULL, keep their defaults.
+    all_columns = dict(cast("Mapping[str, Any]", row))
+    columns = {name: value for name, value in all_columns.items() if value is not None}
     columns["asked_at"] = as_moment(row["asked_at"])
     columns["patient_ids"] = tuple(json.loads(columns.get("patient_ids", "[]")))
     return Search(**columns)
@@ -100,7 +115,7 @@ async def note_audit(
     now: datetime,
     seq: int,
 ) -> None:
-    """Store that a user read earlier searches, and why."""
+    """Log that a user audited the searches of a user (``subject``) or about a patient, and why."""
     await run_with(
         tx,
         "searches.note_audit",

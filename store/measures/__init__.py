@@ -1,1 +1,1 @@
-"""What the quarter's figures read and keep."""
+"""The data from which the quarterly statistics are calculated, and the published results."""

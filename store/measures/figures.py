@@ -1,4 +1,4 @@
-"""Keep the published figures of quarters, and note whose e-mails are sent (rule 128)."""
+"""Store the published statistics of each quarter, and track whether their emails have been queued (rule 128)."""
 
 from __future__ import annotations
 
@@ -24,23 +24,23 @@ class Recipient:
 
 
 async def keep(tx: Transaction, published: ListedQuarter) -> None:
-    """Store a quarter's figures in place of earlier ones."""
+    """Store a quarter's statistics, replacing any earlier ones."""
     await tx.run("figures.keep", quarter=published.quarter, published=published.model_dump_json())
 
 
 async def kept(tx: Transaction, quarter: str) -> ListedQuarter:
-    """Return a quarter's figures. It has only its name if none are stored."""
+    """Return a quarter's statistics. If none are stored, the result has only the quarter's name."""
     row = await tx.row("figures.kept", quarter=quarter)
     return ListedQuarter(quarter=quarter) if row is None else ListedQuarter.model_validate_json(row["published"])
 
 
 async def finish_mailing(tx: Transaction, quarter: str, today: date) -> None:
-    """Note that all e-mails about a quarter are in the outbox."""
+    """Record that all emails about a quarter are in the outbox."""
     await tx.run("figures.finish_mailing", quarter=quarter, finished_on=today.isoformat())
 
 
 async def is_mailed(tx: Transaction, quarter: str) -> bool:
-    """Tell whether all e-mails about a quarter are in the outbox."""
+    """Return whether all emails about a quarter are in the outbox."""
     return await tx.row("figures.mailing", quarter=quarter) is not None
 
 

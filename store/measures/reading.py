@@ -1,4 +1,8 @@
-"""Read the records of a quarter in the order of patients. Each page can have a transaction of its own."""
+"""Read the dispensation records for the quarterly statistics, in the order of their patient keys.
+
+A patient key is a hexadecimal hash of the name, birth date and sex. The projection is the background job that lists records
+by month and patient key. Each page can be read in a transaction of its own.
+"""
 
 from __future__ import annotations
 
@@ -13,49 +17,55 @@ from store.reviews import reviews
 from store.reviews.treatments import PatientRecord
 
 END: Final = "g"
-"""Sorts behind every patient key."""
+"""This sorts after every patient key, because keys are hexadecimal."""
 _RECORD_COLUMNS: Final = len(PatientRecord._fields)
 
 
 class Window(NamedTuple):
-    """The days of a quarter, and for each month the least days' supply of a fill that may count for it.
-
-    Fills without a days' supply and prescriptions written in the quarter are read in every month.
-    """
+    """The first and last day of a quarter, and the months whose fills can count for it."""
 
     first_on: date
     last_on: date
     days_by_month: Mapping[int, int]
+    """For each month (such as 202612), the shortest days' supply with which a fill can count for the quarter.
+
+    Fills without a days' supply, and prescriptions written in the quarter, are read in every month.
+    """
 
 
 class Stored(NamedTuple):
-    """A record under its patient, with the columns that only the record as it was sent has."""
+    """A record of the projection, with the columns that only the submitted record has."""
 
     record: PatientRecord
     species: str
     payment_type: str
     marks: str
+    """The flags that the program has set on the record, such as ``late`` or ``imported``."""
     original: str
+    """The record's text as the pharmacy sent it."""
 
 
 class Account(NamedTuple):
-    """An open account. ``approved_name`` is the last name on its form, which the user cannot change."""
+    """An open account."""
 
     no: int
+    """The row number."""
     account_id: str
     name: str
     approved_name: str
+    """The last name on the registration form, which the user cannot change."""
     numbers: tuple[str, ...]
+    """The DEA numbers and the NPI that identify the user in records."""
 
 
 async def page_end(tx: Transaction, window: Window, first: str, *, limit: int) -> str:
-    """Return the patient key before which a page ends, so that it has about ``limit`` records of the fullest month."""
+    """Return the patient key before which the page from ``first`` ends: about ``limit`` records of the fullest month."""
     (row,) = await tx.rows("measures.page_end", first=first, limit=limit, months=json.dumps(window.days_by_month))
     return str(row["patient_key"] or END)
 
 
 async def records(tx: Transaction, window: Window, ranges: Mapping[str, str]) -> list[Stored]:
-    """Return the active records in ranges of patient keys: from each first key to before its end."""
+    """Return the active records in ranges of patient keys. ``ranges`` maps each first key to the exclusive end."""
     rows = await tx.rows(
         "measures.records",
         ranges=json.dumps(ranges),
@@ -63,29 +73,33 @@ async def records(tx: Transaction, window: Window, ranges: Mapping[str, str]) ->
         first_on=window.first_on.isoformat(),
         last_on=window.last_on.isoformat(),
     )
+    # Each row has the fields of a ``PatientRecord``, and then the remaining fields of ``Stored``.
     return [Stored(PatientRecord._make(row[:_RECORD_COLUMNS]), *row[_RECORD_COLUMNS:]) for row in rows]
 
 
 async def has_unread(tx: Transaction, *, passed_seq: int, from_on: date, last_on: date) -> bool:
-    """Tell whether the projection has yet to read a record that was filled since one day, and written by another."""
+    """Return whether a message after ``passed_seq`` has a record filled since ``from_on`` and written by ``last_on``."""
     days = {"from_on": from_on.isoformat(), "last_on": last_on.isoformat()}
     return await tx.row("measures.unread", passed_seq=passed_seq, **days) is not None
 
 
 async def is_rebuilding(tx: Transaction) -> bool:
-    """Tell whether records are read again from the start, or get new patient keys after an upgrade."""
+    """Return whether the projection is being rebuilt, or patient keys are being recomputed after an upgrade."""
     return await tx.row("measures.rebuilding") is not None
 
 
 async def accounts(tx: Transaction, *, after: int, limit: int) -> list[Account]:
-    """Return the next open accounts, with the numbers that identify them in records."""
-    return [
-        Account(
-            row["no"],
-            row["account_id"],
-            full_name(row),
-            row["approved_name"],
-            tuple(await reviews.numbers_of(tx, row["account_id"])),
+    """Return the next open accounts after the row number ``after``."""
+    page = []
+    for row in await tx.rows("measures.accounts", after=after, limit=limit):
+        numbers = await reviews.numbers_of(tx, row["account_id"])
+        page.append(
+            Account(
+                no=row["no"],
+                account_id=row["account_id"],
+                name=full_name(row),
+                approved_name=row["approved_name"],
+                numbers=tuple(numbers),
+            )
         )
-        for row in await tx.rows("measures.accounts", after=after, limit=limit)
-    ]
+    return page

@@ -1,6 +1,12 @@
 """Decide which clinical alerts are news to a prescriber, given what that prescriber was already notified of (rule 29).
 
-A late, revised or voided record can move the day of an alert, so alerts are compared by their periods and not by their days.
+A clinical alert is raised when a patient's fills reach a threshold, such as a high daily opioid dose in morphine milligram
+equivalents (MME). Alerts are recalculated whenever the patient's records change. A ``Risk`` is an alert as just calculated,
+and a ``Notice`` is the stored state of its notification.
+
+A late, revised or voided record can move the day of an alert, so alerts are compared by their periods and not by their
+days. For example, a late record moves an alert from March 10 to March 8. The new alert inherits the old one's state, and so
+causes no second email. Two periods count as one if only a short gap lies between them.
 """
 
 from __future__ import annotations
@@ -21,7 +27,7 @@ class Risk:
     """What one alert tells one prescriber, according to the current records."""
 
     persons: frozenset[str]
-    """The persons whose fills were counted. Namesakes share a patient id, but not their alerts."""
+    """The people whose fills were counted. Namesakes can share a patient ID, but they do not share alerts."""
     first_on: date
     """The first day on which the threshold was reached, before any short gaps."""
     last_on: date
@@ -35,7 +41,7 @@ class Risk:
     is_certain: bool = True
     """Whether the alert needs neither a probable patient match nor a questionable fill."""
     predates_upgrade: bool = False
-    """Whether no new fill counted on the day on which the alert was raised."""
+    """Whether the alert was raised only by fills that were imported, or received before the last software upgrade."""
     window_days: int = 90
     """For how many days after ``continued_on`` the alert is listed and can be emailed."""
 
@@ -93,8 +99,9 @@ def decide_notices(stored: Collection[StoredAlert], risks: Mapping[date, Risk], 
 
     The latest alert is decided first. So if an alert and its rise are found together, the email counts only the rise.
     """
-    previous = [_complete_released_alert(alert, risks) for alert in stored]
+    previous = [_complete_legacy_alert(alert, risks) for alert in stored]
     previous.sort(key=lambda alert: alert.notice.noticed_on)
+    # No alert is raised on the days of these any more, so each can pass its state on to one alert of another day.
     moved = [alert for alert in previous if alert.raised_on not in risks]
     notices = {}
     for raised_on, risk in sorted(risks.items(), reverse=True):
@@ -104,10 +111,11 @@ def decide_notices(stored: Collection[StoredAlert], risks: Mapping[date, Risk], 
         if predecessor is not None:
             notice = predecessor.notice
             moved = [alert for alert in moved if alert is not predecessor]
-        elif covering:
+        elif covering:  # Another alert's email already says it all.
             notice = covering[0].notice._replace(is_quiet=1)
         else:
-            notice = _decide_unannounced(risk, same_day[0].notice if same_day else None, today)
+            stored_notice = same_day[0].notice if same_day else None
+            notice = _decide_unannounced(risk, stored_notice, today)
         notices[raised_on] = notice._replace(
             continued_on=risk.continued_on.isoformat(),
             last_on=risk.last_on.isoformat(),
@@ -143,18 +151,18 @@ def _is_email_due(notice: Notice, window_days: int, today: date) -> bool:
 
 def _decide_unannounced(risk: Risk, notice: Notice | None, today: date) -> Notice:
     """Return the state of an alert that the prescriber does not know of. It is emailed if a new fill counts toward it."""
-    fresh = Notice(today.isoformat(), notified_mme_tenths=risk.mme_tenths, was_certain=int(risk.is_certain))
+    new_notice = Notice(today.isoformat(), notified_mme_tenths=risk.mme_tenths, was_certain=int(risk.is_certain))
     if risk.new_fill_on is None:
-        return notice or fresh._replace(is_quiet=1)
+        return notice or new_notice._replace(is_quiet=1)
     if notice is None or notice.is_quiet:
-        return fresh
+        return new_notice
     if is_news(risk, notified_mme_tenths=notice.notified_mme_tenths, was_certain=bool(notice.was_certain)):
-        return fresh
-    # The email was never sent, usually because the prescriber had no account. Each further fill is another occasion.
-    return fresh if risk.new_fill_on.isoformat() > notice.continued_on else notice
+        return new_notice
+    # The email was never sent, usually because the prescriber had no account. Each additional fill triggers another try.
+    return new_notice if risk.new_fill_on.isoformat() > notice.continued_on else notice
 
 
-def _complete_released_alert(alert: StoredAlert, risks: Mapping[date, Risk]) -> StoredAlert:
+def _complete_legacy_alert(alert: StoredAlert, risks: Mapping[date, Risk]) -> StoredAlert:
     """Fill in what an earlier release did not store. Its email counts for every dose from before the upgrade."""
     raised_on, notice = alert
     if notice.last_on:

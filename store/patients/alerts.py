@@ -1,4 +1,12 @@
-"""Store alerts of users about patients (rule 28), and clinical alerts that the records cause (rule 29)."""
+"""Store the alerts that users post about patients (rule 28), and the clinical alerts that the records cause (rule 29).
+
+A clinical alert is also called a crossing, because the patient's fills crossed a threshold, such as a high daily opioid
+dose. Its ``Notice`` is the stored state of the email to the prescriber. A series is all clinical alerts of one patient,
+rule and prescriber.
+
+A patient key is a hash of the patient's identifying details. If two people share a key, ``part`` is the suffix that says
+which of them is meant.
+"""
 
 from __future__ import annotations
 
@@ -20,12 +28,12 @@ from store.patients import patients
 from store.patients.alert_notices import Notice, Risk, StoredAlert, decide_notices
 from store.reviews import additional_dea_numbers
 
-_Series = tuple[str, str, str]  # patient, rule and prescriber
+_Series = tuple[str, str, str]  # The patient ID, the rule and the prescriber.
 
 
 @dataclass(frozen=True, slots=True)
 class PostedAlert:
-    """An alert without its text."""
+    """An alert that a user has posted, without its text."""
 
     alert_id: str
     author_id: str
@@ -48,7 +56,8 @@ class Basis(NamedTuple):
     Args:
         is_doubtful: It holds only if records that are probably one person's are counted together.
         fills: ``earlier`` if only fills from before the upgrade count, and ``continued`` if a later fill has joined them.
-        has_doubted_fill: It holds only if an impossible days' supply is a month, or if two records of one number are two fills.
+        has_doubted_fill: It holds only if an implausible days' supply means a month, or if two records with one prescription
+            number are two fills.
         risk: The period and the dose of the alert. Without it, the alert concerns only the day on which it is raised.
     """
 
@@ -66,19 +75,21 @@ class CrossingCount:
     noticed_on: date
     alerts: int
     doubtful: int = 0
+    """How many of them depend on a probable patient match."""
     with_doubted_fill: int = 0
+    """How many of them depend on a questionable fill."""
 
 
 async def post(
     tx: Transaction, message: PatientAlertPosted, *, patient_key: str, part: str, now: datetime, seq: int
 ) -> bool:
     """Store an alert with its author. Return False if it exists already."""
-    more = {"patient_key": patient_key, "part": part, "author_id": message.author, "posted_at": now, "seq": seq}
-    return await run_with(tx, "alerts.post", message, **more) == 1
+    columns = {"patient_key": patient_key, "part": part, "author_id": message.author, "posted_at": now, "seq": seq}
+    return await run_with(tx, "alerts.post", message, **columns) == 1
 
 
 async def get(tx: Transaction, alert_id: str) -> PostedAlert | None:
-    """Return an alert, or None."""
+    """Return a posted alert, or None."""
     return await read_one(tx, PostedAlert, "alerts.one", alert_id=alert_id)
 
 
@@ -88,30 +99,31 @@ async def withdraw(tx: Transaction, alert_id: str, *, by: str, now: datetime) ->
 
 
 async def listed(tx: Transaction, *, state: str, before: int, most: int) -> Sequence[Row]:
-    """Return alerts in a state without patient and text, newest first. An empty state selects all."""
+    """Return a page of posted alerts without patient and text, newest first. An empty ``state`` selects all."""
     return await tx.rows("alerts.listed", state=state, before=before, most=most)
 
 
 async def reveal(
     tx: Transaction, alert_id: str, *, operator: Operator, why: str, now: datetime
 ) -> tuple[Row, str] | None:
-    """Return an alert with its text, and the patient's present id. Return None if there is no such alert.
+    """Return an alert with its text, and the patient's current ID. Return None if there is no such alert.
 
-    The audit trail notes that the operator saw it (rule 60).
+    The audit trail records that the operator saw it (rule 60).
     """
     row = await tx.row("alerts.whole", alert_id=alert_id)
     if row is None:
         return None
     await record_act(tx, "alert revealed", f"alert {alert_id}", operator=operator, why=why, now=now)
-    return row, (await patients.resolve(tx, row["patient_key"], row["part"]))[1]
+    _is_shared, patient_id = await patients.resolve(tx, row["patient_key"], row["part"])
+    return row, patient_id
 
 
 async def posted(
     tx: Transaction, *, from_at: datetime, to_at: datetime, page: int = 1000
 ) -> AsyncIterator[Sequence[PostedAlert]]:
-    """Yield the alerts that were posted between two moments and are not withdrawn, page by page."""
-    span = {"from_at": as_text(from_at), "to_at": as_text(to_at)}
-    async for rows in paged(tx, "alerts.posted", page=page, after={"after": ("no", 0)}, **span):
+    """Yield the alerts that were posted in a period and are not withdrawn, page by page."""
+    period = {"from_at": as_text(from_at), "to_at": as_text(to_at)}
+    async for rows in paged(tx, "alerts.posted", page=page, after={"after": ("no", 0)}, **period):
         yield [read(PostedAlert, row) for row in rows]
 
 
@@ -121,17 +133,22 @@ async def of_keys(tx: Transaction, keys: Collection[str]) -> Sequence[Row]:
 
 
 async def earlier_seq(tx: Transaction) -> int:
-    """Return the last message whose records were judged by the rules of an earlier release; 0 in a new store."""
+    """Return the sequence number of the last message whose records an earlier release evaluated; 0 in a new database."""
     (row,) = await tx.rows("alerts.earlier_seq")  # The migration makes the row.
     return int(row["passed_seq"])
 
 
 async def find_ongoing(tx: Transaction, since: Mapping[str, str]) -> set[str]:
-    """Return the patients who have a clinical alert that a change on their day in ``since``, or later, could continue."""
+    """Return the patients who have a clinical alert that a change of their records could continue.
+
+    ``since`` maps each patient ID to the first day that changed. An empty day means that everything may have changed.
+    """
     ongoing = set()
-    for crossing, notice in (await _load_notices(tx, since)).items():
-        day = since[crossing.patient_id]
-        if not (day and notice.last_on) or is_short_gap(date.fromisoformat(notice.last_on), date.fromisoformat(day)):
+    stored = await _load_notices(tx, since)
+    for crossing, notice in stored.items():
+        changed_on = since[crossing.patient_id]
+        are_days_known = changed_on and notice.last_on
+        if not are_days_known or is_short_gap(date.fromisoformat(notice.last_on), date.fromisoformat(changed_on)):
             ongoing.add(crossing.patient_id)
     return ongoing
 
@@ -144,43 +161,49 @@ async def replace_crossings(
     noticed_on: date,
     bases: Mapping[Crossing, Basis] = MappingProxyType({}),
 ) -> None:
-    """Replace the clinical alerts of patients. ``since`` names the first day for each patient.
+    """Replace each patient's clinical alerts from the day in ``since`` on. ``bases`` has the evidence for each new alert.
 
-    An alert that is no news to its prescriber keeps the day on which it was found, so it is not emailed again.
+    ``noticed_on`` is today. An alert that is not news to its prescriber keeps the day on which it was first found, so it is
+    not emailed again.
     """
     stored = await _load_notices(tx, since)
-    before = {
+    old_notices = {
         crossing: notice for crossing, notice in stored.items() if crossing.raised_on >= since[crossing.patient_id]
     }
-    risks: dict[_Series, dict[date, Risk]] = defaultdict(dict)
+    risks_by_series: dict[_Series, dict[date, Risk]] = defaultdict(dict)
     for crossing in crossings:
         raised_on = date.fromisoformat(crossing.raised_on)
         basis = bases.get(crossing, Basis())
-        risks[_series(crossing)][raised_on] = basis.risk or _single_day_risk(raised_on, basis)
-    previous = await _group_by_current_series(tx, before, risks.keys())
-    after = {}
-    for series, series_risks in risks.items():
+        risks_by_series[_get_series(crossing)][raised_on] = basis.risk or _build_single_day_risk(raised_on, basis)
+    old_alerts_by_series = await _group_by_current_series(tx, old_notices, risks_by_series.keys())
+
+    new_notices = {}
+    for series, risks in risks_by_series.items():
         patient_id, rule, prescriber = series
-        for raised_on, notice in decide_notices(previous.get(series, ()), series_risks, noticed_on).items():
+        notices_by_day = decide_notices(old_alerts_by_series.get(series, ()), risks, noticed_on)
+        for raised_on, notice in notices_by_day.items():
             crossing = Crossing(patient_id, rule, raised_on.isoformat(), prescriber)
             basis = bases.get(crossing, Basis())
-            after[crossing] = notice._replace(
+            new_notices[crossing] = notice._replace(
                 is_doubtful=int(basis.is_doubtful), has_doubted_fill=int(basis.has_doubted_fill)
             )
-    for crossing in sorted(before.keys() - after.keys()):
+
+    for crossing in sorted(old_notices.keys() - new_notices.keys()):
         await tx.run("alerts.drop_clinical", **crossing._asdict())
-    changed = sorted(after.items() - before.items())
+    changed = sorted(new_notices.items() - old_notices.items())
     await tx.insert_all("alerts.put_clinical", [(*crossing, *notice) for crossing, notice in changed])
 
 
 async def _load_notices(tx: Transaction, patient_ids: Collection[str]) -> dict[Crossing, Notice]:
+    """Return all stored clinical alerts of these patients, each with the state of its notification."""
     rows = await tx.rows("alerts.clinical_of", patients=json.dumps(sorted(patient_ids)))
-    return {Crossing._make(row[:4]): Notice._make(row[4:]) for row in rows}
+    key_length = len(Crossing._fields)  # Each row has the fields of a ``Crossing``, and then those of a ``Notice``.
+    return {Crossing._make(row[:key_length]): Notice._make(row[key_length:]) for row in rows}
 
 
-def _single_day_risk(raised_on: date, basis: Basis) -> Risk:
+def _build_single_day_risk(raised_on: date, basis: Basis) -> Risk:
     return Risk(
-        persons=frozenset({raised_on.isoformat()}),  # so that it shares nothing with the alerts of other days
+        persons=frozenset({raised_on.isoformat()}),  # A dummy person keeps it apart from the alerts of other days.
         first_on=raised_on,
         last_on=raised_on,
         continued_on=raised_on,
@@ -194,27 +217,27 @@ async def _group_by_current_series(
 ) -> dict[_Series, list[StoredAlert]]:
     """Return the stored alerts under the patient and the prescriber that they belong to now.
 
-    So neither a merge of patients nor an additional DEA number makes an alert new.
+    That way, neither a merge of patients nor an additional DEA number makes an old alert look new.
     """
-    vanished = [crossing for crossing in stored if _series(crossing) not in current]
+    vanished = [crossing for crossing in stored if _get_series(crossing) not in current]
     main_numbers = await additional_dea_numbers.counted_as(tx, {crossing.prescriber for crossing in vanished})
-    alerted = {(rule, prescriber) for _, rule, prescriber in current}
+    alerted_prescribers = {(rule, prescriber) for _, rule, prescriber in current}
     grouped: dict[_Series, list[StoredAlert]] = defaultdict(list)
     for crossing, notice in stored.items():
-        patient_id, rule, prescriber = _series(crossing)
+        patient_id, rule, prescriber = _get_series(crossing)
         prescriber = main_numbers.get(prescriber, prescriber)
-        if (patient_id, rule, prescriber) not in current and (rule, prescriber) in alerted:
-            patient_id = await patients.patient_of(tx, patient_id)
+        if (patient_id, rule, prescriber) not in current and (rule, prescriber) in alerted_prescribers:
+            patient_id = await patients.patient_of(tx, patient_id)  # The patient may have been merged into another.
         grouped[patient_id, rule, prescriber].append(StoredAlert(date.fromisoformat(crossing.raised_on), notice))
     return grouped
 
 
-def _series(crossing: Crossing) -> _Series:
+def _get_series(crossing: Crossing) -> _Series:
     return crossing.patient_id, crossing.rule, crossing.prescriber
 
 
 async def mark_sent(tx: Transaction, counts: Iterable[CrossingCount], *, raised_from: date) -> None:
-    """Record that an email has announced the alerts that ``crossing_counts`` has counted."""
+    """Record that an email has announced the counted alerts that were raised or continued since ``raised_from``."""
     for count in counts:
         await tx.run(
             "alerts.mark_sent",
@@ -229,9 +252,13 @@ async def crossing_counts(
 ) -> AsyncIterator[Sequence[CrossingCount]]:
     """Yield how many clinical alerts were found for each prescriber on each day before today, page by page."""
     pages = paged(
-        tx, "alerts.noticed", page=page,
+        tx,
+        "alerts.noticed",
+        page=page,
         after={"after_prescriber": ("prescriber", ""), "after_on": ("noticed_on", "")},
-        from_on=from_on.isoformat(), today=today.isoformat(), raised_from=raised_from.isoformat(),
-    )  # fmt: skip
+        from_on=from_on.isoformat(),
+        today=today.isoformat(),
+        raised_from=raised_from.isoformat(),
+    )
     async for rows in pages:
         yield [CrossingCount(prescriber, date.fromisoformat(day), *counts) for prescriber, day, *counts in rows]

@@ -1,4 +1,8 @@
-"""Store who had which identity number or phone number, as keyed hashes (rules 85, 117)."""
+"""Store the blocking keys by which records of possibly the same patient are found (rules 85 and 117).
+
+A blocking key (a "clue" in the schema) is a keyed hash of a value such as an ID number or a phone number. Patients who
+share one are compared with each other. A patient key is a hash of the patient's name, birth date and sex.
+"""
 
 from __future__ import annotations
 
@@ -11,23 +15,26 @@ from store.reviews.spans import Span
 
 
 class Clue(NamedTuple):
-    """A keyed hash, and the patient key and ZIP code of a record that had it."""
+    """A blocking key, and the patient whose record had it."""
 
     clue: str
+    """The keyed hash."""
     holder: str
+    """The patient key of the record."""
     zip: str
 
 
 async def records_in(tx: Transaction, span: Span) -> Sequence[Row]:
-    """Return the active records of a span."""
+    """Return the key, the patient and the original text of each active record in a range of the record stream."""
     return await tx.rows("clues.records", **span.parameters)
 
 
 async def add(tx: Transaction, found: Iterable[Clue]) -> None:
-    """Store clues. Those that exist stay as they are."""
-    await tx.insert_all("clues.add", sorted(one[:] for one in found))
+    """Store blocking keys. Those that exist stay as they are."""
+    # Slicing makes plain tuples, which the database drivers read faster.
+    await tx.insert_all("clues.add", sorted(blocking_key[:] for blocking_key in found))
 
 
 async def holders(tx: Transaction, clues: Iterable[str]) -> Sequence[Clue]:
-    """Return everybody who had one of these clues."""
+    """Return the stored blocking keys with these hashes: one for each patient and ZIP code that had the value."""
     return [Clue._make(row) for row in await tx.rows("clues.holders", clues=json.dumps(sorted(clues)))]

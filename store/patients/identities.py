@@ -1,4 +1,9 @@
-"""Store the written forms of persons, so that a patient is found by birth date or by the sound of the names (rules 82–85)."""
+"""Store the patient search index, which finds a patient by birth date or by the sound of the names (rules 82–85).
+
+The index has one ``Identity`` for each name variant: a spelling of the patient, with a ZIP code, as some record has it. The
+patient key is a hash of the name, birth date and sex. ``sounds`` is the phonetic code of both names, and ``last_sound``
+that of the last name. A background job compares each new variant with the others, to find possible patient matches.
+"""
 
 from __future__ import annotations
 
@@ -10,10 +15,11 @@ from store.history import fills
 
 
 class Identity(NamedTuple):
-    """One written form of a person, in the order of the table's columns. Names are in capital letters."""
+    """One name variant of a patient, in the order of the table's columns. Names are in capital letters."""
 
     born_on: str
     is_animal: int
+    """1 if the patient is an animal, which is listed under its owner's name; otherwise 0."""
     last_name: str
     first_name: str
     gender: str
@@ -26,14 +32,14 @@ IdentityRow = tuple[str, int, str, str, str, str, str, str]
 
 
 async def add(tx: Transaction, found: Sequence[IdentityRow]) -> None:
-    """Store written forms. Those that exist stay as they are."""
+    """Add name variants to the index. Those that exist stay as they are."""
     await tx.insert_all("identities.add", found)
 
 
 async def candidates(
     tx: Transaction, *, born_on: str, sounds: str, zip_code: str, is_animal: bool
 ) -> Sequence[Identity]:
-    """Return everybody who was born on that day, or whose names sound the same and who was born on a similar day."""
+    """Return the variants with this birth date, and those with similar-sounding names and a nearby birth date or ZIP code."""
     rows = await tx.rows(
         "identities.candidates", born_on=born_on, sounds=sounds, zip=zip_code, is_animal=int(is_animal)
     )
@@ -41,46 +47,53 @@ async def candidates(
 
 
 def is_near(one: Identity, *, born_on: str, zip_code: str) -> bool:
-    """Tell whether ``candidates`` would return this written form for names of the same sound."""
+    """Return whether a variant has the same birth year, the same birthday or the same ZIP code.
+
+    This is the condition that ``candidates`` applies in SQL to names that sound the same. Dates are YYYY-MM-DD.
+    """
     return one.born_on[:4] == born_on[:4] or one.born_on[5:] == born_on[5:] or one.zip == zip_code
 
 
 def is_namesake(one: Identity, form: Identity) -> bool:
-    """Tell whether ``same_name`` would return this written form for a form of the same sound."""
-    is_written_so = (one.last_name, one.first_name) == (form.last_name, form.first_name)
-    return not one.is_animal and one.born_on != form.born_on and (one.zip == form.zip or is_written_so)
+    """Return whether the first variant is a person with another birth date, but the second one's names or ZIP code.
+
+    This is the condition that ``same_name`` applies in SQL to names that sound the same.
+    """
+    has_same_spelling = (one.last_name, one.first_name) == (form.last_name, form.first_name)
+    return not one.is_animal and one.born_on != form.born_on and (one.zip == form.zip or has_same_spelling)
 
 
 async def same_name(tx: Transaction, one: Identity, *, sounds: str, most: int) -> Sequence[Identity]:
-    """Return people of this name who were born on another day, those with this ZIP code first."""
+    """Return the people with a variant's name who were born on another day. Those with its ZIP code come first."""
     names = {"last_name": one.last_name, "first_name": one.first_name, "sounds": sounds}
     rows = await tx.rows("identities.same_name", **names, born_on=one.born_on, zip=one.zip, most=most)
     return [Identity._make(row) for row in rows]
 
 
 async def not_compared(tx: Transaction, *, most: int) -> Sequence[Identity]:
-    """Return some written forms of people that were never compared with others. Animals are never compared."""
+    """Return some name variants that have not been compared with others yet. Animals are never compared."""
     return [Identity._make(row) for row in await tx.rows("identities.not_compared", most=most)]
 
 
 async def same_home(tx: Transaction, *, last_sound: str, zip_code: str) -> Sequence[Identity]:
-    """Return the people with this ZIP code whose last names sound the same. They were compared before."""
+    """Return the already compared people with this ZIP code whose last names have this sound."""
     rows = await tx.rows("identities.same_home", last_sound=last_sound, zip=zip_code)
     return [Identity._make(row) for row in rows]
 
 
 async def note_compared(tx: Transaction, sounds: Mapping[Identity, str]) -> None:
-    """Store that written forms were compared, and how their last names sound."""
-    for one, last_sound in sounds.items():
-        await tx.run("identities.note_compared", **one._asdict(), last_sound=last_sound)
+    """Mark name variants as compared, by storing the sound of each one's last name."""
+    for identity, last_sound in sounds.items():
+        await tx.run("identities.note_compared", **identity._asdict(), last_sound=last_sound)
 
 
 async def compare_again(tx: Transaction, key: str) -> None:
-    """Let all written forms under a patient key be compared again. They all have the same birth date."""
+    """Mark all name variants of a patient key for another comparison."""
+    # The index is searched by birth date, which is the same in all fills under the key.
     for row in await fills.newest(tx, [key]):
         await tx.run("identities.compare_again", patient_key=key, born_on=row["patient_born_on"])
 
 
 async def is_known(tx: Transaction, patient_key: str, *, born_on: str) -> bool:
-    """Return whether a person with this key and birth date has a written form."""
+    """Return whether the index has a name variant with this patient key and birth date."""
     return await tx.row("identities.known", patient_key=patient_key, born_on=born_on) is not None

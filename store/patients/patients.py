@@ -1,4 +1,11 @@
-"""Store which patient keys belong to one person, which keys two persons share, and all decisions about this."""
+"""Store which patient keys belong to one person, which keys two people share, and every decision about this.
+
+A patient key is a hash of a patient's name, birth date and sex. Normally it is also the patient ID. An administrator can
+change that in two ways:
+
+* A merge makes one key an alias of another patient, for example after a change of name.
+* A split ("told apart" in the schema) says that two people share a key. Each one's ID is the key plus a suffix, ``part``.
+"""
 
 from __future__ import annotations
 
@@ -14,79 +21,84 @@ from store.fields import run_with
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Decision:
-    """An administrator's decision about patients, and the number of its message."""
+    """An administrator's decision about patients."""
 
     by: str
+    """The administrator."""
     reason: str
     now: datetime
     seq: int
+    """The sequence number of the message that contained the decision."""
 
 
 async def patient_of(tx: Transaction, key: str) -> str:
-    """Return the patient id of a key. If the key was merged, it is the id of another key."""
+    """Return the patient ID of a key. It is the key itself, unless the key was merged into another patient."""
     return (await patients_of(tx, [key]))[key]
 
 
 async def patients_of(tx: Transaction, keys: Iterable[str]) -> Mapping[str, str]:
-    """Return the patient id of each key."""
-    asked = sorted(set(keys))
-    rows = await tx.rows("patients.aliases", keys=json.dumps(asked)) if asked else ()
-    return {key: key for key in asked} | {row["patient_key"]: row["patient_id"] for row in rows}
+    """Return the patient ID of each key."""
+    unique_keys = sorted(set(keys))
+    aliases = await tx.rows("patients.aliases", keys=json.dumps(unique_keys)) if unique_keys else ()
+    return {key: key for key in unique_keys} | {row["patient_key"]: row["patient_id"] for row in aliases}
 
 
 async def merged_or_told_apart(tx: Transaction, keys: Iterable[str]) -> set[str]:
-    """Return the keys that were merged or told apart. Only for these, the patient must be looked up."""
+    """Return those of these keys that were merged or split. Every other key is its own patient ID."""
     return {row["patient_key"] for row in await tx.rows("patients.not_alone", keys=json.dumps(list(keys)))}
 
 
 async def keys_of(tx: Transaction, patients: Iterable[str]) -> Mapping[str, Sequence[str]]:
     """Return all keys of each patient. A key that was merged into another patient has none."""
-    asked = sorted(set(patients))
-    merged = {row["patient_key"] for row in await tx.rows("patients.aliases", keys=json.dumps(asked))}
-    found = {patient: [] if patient in merged else [patient] for patient in asked}
-    for row in await tx.rows("patients.merged_into", patients=json.dumps(asked)):
-        found[row["patient_id"]].append(row["patient_key"])
-    return found
+    patient_ids = sorted(set(patients))
+    merged = {row["patient_key"] for row in await tx.rows("patients.aliases", keys=json.dumps(patient_ids))}
+    keys_by_patient = {patient: [] if patient in merged else [patient] for patient in patient_ids}
+    for row in await tx.rows("patients.merged_into", patients=json.dumps(patient_ids)):
+        keys_by_patient[row["patient_id"]].append(row["patient_key"])
+    return keys_by_patient
 
 
 async def with_current_patients(tx: Transaction, keys: Iterable[str]) -> set[str]:
-    """Return the keys and their present patients. A change of a key affects all of these."""
-    present = await patients_of(tx, keys)
-    return {*present, *present.values()}
+    """Return the keys together with their current patient IDs. A change to a key affects all of these."""
+    patient_by_key = await patients_of(tx, keys)
+    return {*patient_by_key, *patient_by_key.values()}
 
 
 async def merge(tx: Transaction, key: str, *, was: str, becomes: str, decision: Decision) -> None:
-    """Let a key belong to another patient from now on."""
+    """Move a key from the patient ``was`` to the patient ``becomes``, and record the decision."""
     await tx.run("patients.point", patient_key=key, patient_id=becomes)
     await record_decision(tx, "merged", key, was=was, becomes=becomes, decision=decision)
 
 
 async def moved_by(tx: Transaction, merge_seq: int) -> Mapping[str, str]:
-    """Return the keys that a merge moved, with the patient to whom each belonged before."""
+    """Return the keys that the merge in message ``merge_seq`` moved, each with its previous patient ID."""
     rows = await tx.rows("patients.moved", merge_seq=merge_seq, patient_id="")
     return {row["patient_key"]: row["from_patient_id"] for row in rows}
 
 
 async def part(tx: Transaction, act: str, decision: Decision, *, merge_seq: int = 0, patient: str = "") -> set[str]:
-    """Give keys back to the persons to whom they belonged before (rule 119).
+    """Undo merges, by giving keys back to the patients to whom they belonged before (rule 119).
 
-    These are the keys that one merge moved, or those of one patient who was merged. Later merges of them do not count any more.
-    Return the keys, and the patients before and after.
+    These are the keys that the merge in message ``merge_seq`` moved, or those that were merged away from ``patient``. Later
+    merges of the same keys are undone too. ``act`` names the decision in the history. Return the affected keys, together with
+    their patient IDs before and after.
     """
-    moved = await tx.rows("patients.moved", merge_seq=merge_seq, patient_id=patient)
-    concerned: set[str] = set()
-    for row in sorted(moved, key=lambda row: bool(row["patient_key"] != row["from_patient_id"])):  # patients first
-        key, before = row["patient_key"], row["from_patient_id"]
-        was = await patient_of(tx, key)
-        becomes = key if key == before else await patient_of(tx, before)
-        await tx.run("patients.undo", patient_key=key, no=row["no"], undone_seq=decision.seq)
-        if key == becomes:
-            await tx.run("patients.unpoint", patient_key=key)
+    moves = await tx.rows("patients.moved", merge_seq=merge_seq, patient_id=patient)
+    affected: set[str] = set()
+    # Keys that were patients themselves are restored first, so that their aliases can then point to them.
+    for move in sorted(moves, key=lambda row: bool(row["patient_key"] != row["from_patient_id"])):
+        key = move["patient_key"]
+        original_id = move["from_patient_id"]
+        current_id = await patient_of(tx, key)
+        restored_id = key if key == original_id else await patient_of(tx, original_id)
+        await tx.run("patients.undo", patient_key=key, no=move["no"], undone_seq=decision.seq)
+        if key == restored_id:
+            await tx.run("patients.unpoint", patient_key=key)  # The key is no longer an alias.
         else:
-            await tx.run("patients.point", patient_key=key, patient_id=becomes)
-        await record_decision(tx, act, key, was=was, becomes=becomes, decision=decision)
-        concerned |= {key, was, becomes}
-    return concerned
+            await tx.run("patients.point", patient_key=key, patient_id=restored_id)
+        await record_decision(tx, act, key, was=current_id, becomes=restored_id, decision=decision)
+        affected |= {key, current_id, restored_id}
+    return affected
 
 
 async def lock_decisions(tx: Transaction) -> None:
@@ -95,29 +107,38 @@ async def lock_decisions(tx: Transaction) -> None:
 
 
 async def record_decision(tx: Transaction, act: str, key: str, *, was: str, becomes: str, decision: Decision) -> None:
-    """Add a decision to the history."""
+    """Add a decision about a key to the history. ``was`` and ``becomes`` are its patient IDs before and after."""
     await run_with(
-        tx, "patients.note", decision, act=act, patient_key=key, from_patient_id=was, to_patient_id=becomes,
-        decided_by=decision.by, decided_at=decision.now,
-    )  # fmt: skip
+        tx,
+        "patients.note",
+        decision,
+        act=act,
+        patient_key=key,
+        from_patient_id=was,
+        to_patient_id=becomes,
+        decided_by=decision.by,
+        decided_at=decision.now,
+    )
 
 
 async def resolve(tx: Transaction, key: str, part: str) -> tuple[bool, str]:
-    """Return whether two persons share a key, and the present patient id of the person that ``part`` names."""
-    (row,) = await tx.rows("sharing.named", key=key, one=key + part)
+    """Return whether two people share a key, and the current patient ID of the person with the suffix ``part``."""
+    person_id = key + part
+    # ``one_means`` and ``key_means`` are the patients into which the person and the key were merged, if they were.
+    (row,) = await tx.rows("sharing.named", key=key, one=person_id)
     if row["is_apart"] == 1:
-        return True, row["one_means"] or key + part
+        return True, row["one_means"] or person_id
     return False, row["key_means"] or key
 
 
 async def told_apart(tx: Transaction, keys: Iterable[str]) -> Mapping[str, bool]:
-    """Return those keys that two persons ever shared, and whether they still do."""
+    """Return those of these keys that were ever split, each with whether it still is."""
     rows = await tx.rows("sharing.among", keys=json.dumps(sorted(set(keys))))
     return {row["patient_key"]: row["is_apart"] == 1 for row in rows}
 
 
 async def tell_apart(tx: Transaction, key: str, decision: Decision) -> bool:
-    """Store that two persons share a key. Return False if this is known."""
+    """Store that two people share a key. Return False if the key is already split."""
     if not await tx.run("sharing.tell", patient_key=key):
         return False
     await record_decision(tx, "told_apart", key, was=key, becomes=key, decision=decision)
@@ -125,7 +146,7 @@ async def tell_apart(tx: Transaction, key: str, decision: Decision) -> bool:
 
 
 async def rejoin(tx: Transaction, key: str, decision: Decision) -> bool:
-    """Store that a key belongs to one person again. Return False if it does already."""
+    """Undo the split of a key. Return False if it is not split."""
     if not await tx.run("sharing.rejoin", patient_key=key):
         return False
     await record_decision(tx, "rejoined", key, was=key, becomes=key, decision=decision)
@@ -133,7 +154,7 @@ async def rejoin(tx: Transaction, key: str, decision: Decision) -> bool:
 
 
 async def persons_with_data(tx: Transaction, key: str) -> set[str]:
-    """Return the patient ids of the persons who share a key, if the store has data about them."""
+    """Return the IDs of the people who share a key, if they have treatments, clinical alerts or merges."""
     return {row["patient_id"] for row in await tx.rows("sharing.standing", key=key)}
 
 
@@ -143,12 +164,12 @@ async def merged_keys(tx: Transaction, key: str) -> Sequence[str]:
 
 
 async def get_secret(tx: Transaction) -> str | None:
-    """Return the secret with which this store makes the ids of patients. None: the store is new."""
+    """Return the secret with which patient keys are hashed, or None if the database is new."""
     row = await tx.row("patients.secret")
     return None if row is None else str(row["secret"])
 
 
 async def make_secret(tx: Transaction) -> str:
-    """Give a new store its secret, and return it. If another process was faster, return that one's."""
+    """Give a new database its secret, and return it. If another process was faster, return that process's secret."""
     await tx.run("patients.propose_secret", secret=secrets.token_hex(32))
     return await get_secret(tx) or ""

@@ -1,4 +1,9 @@
-"""Store which patients may be one person, and which reports may show two persons (rules 117 to 119)."""
+"""Store possible patient matches and possible patient mix-ups, on which administrators decide (rules 117 to 119).
+
+Both are called proposals. A match says that two patients may be one person. A mix-up says that one patient's report may
+show two people. A patient ID is a patient key (a hash of the name, birth date and sex), followed by a suffix if the key was
+split between two people. After a merge, a patient has several keys, and old proposals still name the earlier IDs.
+"""
 
 from __future__ import annotations
 
@@ -18,33 +23,37 @@ from store.reviews.spans import Span
 
 State = Literal["open", "merged", "declined", "told_apart", "ended"]
 _KEY_DIGITS: Final = 32
-"""Persons who were told apart have ids that begin with the same key."""
+"""The length of a patient key. The IDs of people who were split begin with the same key."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Proposal:
-    """Two patients who may be one person. Without ``other_id``, a user saw two persons in the report of one patient."""
+    """A possible match of two patients or, without ``other_id``, a possible mix-up that a user saw in a report."""
 
     no: int
+    """The proposal's row number."""
     patient_id: str
     other_id: str
     evidence: tuple[str, ...]
+    """The reasons for the proposal, each as a short text."""
     text: str
+    """What users wrote about it."""
     state: State
     found_at: datetime
     decided_at: datetime | None
     decided_by: str | None
     reason: str | None
     merge_seq: int | None
+    """The sequence number of the message that merged the patients, if one did."""
 
     @property
     def is_mix(self) -> bool:
-        """Return whether it is about two persons in one report."""
+        """Return whether it is a possible mix-up: two people in one report."""
         return not self.other_id
 
     @property
     def is_witnessed(self) -> bool:
-        """Return whether a prescription or a user's choice speaks for it. Only such evidence has details behind a colon."""
+        """Return whether a prescription or a user's choice supports it. Only such evidence has details after a colon."""
         return any(":" in fact for fact in self.evidence)
 
 
@@ -58,150 +67,180 @@ async def propose(
     text: str = "",
     bits: int | None = None,
 ) -> None:
-    """Store that two patients may be one person, or without ``other`` that one patient may be two.
+    """Store that two patients may be one person or, if ``other`` is empty, that one patient may be two people.
 
-    A declined proposal opens again only if there is new evidence (rule 118). A user's new ``text`` is such evidence, and is added
-    to the earlier ones. Persons who were told apart are never proposed.
+    A declined proposal opens again only if there is new evidence (rule 118). A user's new ``text`` counts as evidence, and is
+    appended to the earlier texts. People who were split are never proposed. ``bits`` is the match weight, by which open
+    proposals are ranked.
     """
-    persons = [await patients.patient_of(tx, one), await patients.patient_of(tx, other) if other else ""]
-    keys = await patients.keys_of(tx, persons)
-    shared = {key[:_KEY_DIGITS] for key in keys[persons[0]]} & {key[:_KEY_DIGITS] for key in keys[persons[1]]}
-    if persons[0] == persons[1] or shared:
+    patient_id = await patients.patient_of(tx, one)
+    other_id = await patients.patient_of(tx, other) if other else ""
+    keys = await patients.keys_of(tx, [patient_id, other_id])
+    base_keys = {key[:_KEY_DIGITS] for key in keys[patient_id]}
+    other_base_keys = {key[:_KEY_DIGITS] for key in keys[other_id]}
+    if patient_id == other_id or base_keys & other_base_keys:  # They were already merged, or deliberately split.
         return
-    known = await between(tx, keys[persons[0]], keys[persons[1]])
-    seen = {fact for proposal in known for fact in proposal.evidence}
-    new, written = set(evidence) - seen, known[0].text if known else ""
-    if new or text not in written:
-        text = written if text in written else f"{written}\n\n{text}".lstrip()
-        pair = (known[0].patient_id, known[0].other_id) if known else sorted(persons, reverse=not other)
-        await tx.run(
-            "proposals.put", patient_id=pair[0], other_id=pair[1], evidence=json.dumps(sorted(seen | new)), text=text,
-            found_at=as_text(now),
-        )  # fmt: skip
-        if bits is not None:
-            await tx.run("proposals.weigh", patient_id=pair[0], other_id=pair[1], bits=bits, is_first=int(not known))
+
+    existing = await between(tx, keys[patient_id], keys[other_id])
+    stored_evidence = {item for proposal in existing for item in proposal.evidence}
+    new_evidence = set(evidence) - stored_evidence
+    stored_text = existing[0].text if existing else ""
+    has_new_text = text not in stored_text
+    if not new_evidence and not has_new_text:
+        return
+
+    if existing:
+        first_id = existing[0].patient_id
+        second_id = existing[0].other_id
+    elif other:
+        first_id, second_id = sorted((patient_id, other_id))
+    else:
+        first_id = patient_id
+        second_id = ""
+    await tx.run(
+        "proposals.put",
+        patient_id=first_id,
+        other_id=second_id,
+        evidence=json.dumps(sorted(stored_evidence | new_evidence)),
+        text=f"{stored_text}\n\n{text}".lstrip() if has_new_text else stored_text,
+        found_at=as_text(now),
+    )
+    if bits is not None:
+        await tx.run("proposals.weigh", patient_id=first_id, other_id=second_id, bits=bits, is_first=int(not existing))
 
 
 async def between(tx: Transaction, keys: Iterable[str], others: Collection[str]) -> Sequence[Proposal]:
-    """Return all proposals about two persons, each named by all keys, whatever became of them."""
-    return [
-        one
-        for key in keys
-        for one in map(_proposal, await tx.rows("proposals.of_key", patient_key=key))
-        if (one.other_id if one.patient_id == key else one.patient_id) in others
-    ]
+    """Return the proposals, in any state, that pair one of ``keys`` with one of ``others``."""
+    proposals = []
+    for key in keys:
+        for row in await tx.rows("proposals.of_key", patient_key=key):
+            proposal = _read_proposal(row)
+            counterpart = proposal.other_id if proposal.patient_id == key else proposal.patient_id
+            if counterpart in others:
+                proposals.append(proposal)
+    return proposals
 
 
 async def about(tx: Transaction, patient_id: str, other_id: str) -> Sequence[Proposal]:
-    """Return all proposals about two present patients, also those from before a merge."""
+    """Return all proposals about two current patients, including those from before a merge."""
     keys = await patients.keys_of(tx, [patient_id, other_id])
     return await between(tx, keys[patient_id], keys[other_id])
 
 
 async def proposed_with(tx: Transaction, patient_ids: Collection[str]) -> set[str]:
-    """Return the patients whose merging with one of these is proposed and not decided, also by their ids before a merge."""
-    found = await _open_with(tx, patient_ids)
-    return set().union(*found, *found.values()).difference(patient_ids)
+    """Return the other patients in the open matches of these patients, under both their proposed and their current IDs."""
+    matches = await _load_open_matches(tx, patient_ids)
+    all_ids: set[str] = set().union(*matches.keys(), *matches.values())
+    return all_ids.difference(patient_ids)
 
 
 async def open_pairs(tx: Transaction, patient_ids: Collection[str]) -> set[tuple[str, str]]:
-    """Return the present ids of both patients of each open proposal to merge one of these."""
-    return {pair for pair in (await _open_with(tx, patient_ids)).values() if pair[0] != pair[1]}
+    """Return the current IDs of both patients in each open match that involves one of these patients."""
+    matches = await _load_open_matches(tx, patient_ids)
+    return {(first_id, second_id) for first_id, second_id in matches.values() if first_id != second_id}
 
 
-async def _open_with(tx: Transaction, patient_ids: Collection[str]) -> dict[tuple[str, str], tuple[str, str]]:
-    """Return the ids in each open proposal to merge one of these patients, and what they are after all merges."""
+async def _load_open_matches(tx: Transaction, patient_ids: Collection[str]) -> dict[tuple[str, str], tuple[str, str]]:
+    """Map the two IDs in each open match of these patients to what those IDs are after all merges."""
     rows = await tx.rows("proposals.open_with", patient_ids=json.dumps(sorted(patient_ids)))
-    present = await patients.patients_of(tx, (named for row in rows for named in row))
-    return {(first, second): (present[first], present[second]) for first, second in rows}
+    current_ids = await patients.patients_of(tx, (patient_id for row in rows for patient_id in row))
+    return {(first, second): (current_ids[first], current_ids[second]) for first, second in rows}
 
 
 async def get(tx: Transaction, no: int) -> Proposal | None:
-    """Return a proposal, or None."""
+    """Return the proposal with this row number, or None."""
     row = await tx.row("proposals.one", no=no)
-    return None if row is None else _proposal(row)
+    return None if row is None else _read_proposal(row)
 
 
 async def listed(tx: Transaction, state: State, *, before: int, most: int) -> Sequence[Proposal]:
-    """Return proposals in a state, newest first."""
-    return [_proposal(row) for row in await tx.rows("proposals.listed", state=state, before=before, most=most)]
+    """Return a page of the proposals in a state, newest first. ``before`` is the last row number of the previous page."""
+    return [_read_proposal(row) for row in await tx.rows("proposals.listed", state=state, before=before, most=most)]
 
 
 async def ranked(tx: Transaction, state: State, *, before: int, limit: int) -> Sequence[Proposal]:
-    """Return proposals like ``listed``, but open ones with the most bits first. ``before`` is the last one of the page before."""
+    """Return a page of the proposals in a state. Open ones are sorted by match weight, and all others newest first.
+
+    ``before`` is the row number of the last proposal on the previous page.
+    """
     if state != "open":
         return await listed(tx, state, before=before, most=limit)
-    last = await tx.row("proposals.bits", no=before)
-    rows = await tx.rows("proposals.ranked", bits=last["bits"] if last else sys.maxsize, before=before, limit=limit)
-    return [_proposal(row) for row in rows]
+    previous = await tx.row("proposals.bits", no=before)
+    rows = await tx.rows(
+        "proposals.ranked", bits=previous["bits"] if previous else sys.maxsize, before=before, limit=limit
+    )
+    return [_read_proposal(row) for row in rows]
 
 
 async def naming(tx: Transaction, keys: Iterable[str]) -> Sequence[Proposal]:
     """Return all proposals that name one of these ids, newest first."""
     rows = {row["no"]: row for key in keys for row in await tx.rows("proposals.of_key", patient_key=key)}
-    return [_proposal(rows[no]) for no in sorted(rows, reverse=True)]
+    return [_read_proposal(rows[number]) for number in sorted(rows, reverse=True)]
 
 
 async def merges_of(tx: Transaction, key: str) -> Sequence[int]:
-    """Return the numbers of the merges of a patient key that can be undone."""
+    """Return the row numbers of a patient key's merged proposals. These merges can be undone."""
     return [row["no"] for row in await tx.rows("proposals.of_key", patient_key=key) if row["state"] == "merged"]
 
 
 async def mixes(tx: Transaction, *, page: int = 1000) -> AsyncIterator[Sequence[Proposal]]:
-    """Yield the reports that may show two persons and wait for an administrator, page by page."""
+    """Yield the pending mix-ups, page by page."""
     async for rows in paged(tx, "proposals.mixes", page=page, after={"after": ("no", 0)}):
-        yield [_proposal(row) for row in rows]
+        yield [_read_proposal(row) for row in rows]
 
 
 async def counts(tx: Transaction, from_at: datetime, to_at: datetime) -> tuple[int, int]:
-    """Return how many proposals to merge wait, and how many of them came between two moments."""
+    """Return how many matches are pending, and how many of those were found in a period."""
     (row,) = await tx.rows("proposals.counts", from_at=as_text(from_at), to_at=as_text(to_at))
     return row["number"], row["new"]
 
 
 async def decide(tx: Transaction, no: int, state: State, decision: Decision) -> bool:
     """Store a decision about an open proposal. Return False if it is not open."""
-    return await tx.run("proposals.decide", no=no, state=state, **_values(decision)) == 1
+    return await tx.run("proposals.decide", no=no, state=state, **_build_decision_columns(decision)) == 1
 
 
 async def reopen_mix(tx: Transaction, patient_id: str, decision: Decision) -> None:
-    """Let the report of two persons under this id wait for a decision again."""
-    await tx.run("proposals.decide_mix", patient_key=patient_id, state="open", **_values(decision))
+    """Make a patient's mix-up pending again."""
+    await tx.run("proposals.decide_mix", patient_key=patient_id, state="open", **_build_decision_columns(decision))
 
 
 async def note_merge(tx: Transaction, was: Iterable[str], into: str, keys: Iterable[str], decision: Decision) -> int:
-    """Store that these patients were merged into another one. Return the number of the first, for undoing."""
-    for one in sorted(was):
-        first, second = sorted((one, into))
-        values = _values(decision) | {"merge_seq": decision.seq}
-        await tx.run("proposals.put_merged", patient_id=first, other_id=second, **values)
+    """Record that the patients in ``was`` were merged into the patient ``into``, who now has ``keys``.
+
+    Other proposals that the merge settles are marked as merged too. Return the row number by which the merge can be undone.
+    """
+    columns = _build_decision_columns(decision)
+    for merged_id in sorted(was):
+        first_id, second_id = sorted((merged_id, into))
+        await tx.run("proposals.put_merged", patient_id=first_id, other_id=second_id, merge_seq=decision.seq, **columns)
     for key in keys:
-        await tx.run("proposals.join", patient_key=key, merge_seq=decision.seq, **_values(decision))
-    known = await between(tx, [into], set(was))
-    return min(one.no for one in known)
+        await tx.run("proposals.join", patient_key=key, merge_seq=decision.seq, **columns)
+    merged_proposals = await between(tx, [into], set(was))
+    return min(proposal.no for proposal in merged_proposals)
 
 
 async def note_parting(tx: Transaction, keys: Iterable[str], decision: Decision) -> None:
-    """Store that these keys left their person. The proposals that led to it count as declined."""
+    """Record that the merges of these keys were undone. The proposals that led to them count as declined."""
     for key in keys:
-        await tx.run("proposals.part", patient_key=key, **_values(decision))
+        await tx.run("proposals.part", patient_key=key, **_build_decision_columns(decision))
 
 
 async def end_for(tx: Transaction, key: str, state: State, decision: Decision) -> None:
-    """End the open proposals about a key, because it stands for other persons now. Its report of two persons gets ``state``."""
-    await tx.run("proposals.decide_mix", patient_key=key, state=state, **_values(decision))
+    """End the open proposals about a key, because it stands for other people now. Its mix-up, if any, gets ``state``."""
+    await tx.run("proposals.decide_mix", patient_key=key, state=state, **_build_decision_columns(decision))
     for row in await tx.rows("proposals.of_key", patient_key=key):
         await decide(tx, row["no"], "ended", decision)
 
 
 async def shared_prescriptions_in(tx: Transaction, span: Span) -> Sequence[Row]:
-    """Return prescriptions of a span that stand under two names or birth dates."""
+    """Return the prescriptions in a range of the record stream that were reported under two names or birth dates."""
     return await tx.rows("proposals.shared_prescriptions", **span.parameters)
 
 
-def _values(decision: Decision) -> dict[str, str]:
+def _build_decision_columns(decision: Decision) -> dict[str, str]:
     return {"decided_at": as_text(decision.now), "decided_by": decision.by, "reason": decision.reason}
 
 
-def _proposal(row: Row) -> Proposal:
+def _read_proposal(row: Row) -> Proposal:
     return read(Proposal, row, evidence=tuple(json.loads(row["evidence"])))

@@ -1,4 +1,10 @@
-"""Store how far the records of earlier releases were given their present patient keys, and move them."""
+"""Give the records of earlier releases their current patient keys, and store how far that job has come.
+
+A patient key is a hash of the patient's name, birth date and sex. Earlier releases normalized names and species
+differently, so after an upgrade a background job reads the records in the order of their messages. It moves them in the
+projection, the derived table that lists records by patient key and month. In the functions below, ``was`` and ``becomes``
+are the old and the new patient key.
+"""
 
 from __future__ import annotations
 
@@ -11,44 +17,45 @@ from store.reviews.treatments import month_of
 
 
 async def passed(tx: Transaction) -> int | None:
-    """Return the last message whose records have their present keys; None if all have."""
+    """Return the sequence number of the last message whose records have their current keys, or None if the job is done."""
     row = await tx.row("rekeying.passed")
     return None if row is None else int(row["passed_seq"])
 
 
 async def has_former_names(tx: Transaction) -> bool:
-    """Return whether records may stand under the keys that release 0.1.0 made of their names."""
+    """Return whether records may still be stored under the keys that release 0.1.0 computed from their names."""
     return await tx.row("rekeying.has_former_names") is not None
 
 
 async def pass_to(tx: Transaction, upto: int, *, is_last: bool) -> None:
-    """Store that the records up to this message have their present keys."""
+    """Store that the records up to message ``upto`` have their current keys. With ``is_last``, the job is done."""
     await tx.run("rekeying.pass_to", upto=upto)
     if is_last:
         await tx.run("rekeying.finish")
 
 
 async def records_in(tx: Transaction, span: Span) -> Sequence[Row]:
-    """Return the records that a span brought or replaced."""
+    """Return the records that the messages in a range added or replaced, each with its patient and original text."""
     return await tx.rows("rekeying.records", **span.parameters)
 
 
 async def note_species(tx: Transaction, row: Row, *, species: str, marks: str) -> bool:
-    """Store another species of a record. Return False if the record has changed since it was read."""
+    """Store a record's corrected species and flags (``marks``). Return False if it has changed since it was read."""
     return await tx.run("rekeying.note_species", **_record(row), seq=row["seq"], species=species, marks=marks) == 1
 
 
 async def move_with_duty(tx: Transaction, row: Row, *, was: str, becomes: str, has_duty: int) -> None:
-    """Move a record like ``move``, and replace its duty."""
+    """Move a record to another patient key, and set whether it obliges its prescriber to review the patient's history."""
     month = month_of(row["filled_on"])
     await tx.run("rekeying.move_with_duty", **_record(row), was=was, becomes=becomes, month=month, has_duty=has_duty)
 
 
 async def move(tx: Transaction, row: Row, *, was: str, becomes: str, is_animal: bool) -> None:
-    """Put a record under another patient key, if the projection has it."""
-    more = {"month": month_of(row["filled_on"]), "is_person": int(not is_animal)}
-    await tx.run("rekeying.move", **_record(row), was=was, becomes=becomes, **more)
+    """Move a record to another patient key, if the projection has it. An animal's record loses its duty to review."""
+    columns = {"month": month_of(row["filled_on"]), "is_person": int(not is_animal)}
+    await tx.run("rekeying.move", **_record(row), was=was, becomes=becomes, **columns)
 
 
 def _record(row: Row) -> dict[str, Value]:
+    """Return the key of the fill in a row, as statement parameters."""
     return {name: row[name] for name in FillKey._fields}

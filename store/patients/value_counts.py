@@ -1,4 +1,8 @@
-"""Store how many patient keys have a name, a street or a phone, as keyed hashes (rule 82)."""
+"""Count how many patients have each name, street or phone number (rule 82).
+
+Patient matching gives a rare value more weight than a common one. Values are stored only as keyed hashes. Patients are
+counted by patient key, which is a hash of the name, birth date and sex.
+"""
 
 from __future__ import annotations
 
@@ -13,20 +17,21 @@ Uncounted = Mapping[tuple[str, str], Sequence[str]]
 
 
 async def among(tx: Transaction, hashes: Iterable[str]) -> Mapping[str, int]:
-    """Return the number of patient keys for each of these hashes that any has."""
+    """Return how many patient keys have each of these hashes. Hashes that nobody has are left out."""
     rows = await tx.rows("value_counts.among", hashes=json.dumps(sorted(hashes)))
     return {row["value"]: row["patient_keys"] for row in rows}
 
 
 async def counted(tx: Transaction, keys: Iterable[str]) -> set[tuple[str, str]]:
-    """Return these patient keys with each value that was counted for them."""
+    """Return the pairs of patient key and value that have already been counted for these keys."""
     rows = await tx.rows("value_counts.counted", keys=json.dumps(sorted(keys)))
     return {(row["patient_key"], row["value"]) for row in rows}
 
 
 async def add(tx: Transaction, uncounted: Uncounted) -> None:
-    """Count these values. Repeating it changes nothing."""
-    done = await counted(tx, {key for key, _ in uncounted})
-    new = sorted(uncounted.keys() - done)
-    await tx.insert_all("value_counts.note_counted", new)
-    await tx.insert_all("value_counts.add", sorted(Counter(value for row in new for value in uncounted[row]).items()))
+    """Count the values that have not been counted for their patient key yet. Repeating the call changes nothing."""
+    already_counted = await counted(tx, {patient_key for patient_key, _ in uncounted})
+    new_pairs = sorted(uncounted.keys() - already_counted)
+    await tx.insert_all("value_counts.note_counted", new_pairs)
+    increments = Counter(value_hash for pair in new_pairs for value_hash in uncounted[pair])
+    await tx.insert_all("value_counts.add", sorted(increments.items()))

@@ -1,12 +1,16 @@
-"""Store how far the projection has read the records and reviews.
+"""Store how far the projection has read the dispensation records and reviews.
 
-It reads in the order of the inbox's numbers. A record has the number of the message that brought it. An earlier version has the
-number of the message that replaced it. So both are found by ranges of numbers. Two cases need care.
+The projection is the background job that derives treatments and clinical alerts from them. A review is a prescriber's check
+of a patient's prescription history. The job reads in the order of the messages' sequence numbers (``seq``). A record has
+the number of the message that brought it, and an earlier version has the number of the message that replaced it, so both
+are found by ranges of numbers. Two cases need care.
 
-PostgreSQL may commit a smaller number after a greater one. So we note the newest number and the transactions that run at that
-moment (``Horizon``). Messages up to this number are read when these transactions have ended.
+PostgreSQL may commit a smaller number after a greater one. So the job takes the newest number together with the
+transactions that are running at that time (``Horizon``), and reads up to this number only when those transactions have
+ended.
 
-A message may take effect long after it was received, because it waited or was replayed. Such a number is noted and read later.
+A message may take effect long after it was received, because it was deferred or replayed. Such a message is called late.
+Its number is stored, and it is read when it has an outcome.
 """
 
 from __future__ import annotations
@@ -24,26 +28,30 @@ from store.reviews.spans import Span
 
 @dataclass(frozen=True, slots=True)
 class Progress:
-    """The last message that was read, the policy's numbers, and the last message of a running rebuild.
-
-    ``turn`` counts the writes of all processes. Records of messages up to ``begun_seq`` may be stored already.
-    """
+    """The stored state of the projection."""
 
     passed_seq: int
+    """The last message that has been read."""
     numbers: str
+    """A fingerprint of the policy settings with which all patients were calculated. If it is empty, all are recalculated."""
     rebuild_to: int | None
+    """The last message of a running rebuild, or None if there is none."""
     turn: int
+    """A version number that every write increases, for optimistic locking between processes."""
     begun_seq: int
+    """The records of messages up to this one may already be stored, although they are not yet marked as read."""
 
     @property
     def rebuild_percent(self) -> int | None:
-        """Return how much of a rebuild is read; None if there is no rebuild."""
-        return None if self.rebuild_to is None else min(100 * self.passed_seq // max(self.rebuild_to, 1), 100)
+        """Return how much of a rebuild has been read, or None if there is no rebuild."""
+        if self.rebuild_to is None:
+            return None
+        return min(100 * self.passed_seq // max(self.rebuild_to, 1), 100)
 
 
 @dataclass(frozen=True, slots=True)
 class Horizon:
-    """The newest message, and the transactions that ran at that moment. When they have ended, no older message can appear."""
+    """The newest message, and the transactions that were running then. When they have ended, no older message can appear."""
 
     seq: int = 0
     writers: frozenset[str] = frozenset()
@@ -51,12 +59,15 @@ class Horizon:
 
 @dataclass(frozen=True, slots=True)
 class Page:
-    """The records and reviews that some messages changed, and those messages that may take effect later."""
+    """What a range of messages changed."""
 
     upto: int
+    """The last message that the page completes."""
     records: Sequence[Row]
+    """The current content of the records that were added, revised or voided."""
     reviews: Sequence[Review]
     late: Sequence[int]
+    """The messages that have had no effect yet, but may have one later."""
 
 
 async def progress(tx: Transaction) -> Progress:
@@ -78,12 +89,13 @@ async def horizon(tx: Transaction) -> Horizon:
 
 
 async def page_of(tx: Transaction, span: Span) -> Page:
-    """Return the records that a span changed, and the reviews of the messages that it completes."""
-    after, last = span.start.seq - 1, span.upto
+    """Return the records that a range of the stream changed, and the reviews of the messages that the range completes."""
+    after_seq = span.start.seq - 1
+    last_seq = span.upto
     records = await tx.rows("stream.changed", **span.parameters)
-    found = [review_from_row(row) for row in await tx.rows("stream.reviews", after=after, upto=last)]
-    late = await tx.rows("stream.without_effect", after=after, upto=last)
-    return Page(last, records, found, [row["seq"] for row in late])
+    reviews = [review_from_row(row) for row in await tx.rows("stream.reviews", after=after_seq, upto=last_seq)]
+    late_rows = await tx.rows("stream.without_effect", after=after_seq, upto=last_seq)
+    return Page(upto=last_seq, records=records, reviews=reviews, late=[row["seq"] for row in late_rows])
 
 
 async def versions(tx: Transaction, keys: Iterable[RecordKey]) -> Sequence[Row]:
@@ -92,7 +104,7 @@ async def versions(tx: Transaction, keys: Iterable[RecordKey]) -> Sequence[Row]:
 
 
 async def take_turn(tx: Transaction, turn: int) -> bool:
-    """Begin to write. Return False if another process has written since this turn: then what we read before is old."""
+    """Increase the version number before writing. Return False if it is no longer ``turn``: what was read is then stale."""
     return await tx.run("stream.take_turn", turn=turn) == 1
 
 
@@ -105,24 +117,24 @@ async def pass_to(tx: Transaction, upto: int, *, late: Sequence[int]) -> None:
     """Store that all messages up to ``upto`` are read, except the late ones."""
     await tx.run("stream.pass_to", upto=upto)
     await tx.insert_all("stream.keep_late", [(seq,) for seq in late])
-    await tx.run("unread.forget_read")
+    await tx.run("unread.forget_read")  # Searches no longer need the temporary index of these messages' patients.
 
 
 async def late(tx: Transaction, *, most: int) -> list[int]:
-    """Return late messages that have an outcome now."""
+    """Return the sequence numbers of the late messages that have an outcome now."""
     return [row["seq"] for row in await tx.rows("stream.late", most=most)]
 
 
 async def forget_late(tx: Transaction, seq: int) -> None:
-    """Store that a late message is read."""
+    """Remove a late message from the list, because it has been read."""
     await tx.run("stream.forget_late", seq=seq)
     await tx.run("unread.forget_read")
 
 
 async def begin_again(tx: Transaction) -> None:
-    """Start to read all records again. The projection first deletes the old ones.
+    """Start a rebuild, which reads all records again. The projection first deletes its old copies of them.
 
-    Treatments, missed reviews and alerts stay until their patients are counted again.
+    Treatments, missed reviews and alerts stay until their patients are recalculated.
     """
     await tx.run("stream.forget_every_late")
     await tx.run("stream.begin_again")

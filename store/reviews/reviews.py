@@ -1,4 +1,10 @@
-"""Store reviews of patients' records, cases of law enforcement, and all queries (rules 24, 51–56 and 60)."""
+"""Store reviews of patients' histories, law enforcement cases, and the log of queries (rules 24, 51–56 and 60).
+
+A review is the check of a patient's prescription history that a prescriber must make before prescribing certain drugs. A
+query is any request for a patient's record. A patient key is a hash of the patient's name, birth date and sex. If two
+people share a key, ``part`` is the suffix that says which of them is meant. ``seq`` is the sequence number of the message
+being handled.
+"""
 
 from __future__ import annotations
 
@@ -19,7 +25,8 @@ from store.reviews.additional_dea_numbers import as_reported
 class Numbers:
     """The numbers that identify a prescriber in dispensing records. Missing ones are empty.
 
-    ``others`` has the DEA numbers that are not on the form (rule 21), and an institution's number with suffix.
+    ``others`` has the DEA numbers that are not on the registration form (rule 21), and an institution's DEA number with the
+    prescriber's suffix.
     """
 
     dea: str = ""
@@ -58,35 +65,40 @@ class RefusalCount:
 
     requester_id: str
     code: str
+    """The error code of the reason."""
     queries: int
+    """The number of refused queries."""
     last_at: str = field(default="", compare=False)
 
 
 async def numbers_of(tx: Transaction, account_id: str) -> Numbers:
-    """Return the numbers of an account's holder."""
+    """Return the DEA numbers and the NPI of an account's holder."""
     row = await tx.row("reviews.numbers", account_id=account_id)
-    return Numbers() if row is None else _numbers(row)
+    return Numbers() if row is None else _read_numbers(row)
 
 
 async def all_numbers(tx: Transaction, number: str) -> set[str]:
     """Return a prescriber's number, and the other numbers of the accounts that have it."""
-    found = {number}
+    numbers = {number}
     for row in await tx.rows("reviews.accounts_with", number=number):
-        found.update(await numbers_of(tx, row["account_id"]))
-    return found
+        numbers.update(await numbers_of(tx, row["account_id"]))
+    return numbers
 
 
-def _numbers(row: Row) -> Numbers:
-    institution = prescribing_number(row["institution_dea"], row["suffix"])
-    further = map(as_reported, sorted(set((row["further"] or "").split())))
-    others = dict.fromkeys((row["held_dea"], institution if "-" in institution else "", *further))
-    return Numbers(row["dea"].upper(), row["npi"], tuple(filter(None, others)))
+def _read_numbers(row: Row) -> Numbers:
+    institution_number = prescribing_number(row["institution_dea"], row["suffix"])
+    if "-" not in institution_number:  # Without a suffix, it does not identify one prescriber.
+        institution_number = ""
+    additional_keys = sorted(set((row["further"] or "").split()))  # The column lists additional DEA numbers.
+    # ``held_dea`` is the account's current DEA number, which may differ from the one on its registration form.
+    others = dict.fromkeys((row["held_dea"], institution_number, *map(as_reported, additional_keys)))
+    return Numbers(dea=row["dea"].upper(), npi=row["npi"], others=tuple(filter(None, others)))
 
 
 async def prescribers(tx: Transaction, *, page: int = 5000) -> AsyncIterator[Sequence[Prescriber]]:
     """Yield the active accounts of prescribers, page by page."""
     async for rows in paged(tx, "reviews.prescribers", page=page, after={"after": ("no", 0)}):
-        yield [Prescriber(row["account_id"], row["email"], full_name(row), _numbers(row)) for row in rows]
+        yield [Prescriber(row["account_id"], row["email"], full_name(row), _read_numbers(row)) for row in rows]
 
 
 async def insert(
@@ -102,7 +114,10 @@ async def insert(
     seq: int,
     also_key: str = "",
 ) -> None:
-    """Store a review. It also counts for ``also_key``: the same person in records with or without a sex."""
+    """Store that the account ``reviewer_id`` reviewed a patient for the prescriber ``prescriber_id``.
+
+    The review also counts for ``also_key``, which is the same person's key in records with, or without, a known sex.
+    """
     await tx.run(
         "reviews.insert",
         patient_key=patient_key,
@@ -120,7 +135,7 @@ async def insert(
 
 
 async def since(tx: Transaction, days: Mapping[str, str]) -> list[Review]:
-    """Return the reviews of each patient key since a day. Each key has its own day."""
+    """Return the reviews of some patients. ``days`` maps each patient key to the first day to include."""
     return [review_from_row(row) for row in await tx.rows("reviews.since", days=json.dumps(days))]
 
 
@@ -159,7 +174,7 @@ async def note_query(
     now: datetime,
     seq: int,
 ) -> None:
-    """Store that someone used a patient's record (rule 60)."""
+    """Log that someone accessed a patient's record (rule 60)."""
     await tx.run(
         "reviews.note_query",
         patient_key=patient_key,
@@ -175,7 +190,7 @@ async def note_query(
 async def note_refusal(
     tx: Transaction, *, requester_id: str, on_behalf_of: str | None, code: str, now: datetime, seq: int
 ) -> None:
-    """Store a refused query without the patient: who, when and why (rule 24)."""
+    """Log a refused query: who asked, when, and the error code. The patient is not stored (rule 24)."""
     await run_with(
         tx,
         "reviews.note_refusal",
@@ -188,7 +203,7 @@ async def note_refusal(
 
 
 async def refusals_of(tx: Transaction, requester_id: str, codes: Iterable[str], *, since: datetime) -> int:
-    """Return how often an account was refused a patient's record for one of these reasons since a moment."""
+    """Return how often an account was refused a patient's record for one of these reasons since a time."""
     rows = await tx.rows("reviews.refusals_of", requester_id=requester_id, since=as_text(since))
     return sum(row["queries"] for row in rows if row["code"] in set(codes))
 
@@ -196,8 +211,8 @@ async def refusals_of(tx: Transaction, requester_id: str, codes: Iterable[str], 
 async def refusals(
     tx: Transaction, *, from_at: datetime, to_at: datetime, page: int = 1000
 ) -> AsyncIterator[Sequence[RefusalCount]]:
-    """Yield how often each account was refused a patient's record between two moments, by reason, page by page (rule 24)."""
+    """Yield how often each account was refused a patient's record in a period, by reason, page by page (rule 24)."""
     after = {"after_requester": ("requester_id", ""), "after_code": ("code", "")}
-    span = {"from_at": as_text(from_at), "to_at": as_text(to_at)}
-    async for rows in paged(tx, "reviews.refusals", page=page, after=after, **span):
+    period = {"from_at": as_text(from_at), "to_at": as_text(to_at)}
+    async for rows in paged(tx, "reviews.refusals", page=page, after=after, **period):
         yield [RefusalCount(row["requester_id"], row["code"], row["queries"], row["last_at"]) for row in rows]

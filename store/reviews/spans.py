@@ -1,4 +1,8 @@
-"""Cut the stream of records into spans of bounded size. A span may begin and end inside a large message."""
+"""Cut the stream of dispensation records into spans of bounded size, so that background jobs work in short steps.
+
+The stream is ordered by ``seq``, the sequence number of the message that brought a record, then by the patient's birth
+date, and then by prescription number. A span may begin and end inside a large message.
+"""
 
 from __future__ import annotations
 
@@ -16,6 +20,7 @@ class Position(NamedTuple):
     seq: int
     born_on: str = ""
     number: str = ""
+    """The prescription number."""
 
 
 class Span(NamedTuple):
@@ -26,25 +31,27 @@ class Span(NamedTuple):
 
     @property
     def upto(self) -> int:
-        """Return the last message that is complete at the end."""
+        """Return the last message that lies completely before the end."""
         return self.end.seq - 1
 
     @property
     def parameters(self) -> dict[str, Value]:
-        """Return the bounds as statements name them."""
+        """Return the bounds as parameters for SQL statements."""
         names = ("from_seq", "from_born_on", "from_number", "to_seq", "to_born_on", "to_number")
         return dict(zip(names, (*self.start, *self.end), strict=True))
 
 
 async def next_span(tx: Transaction, start: Position, *, upto: int, limit: int) -> Span:
-    """Return a span with about ``limit`` records at most, and as many earlier versions and reviews. It is empty after ``upto``.
+    """Return the span from ``start`` that has about ``limit`` records at most, and as many earlier versions and reviews.
 
-    It splits a message or a birth date only if that alone is too large, because the records of a person are best judged together.
+    It does not reach past message ``upto``. It splits a message or a birth date only if that alone is too large, because the
+    records of one person are best evaluated together.
     """
     if start.seq > upto:
         return Span(start, start)
-    row = await tx.row("spans.end", seq=start.seq, born_on=start.born_on, upto=upto, limit=limit)
-    seq, born_on = (upto + 1, "") if row is None else row
+    # This is the first position that would exceed the limit. There is none if everything that remains fits.
+    overflow = await tx.row("spans.end", seq=start.seq, born_on=start.born_on, upto=upto, limit=limit)
+    seq, born_on = (upto + 1, "") if overflow is None else overflow
     if seq != start.seq:
         return Span(start, Position(seq))
     if born_on != start.born_on:
@@ -55,10 +62,12 @@ async def next_span(tx: Transaction, start: Position, *, upto: int, limit: int) 
 
 
 async def position(tx: Transaction, job: _Job) -> Position:
-    """Return where a job goes on. A process of an earlier release may have moved it, by whole messages."""
-    (row,) = await tx.rows("spans.position", job=job)  # The migration makes the row.
+    """Return the position at which a job resumes."""
+    (row,) = await tx.rows("spans.position", job=job)  # The migration creates the row.
     stored = Position(*json.loads(row["resumes_at"]))
-    return stored if stored.seq == row["passed_seq"] + 1 else Position(row["passed_seq"] + 1)
+    next_seq = row["passed_seq"] + 1
+    # A process of an earlier release advances only ``passed_seq``, by whole messages. The stored position is then stale.
+    return stored if stored.seq == next_seq else Position(next_seq)
 
 
 async def move_to(tx: Transaction, job: _Job, end: Position) -> None:

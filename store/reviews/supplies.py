@@ -1,4 +1,7 @@
-"""Read records as they were sent, for the facts that the projection does not keep: day sold, units, schedule (rule 50)."""
+"""Read dispensation records as the pharmacy sent them (rule 50).
+
+The derived tables that list records by patient lack some fields, such as the date sold, the unit and the drug schedule.
+"""
 
 from __future__ import annotations
 
@@ -10,11 +13,11 @@ from store.fill_rows import KEY_COLUMNS, RecordKey
 
 
 async def originals(tx: Transaction, keys: Collection[RecordKey]) -> Mapping[RecordKey, str]:
-    """Return the texts of these records. One that was deleted meanwhile is missing."""
+    """Return the original text of each record, by key. A record that was deleted in the meantime is left out."""
     return {key: row["original"] for key, row in (await as_sent(tx, keys)).items()}
 
 
 async def as_sent(tx: Transaction, keys: Collection[RecordKey]) -> Mapping[RecordKey, Row]:
-    """Return the texts like ``originals``, with the columns of the patient and the times of reporting."""
+    """Return each record's row, by key. It has the original text, the patient, the prescriber and the times of reporting."""
     rows = await tx.rows("supplies.originals", keys=json.dumps(sorted(keys))) if keys else ()
     return {row[KEY_COLUMNS]: row for row in rows}

@@ -1,4 +1,12 @@
-"""Store what is computed from the records of each patient: records by month, treatments and missed reviews (rules 51–55)."""
+"""Store the projection: the tables that are derived from each patient's dispensation records (rules 51–55).
+
+They hold the records by month and patient, the courses of treatment, and the missed reviews. A course of treatment is a
+series of fills for one patient from one prescriber. A review is the check of the patient's prescription history that the
+prescriber must make at its start and at intervals. A patient key is a hash of the patient's name, birth date and sex.
+
+When a patient's records change, the patient is marked for a recount, which recalculates these tables in the background.
+Days are text (YYYY-MM-DD), and months are numbers such as 202612.
+"""
 
 from __future__ import annotations
 
@@ -14,25 +22,27 @@ from store.contract import Transaction
 
 RecordKey = fill_rows.RecordKey
 """The key of a fill: a ``FillKey``, or a plain tuple with the same values."""
-_Missed = tuple[str, str, str]  # date written, prescriber and patient
-_NO_LIMIT = 2**31 - 1  # for a paged statement of which all rows are needed
+_Missed = tuple[str, str, str]  # A missed review: the date written, the prescriber and the patient ID.
+_NO_LIMIT = 2**31 - 1  # This makes a paged statement return all rows.
 
 
 @lru_cache(maxsize=1024)
 def month_of(day: str) -> int:
-    """Return the month of a day as a number: 2026-12-17 is 202612. No day is 0."""
+    """Return the month of a day as a number: 2026-12-17 is 202612. An empty day gives 0."""
     return int(day[:4] + day[5:7]) if day else 0
 
 
 RETURNED = "returned"
-"""The mark of a person's record that an earlier release stored as an animal's. No prescriber could see it then."""
+"""The flag of a person's record that an earlier release stored as an animal's. No prescriber could see it then."""
 FUTURE_DUTY = 2
+"""The value of ``has_duty`` for such a record. It is part of a treatment, but no review can have been missed for it."""
 
 
 class PatientRecord(NamedTuple):
-    """A record under its patient, in the order of the table's columns."""
+    """A fill as the projection lists it under its patient, in the order of the table's columns."""
 
     month: int
+    """The month of the date filled."""
     patient_key: str
     filled_on: str
     dispenser: str
@@ -42,14 +52,15 @@ class PatientRecord(NamedTuple):
     partial_fill: int
     zip: str
     prescriber: str
+    """The prescriber's DEA number, or else the NPI."""
     written_on: str
     days_supply: int
     product_id: str
-    """The product's number; the numbers of a compound's ingredients, separated by blanks."""
+    """The drug's number, or the numbers of a compound's ingredients, separated by spaces."""
     has_duty: int
-    """0 if the record is exempt or for an animal: it belongs to the patient's history, but raises no duty.
+    """Whether the fill obliges its prescriber to review the patient's history: 1, 0 or ``FUTURE_DUTY``.
 
-    ``FUTURE_DUTY`` if it is part of a treatment, but no review can have been missed for it.
+    It is 0 if the record is exempt or for an animal. Such a record still belongs to the patient's history.
     """
 
     @property
@@ -59,67 +70,89 @@ class PatientRecord(NamedTuple):
 
     @property
     def key(self) -> RecordKey:
-        """Return the columns that identify the record (rule 48)."""
+        """Return the values of the record's ``FillKey`` (rule 48), as a plain tuple because that is faster to build."""
         return (
-            self.dispenser, self.prescription_number, self.filled_on, self.fill_number, self.quantity, self.partial_fill,
-        )  # fmt: skip
+            self.dispenser,
+            self.prescription_number,
+            self.filled_on,
+            self.fill_number,
+            self.quantity,
+            self.partial_fill,
+        )
 
 
 class Treatment(NamedTuple):
-    """A course of treatment of one patient by one prescriber, in the order of the table's columns.
-
-    ``prescribed_on`` is the date written of the first record. ``supply_ends_on`` is the last day covered. ``ends_on`` is the last
-    day on which another record continues the course. ``missed`` has the dates written that had no review in time (rule 51).
-    """
+    """A course of treatment of one patient by one prescriber, in the order of the table's columns."""
 
     patient_id: str
     prescriber: str
     began_on: str
+    """The date filled of the first record."""
     prescribed_on: str
+    """The date written of the first record."""
     last_filled_on: str
     supply_ends_on: str
+    """The last day that the supplies cover."""
     ends_on: str
+    """The last day on which another fill would still continue the course."""
     records: int
+    """The number of fills."""
     is_schedule_v_only: int
+    """1 if all of its drugs are in Schedule V, which has a longer interval between reviews."""
     reviewed_on: str | None
+    """The day of the last review, if there was one."""
     due_on: str | None
+    """The day on which the next review is due, if one is required."""
     missed: str
+    """The dates written of the prescriptions that had no review in time, separated by spaces (rule 51)."""
 
 
 class Mark(NamedTuple):
-    """A patient who must be counted again since a day. ``marks`` is higher after each new mark."""
+    """A patient who is marked for a recount."""
 
     patient_key: str
     marks: int
+    """How often the patient was marked. It shows whether a new mark arrived during the recount."""
     since_on: str
+    """The first day to recalculate. It is empty if all records are affected."""
+
+
+# Each table's primary key is its leading columns. Slicing them off is fast, and gives the plain tuples that the drivers prefer.
+_RECORD_KEY_LENGTH = PatientRecord._fields.index("partial_fill") + 1
+_TREATMENT_KEY_LENGTH = Treatment._fields.index("began_on") + 1
 
 
 def duty_of(marks: str, *, is_animal: bool) -> int:
-    """Return ``has_duty`` of a record with these marks."""
+    """Return the value of ``has_duty`` for a record with these flags (``marks``)."""
     if is_animal or "exempt:" in marks:
         return 0
     return FUTURE_DUTY if RETURNED in marks else 1
 
 
 async def add_records(tx: Transaction, records: Sequence[PatientRecord], *, may_exist: bool = True) -> bool:
-    """Store new records; return False if some of them existed already, because a process died after it stored them."""
+    """Store new records. Return False if some of them existed already, because a process died after it stored them.
+
+    With ``may_exist=False``, the caller guarantees that none exists, which allows a faster statement.
+    """
     statement = "treatments.add_record" if may_exist else "treatments.add_new_record"
-    await tx.insert_all("treatments.add_month", [(month,) for month in sorted({one.month for one in records})])
-    return await tx.insert_all(statement, [one[:] for one in records]) == len(records)
+    record_months = sorted({record.month for record in records})
+    await tx.insert_all("treatments.add_month", [(month,) for month in record_months])
+    inserted_count = await tx.insert_all(statement, [record[:] for record in records])  # Plain tuples are faster.
+    return inserted_count == len(records)
 
 
 async def drop_records(tx: Transaction, records: Iterable[PatientRecord]) -> None:
     """Delete records that were voided or changed."""
-    await tx.insert_all("treatments.drop_record", sorted({one[:8] for one in records}))
+    await tx.insert_all("treatments.drop_record", sorted({record[:_RECORD_KEY_LENGTH] for record in records}))
 
 
 async def mark(tx: Transaction, patient_keys: Iterable[str]) -> None:
-    """Mark patients, so that they are counted again soon."""
+    """Mark patients for a recount of all their records."""
     await mark_since(tx, dict.fromkeys(patient_keys, ""))
 
 
 async def mark_since(tx: Transaction, days: Mapping[str, str]) -> None:
-    """Mark patients, so that they are counted again since a day. Each patient has its own day."""
+    """Mark patients for a recount. ``days`` maps each patient key to the first day to recalculate."""
     await tx.insert_all("treatments.mark", [(key, 1, day) for key, day in sorted(days.items())])
 
 
@@ -129,18 +162,18 @@ async def months(tx: Transaction) -> list[int]:
 
 
 async def month_page(tx: Transaction, month: int, *, after: str, limit: int) -> dict[str, bool]:
-    """Return the patients of the next ``limit`` records of a month in order, and whether each has treatments."""
+    """Return the patient keys of a month's next ``limit`` records after the key ``after``, and whether each has treatments."""
     rows = await tx.rows("treatments.month_page", month=month, after=after, limit=limit)
     return {patient_key: bool(is_treated) for patient_key, is_treated in rows}
 
 
 async def drop_page(tx: Transaction, month: int, patient_keys: Sequence[str]) -> None:
-    """Delete the records of a month for the patients that ``month_page`` returned."""
+    """Delete a month's records for a sorted page of patient keys: those from its first key to its last."""
     await tx.run("treatments.drop_page", month=month, first=patient_keys[0], last=patient_keys[-1])
 
 
 async def next_patients(tx: Transaction, *, month: int | None, after: str, most: int) -> list[str]:
-    """Return the next patients with treatments; with a month, those who have records in it but no treatments."""
+    """Return the next patient keys that have treatments or, given a month, that have records in it but no treatments."""
     if month is None:
         rows = await tx.rows("treatments.next_treated", after=after, most=most)
     else:
@@ -149,40 +182,43 @@ async def next_patients(tx: Transaction, *, month: int | None, after: str, most:
 
 
 async def count_by(tx: Transaction, numbers: str) -> None:
-    """Store the policy's numbers by which all patients are counted."""
+    """Store the fingerprint of the policy settings with which all patients have been calculated."""
     await tx.run("treatments.count_by", numbers=numbers)
 
 
 async def request_recount(tx: Transaction) -> None:
-    """Let all patients be counted again soon, because the table of drugs has changed."""
+    """Have all patients recalculated soon, because the drug table has changed. An empty fingerprint causes that."""
     await count_by(tx, "")
 
 
 async def is_any_stale(tx: Transaction) -> bool:
-    """Return whether a marked patient waits."""
+    """Return whether any patient is marked for a recount."""
     return await tx.row("treatments.is_any_stale") is not None
 
 
 async def stale(tx: Transaction, *, most: int) -> list[Mark]:
-    """Return some marked patients."""
+    """Return some of the patients who are marked for a recount."""
     return [Mark._make(row) for row in await tx.rows("treatments.stale", most=most)]
 
 
 async def unmark(tx: Transaction, marks: Iterable[Mark]) -> None:
-    """Delete marks, except for patients who were marked again."""
-    await tx.insert_all("treatments.unmark", [one[:2] for one in marks])
+    """Remove these marks after the recount, except for patients who were marked again in the meantime."""
+    await tx.insert_all("treatments.unmark", [(patient_key, count) for patient_key, count, _since_on in marks])
 
 
 async def records_since(tx: Transaction, months: Mapping[str, int]) -> list[PatientRecord]:
-    """Return the records of each key since a month. Each key has its own month."""
+    """Return the records of some patients. ``months`` maps each patient key to the first month to include."""
     rows = await tx.rows("treatments.records_since", months=json.dumps(months))
     return [PatientRecord._make(row) for row in rows]
 
 
 async def zips_of(tx: Transaction, keys: Iterable[str]) -> Sequence[tuple[str, str]]:
-    """Return each key with each ZIP code in its records."""
-    months = dict.fromkeys(sorted(set(keys)), 0)
-    return sorted({(one.patient_key, one.zip) for one in await records_since(tx, months)}) if months else ()
+    """Return the distinct pairs of patient key and ZIP code in the records of these keys, sorted."""
+    first_months = dict.fromkeys(sorted(set(keys)), 0)
+    if not first_months:
+        return ()
+    records = await records_since(tx, first_months)
+    return sorted({(record.patient_key, record.zip) for record in records})
 
 
 async def of_patients(tx: Transaction, patients: Iterable[str]) -> list[Treatment]:
@@ -193,48 +229,61 @@ async def of_patients(tx: Transaction, patients: Iterable[str]) -> list[Treatmen
 
 
 async def of_pairs(tx: Transaction, since: Mapping[tuple[str, str], str]) -> list[Treatment]:
-    """Return the treatments of pairs of patient and prescriber that ended on a day or later. Each pair has its own day."""
+    """Return the treatments of pairs of patient and prescriber that ended on or after the pair's day in ``since``."""
     pairs = json.dumps([(*pair, day) for pair, day in since.items()])
     return [Treatment._make(row) for row in await tx.rows("treatments.of_pairs", pairs=pairs)]
 
 
 async def replace(tx: Transaction, before: Collection[Treatment], after: Collection[Treatment]) -> None:
-    """Replace treatments and their missed reviews by others. Write only the differences."""
-    gone = {one[:3]: one for one in before}
-    changed = [one[:] for one in after if gone.pop(one[:3], None) != one]  # The drivers read plain tuples faster.
-    await tx.insert_all("treatments.drop_treatment", list(gone))
+    """Replace the treatments ``before`` and their missed reviews with those ``after``. Only the differences are written."""
+    obsolete = {course[:_TREATMENT_KEY_LENGTH]: course for course in before}
+    # Each course that still exists is popped, so that only those to delete remain. ``course[:]`` is a plain tuple.
+    changed = [course[:] for course in after if obsolete.pop(course[:_TREATMENT_KEY_LENGTH], None) != course]
+    await tx.insert_all("treatments.drop_treatment", list(obsolete))
     await tx.insert_all("treatments.put_treatment", changed)
-    was_missed, is_missed = _missed(before), _missed(after)
-    dropped: list[tuple[str, str, str]] = []
-    added: list[tuple[str, str, str]] = []
-    for pair, now in (dict.fromkeys(was_missed, "") | is_missed).items():
-        was = was_missed.get(pair, "")
-        if now.startswith(was):  # Mostly a day is appended. Then the length of the course does not matter.
-            added += [(day, *pair) for day in now[len(was) :].split()]
-        else:
-            for day in set(was.split()).symmetric_difference(now.split()):
-                (dropped if day in was else added).append((day, *pair))
+    dropped, added = _compare_missed_reviews(before, after)
     if dropped:
         await drop_missed(tx, dropped)
     await tx.insert_all("treatments.add_missed", sorted(added))
 
 
-def _missed(courses: Iterable[Treatment]) -> dict[tuple[str, str], str]:
-    """Return the missed dates of each prescriber and patient. All fills of one prescription count once."""
+def _compare_missed_reviews(
+    before: Iterable[Treatment], after: Iterable[Treatment]
+) -> tuple[list[_Missed], list[_Missed]]:
+    """Return the missed reviews that only ``before`` has, and those that only ``after`` has."""
+    old_days_by_pair = _join_missed_days(before)
+    new_days_by_pair = dict.fromkeys(old_days_by_pair, "") | _join_missed_days(after)
+    dropped: list[_Missed] = []
+    added: list[_Missed] = []
+    for pair, new_days in new_days_by_pair.items():
+        old_days = old_days_by_pair.get(pair, "")
+        if new_days.startswith(old_days):  # Usually a day was appended. This shortcut is fast even for a long course.
+            added += [(day, *pair) for day in new_days[len(old_days) :].split()]
+            continue
+        for day in set(old_days.split()).symmetric_difference(new_days.split()):
+            if day in old_days:
+                dropped.append((day, *pair))
+            else:
+                added.append((day, *pair))
+    return dropped, added
+
+
+def _join_missed_days(courses: Iterable[Treatment]) -> dict[tuple[str, str], str]:
+    """Return the missed dates of each prescriber and patient, separated by spaces. A prescription counts only once."""
     days: dict[tuple[str, str], str] = {}
-    for one in courses:
-        pair = one.prescriber, one.patient_id
-        days[pair] = f"{days.get(pair, '')} {one.missed}"
+    for course in courses:
+        pair = course.prescriber, course.patient_id
+        days[pair] = f"{days.get(pair, '')} {course.missed}"
     return days
 
 
 async def missed_page(tx: Transaction, *, after: _Missed, limit: int) -> dict[_Missed, bool]:
-    """Return the next missed reviews in order, and whether a course lists each."""
+    """Return the next missed reviews in order, each with whether a course of treatment still lists it."""
     written_on, prescriber, patient_id = after
     rows = await tx.rows(
         "treatments.missed_page", written_on=written_on, prescriber=prescriber, patient_id=patient_id, limit=limit
     )
-    return {tuple(row[:3]): bool(row["is_founded"]) for row in rows}
+    return {(day, prescriber_number, patient): bool(is_listed) for day, prescriber_number, patient, is_listed in rows}
 
 
 async def drop_missed(tx: Transaction, missed: Iterable[_Missed]) -> None:
@@ -244,11 +293,13 @@ async def drop_missed(tx: Transaction, missed: Iterable[_Missed]) -> None:
 
 @dataclass(frozen=True, slots=True)
 class ReviewCounts:
-    """The reviews of a prescriber on one day: how many are due soon, how many overdue, and whether to remind."""
+    """The reviews that one prescriber still has to do."""
 
     due: int = 0
+    """How many are due soon, but not overdue."""
     overdue: int = 0
     has_turn: bool = False
+    """Whether a reminder should be sent today."""
 
     def __add__(self, other: ReviewCounts) -> ReviewCounts:
         return ReviewCounts(self.due + other.due, self.overdue + other.overdue, self.has_turn or other.has_turn)
@@ -257,19 +308,20 @@ class ReviewCounts:
 async def due(tx: Transaction, *, today: date, to_on: date, reminded_on: Sequence[date]) -> Mapping[str, ReviewCounts]:
     """Return the reviews that each prescriber must still do (rule 55).
 
-    Reviews of running treatments count if they are due by ``to_on``. A reminder is due if the due date is in ``reminded_on``.
+    Reviews of running treatments count if they are due by ``to_on``. A reminder is sent if a due date is in ``reminded_on``.
     A review is not overdue if the last supply ended before its due date.
     """
     reminded = json.dumps([day.isoformat() for day in reminded_on])
     rows = await tx.rows("treatments.due", today=today.isoformat(), to_on=to_on.isoformat(), reminded=reminded)
     return {
-        prescriber: ReviewCounts(standing - overdue, overdue, turns > 0)
-        for prescriber, standing, overdue, turns in rows
+        prescriber: ReviewCounts(due=total - overdue, overdue=overdue, has_turn=reminders > 0)
+        for prescriber, total, overdue, reminders in rows
     }
 
 
 async def load_due_treatments(tx: Transaction, prescriber: str, *, today: date, to_on: date) -> list[Treatment]:
     """Return the treatments on one prescriber's list of reviews that are overdue, or due by ``to_on`` (rule 55)."""
+    # The portal's list uses the same statement. Empty parameters turn off its paging and its filters.
     rows = await tx.rows(
         "lists.reviews_due",
         owner=prescriber,
@@ -294,13 +346,13 @@ async def missed_counts(tx: Transaction, *, from_on: date, to_on: date) -> Mappi
 
 
 async def missed_by_prescriber(tx: Transaction, *, from_on: date, to_on: date) -> list[tuple[str, int, str]]:
-    """Return each prescriber of ``missed_counts`` with that number and the day of the last such prescription."""
+    """Return each prescriber with missed reviews in a period: the number, the count, and the last date written."""
     rows = await tx.rows("treatments.missed_counts", from_on=from_on.isoformat(), to_on=to_on.isoformat())
     return [(row["prescriber"], row["missed"], row["last_on"]) for row in rows]
 
 
 async def counts(tx: Transaction) -> Mapping[str, int]:
-    """Return the number of rows in each computed table."""
+    """Return the number of rows in each derived table."""
     (row,) = await tx.rows("treatments.counts")
     return {
         name.replace("_", " "): row[name] for name in ("records", "treatments", "missed_reviews", "clinical_alerts")
