@@ -1,1 +1,1 @@
-"""Store what a state brings from its earlier system (rule 130). Nothing here sends an e-mail or an event for a row."""
+"""Import data from a state's previous system, and export it again (rule 130). An imported row causes no email or event."""

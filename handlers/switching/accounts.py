@@ -1,9 +1,16 @@
-"""Import approved accounts and the links of delegates (rules 2, 3, 7, 130)."""
+"""Import approved accounts and delegate links from a state's previous system (rules 2, 3, 7 and 130).
+
+An open account is one that is active or suspended. A link lets a delegate request patient reports for a supervisor. A CSP
+registration is the state's license for a controlled substance practitioner; the account is suspended when it ends.
+
+A row is either rejected (``RowRefused``) or stored, possibly with warnings. A cell that could not be read, or has an
+impossible value, is left out of the row with a warning, unless the account cannot work without it.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
-from datetime import date
+from datetime import date, datetime
 from typing import Final
 
 from handlers.accounts.numbers import add_dea_number
@@ -29,191 +36,246 @@ from store.registration.registrations import Registration
 from store.switching import imports
 from store.switching.imports import IMPORT
 
-_OPEN = ("active", "suspended")
-_ESSENTIAL: Final = (
-    ("csp_number",), ("license_number",), ("dea_number", "npi", "institution_dea_number"), ("agency_name",),
-)  # fmt: skip
-"""An open account needs one field of each group that its role asks for. Its access and its duties depend on them."""
-_NO_SUFFIX: Final = ("NA", "NONE", "NULL")
+_OPEN_STATES = ("active", "suspended")
+_ESSENTIAL_FIELD_GROUPS: Final = (
+    ("csp_number",),
+    ("license_number",),
+    ("dea_number", "npi", "institution_dea_number"),
+    ("agency_name",),
+)
+"""An open account needs one field of each group that its role requires. Its access and its duties depend on them."""
+_PLACEHOLDER_SUFFIXES: Final = ("NA", "NONE", "NULL")
 """Any letters can be a suffix, but these would turn the prescriber's DEA number into one that no pharmacy reports."""
-_NO_NAME: Final = "is a word for no name"
-_UNMATCHED: Final = "matches no license, so a revocation would not suspend this account"
-_UNCHECKED: Final = "was not checked, because there are no licenses here. Import them, and then this file again"
+_PLACEHOLDER_NAME_TEXT: Final = "is a word for no name"
+_UNMATCHED_LICENSE_TEXT: Final = "matches no license, so a revocation would not suspend this account"
+_UNCHECKED_LICENSE_TEXT: Final = (
+    "was not checked, because there are no licenses here. Import them, and then this file again"
+)
 
 
 def faults_of_account(row: ImportedAccount, roles: Roles, today: date) -> list[FieldFault]:
-    """Return the faults that show without the store. A closed account needs no complete form."""
+    """Return the validation errors that can be found without the database. A closed account needs no complete form."""
     role = roles.find_alike(row.role)
     if role is None:
         return [FieldFault("role", "not_valid", "is no role here. `pmp roles` lists them, and --columns maps yours")]
-    usable, left_out = _usable(row, today)
-    why_lacking = {fault.field: fault.text for fault in (*left_out_of(row), *left_out)}
-    texts = {
-        name: why_lacking.get(name, "is required for this role")
-        for group in _ESSENTIAL
-        if row.state in _OPEN and not any(getattr(usable, name) for name in group)
-        for name in group
-        if name in role.fields
-    }
-    texts |= dict.fromkeys(placeholder_names(first_name=row.first_name, last_name=row.last_name), _NO_NAME)
+    errors = _find_missing_essentials(row, role, today)
+    for name in placeholder_names(first_name=row.first_name, last_name=row.last_name):
+        errors[name] = _PLACEHOLDER_NAME_TEXT
     if row.approved_on > today:
-        texts["approved_on"] = "is in the future"
+        errors["approved_on"] = "is in the future"
     if row.suspended_until is not None and row.state == "suspended" and row.suspended_until <= today:
-        texts["suspended_until"] = "is over. Clear it, or make the account active"
+        errors["suspended_until"] = "is over. Clear it, or make the account active"
     if (row.suspended_until or row.suspended_for) and row.state == "active":
-        texts["state"] = "is active, but suspended_until or suspended_for is filled in"
-    return [FieldFault(name, "not_valid", text) for name, text in texts.items()]
+        errors["state"] = "is active, but suspended_until or suspended_for is filled in"
+    return [FieldFault(name, "not_valid", text) for name, text in errors.items()]
+
+
+def _find_missing_essentials(row: ImportedAccount, role: Role, today: date) -> dict[str, str]:
+    """Return an error text for each essential field that an open account lacks. It says why, if the value was left out."""
+    if row.state not in _OPEN_STATES:
+        return {}
+    cleaned_row, impossible = _drop_impossible_values(row, today)
+    unreadable = left_out_of(row)
+    reasons = {fault.field: fault.text for fault in (*unreadable, *impossible)}
+    errors = {}
+    for group in _ESSENTIAL_FIELD_GROUPS:
+        if any(getattr(cleaned_row, name) for name in group):
+            continue
+        for name in group:
+            if name in role.fields:
+                errors[name] = reasons.get(name, "is required for this role")
+    return errors
 
 
 def warnings_of_account(row: ImportedAccount, roles: Roles, today: date) -> list[FieldFault]:
-    """Return the warnings that show without the store: impossible values, and what an applicant would have to fill in."""
-    usable, left_out = _usable(row, today)
-    role, named = roles.find_alike(row.role), {fault.field for fault in (*left_out_of(row), *left_out)}
-    missing = role.missing(usable) if role and row.state in _OPEN else ()
-    return [
-        *map(left_out_warning, left_out),
-        *(
-            FieldFault(name, "missing", "is lacking, although this role asks for it")
-            for name in missing
-            if name not in named
-        ),
-    ]
+    """Return the warnings that can be found without the database: impossible values, and missing fields of the role's form."""
+    cleaned_row, impossible = _drop_impossible_values(row, today)
+    unreadable = left_out_of(row)
+    already_reported = {fault.field for fault in (*unreadable, *impossible)}
+    role = roles.find_alike(row.role)
+    missing_fields = role.missing(cleaned_row) if role and row.state in _OPEN_STATES else ()
+    warnings = [left_out_warning(fault) for fault in impossible]
+    for name in missing_fields:
+        if name not in already_reported:
+            warnings.append(FieldFault(name, "missing", "is lacking, although this role asks for it"))
+    return warnings
 
 
-def _usable(row: ImportedAccount, today: date) -> tuple[ImportedAccount, list[FieldFault]]:
+def _drop_impossible_values(row: ImportedAccount, today: date) -> tuple[ImportedAccount, list[FieldFault]]:
     """Return the row without the values that nobody can have, and what is wrong with each."""
-    texts = dict(impossible_values(row, today))
+    reasons = dict(impossible_values(row, today))
     if row.trained_on is not None and row.trained_on > today:
-        texts["trained_on"] = "is in the future"
-    if plain_number(row.institution_dea_suffix or "") in _NO_SUFFIX:
-        texts["institution_dea_suffix"] = "is a word for no suffix"
+        reasons["trained_on"] = "is in the future"
+    if plain_number(row.institution_dea_suffix or "") in _PLACEHOLDER_SUFFIXES:
+        reasons["institution_dea_suffix"] = "is a word for no suffix"
     if is_placeholder(row.middle_name or ""):
-        texts["middle_name"] = _NO_NAME
-    faults = [FieldFault(name, "not_valid", text) for name, text in texts.items()]
-    return row.model_copy(update=dict.fromkeys(texts)) if texts else row, faults
+        reasons["middle_name"] = _PLACEHOLDER_NAME_TEXT
+    faults = [FieldFault(name, "not_valid", text) for name, text in reasons.items()]
+    cleaned_row = row.model_copy(update=dict.fromkeys(reasons, None)) if reasons else row
+    return cleaned_row, faults
 
 
 @handles(ImportAccounts, bulk=True)
 async def import_accounts(contexts: Sequence[HandlerContext[ImportAccounts]]) -> list[Outcome]:
     """Store each account with its old id, state and dates. It has no password (rule 130)."""
-    await numbers.lock(contexts[0].tx)
+    await numbers.lock(contexts[0].tx)  # No other transaction may give out a license or DEA number in the meantime.
+    # The lambda names what a stored row provides, so that messages that are waiting for this account are retried.
     return await row_by_row(
-        contexts, _store_account, lambda row: [f"account_id:{row.account_id}"], finish=_account_warnings
+        contexts, _store_account, lambda row: [f"account_id:{row.account_id}"], finish=_find_account_warnings
     )
 
 
-async def _account_warnings(context: AnyContext, rows: Mapping[int, ImportedAccount]) -> Warnings:
-    """Yield what each account lacks, and what the licenses make of it, also for a repeated row."""
-    tx, roles = context.tx, context.programme.roles
+async def _find_account_warnings(context: AnyContext, rows: Mapping[int, ImportedAccount]) -> Warnings:
+    """Yield what each account lacks, and how the licenses have affected it. Repeated rows get warnings too."""
+    tx = context.tx
+    roles = context.programme.roles
     has_licenses = await imports.has_licenses(tx)
-    for place, row in rows.items():
-        for fault in warnings_of_account(row, roles, context.today):
-            yield place, fault
+    for position, row in rows.items():
+        for warning in warnings_of_account(row, roles, context.today):
+            yield position, warning
         account = await accounts.get(tx, row.account_id)
-        if account is None or account.state not in _OPEN:
+        if account is None or account.state not in _OPEN_STATES:
             continue
-        held = {credential.kind for credential in await credentials.of_account(tx, row.account_id)}
-        if "csp" in roles.named(account.role).credentials and "csp" not in held:
-            yield place, FieldFault("csp_number", "unmatched", _UNMATCHED if has_licenses else _UNCHECKED)
-        if row.state in _OPEN and row.state != account.state:
-            causes = await suspensions.causes(tx, row.account_id)
-            lapsed = [CREDENTIALS[kind] for kind, cause in CAUSES.items() if cause in causes]
-            why = f", because its {lapsed[0]} has ended or is past its date" if lapsed else ""
-            yield place, FieldFault("state", "changed", f"is {row.state}, but the account is {account.state} here{why}")
+        held_kinds = {credential.kind for credential in await credentials.of_account(tx, row.account_id)}
+        if "csp" in roles.named(account.role).credentials and "csp" not in held_kinds:
+            text = _UNMATCHED_LICENSE_TEXT if has_licenses else _UNCHECKED_LICENSE_TEXT
+            yield position, FieldFault("csp_number", "unmatched", text)
+        if row.state in _OPEN_STATES and row.state != account.state:
+            yield position, await _describe_state_change(context, row, account.state)
+
+
+async def _describe_state_change(context: AnyContext, row: ImportedAccount, current_state: str) -> FieldFault:
+    """Return the warning that an account has another state than its row, naming a lapsed credential if that is the cause."""
+    suspension_causes = await suspensions.causes(context.tx, row.account_id)
+    # ``CAUSES`` maps each kind of credential to its cause of suspension, and ``CREDENTIALS`` to its display name.
+    lapsed_names = [CREDENTIALS[kind] for kind, cause in CAUSES.items() if cause in suspension_causes]
+    reason = f", because its {lapsed_names[0]} has ended or is past its date" if lapsed_names else ""
+    return FieldFault("state", "changed", f"is {row.state}, but the account is {current_state} here{reason}")
 
 
 async def _store_account(context: AnyContext, row: ImportedAccount) -> bool:
-    tx, account_id = context.tx, row.account_id
-    if (known := await registrations.get(tx, account_id)) is not None:
-        await _check_same(context, row, known)
+    """Validate and store one account. Return False if it was imported before.
+
+    All checks come before the first write, because rejecting a row does not roll anything back.
+    """
+    tx = context.tx
+    account_id = row.account_id
+    registration = await registrations.get(tx, account_id)  # An account has the same ID as its registration.
+    if registration is not None:
+        await _check_is_repetition(context, row, registration)
         return False
-    if faults := faults_of_account(row, context.programme.roles, context.today):
-        raise RowRefused(faults[0].field, faults[0].text)
-    row, _ = _usable(row, context.today)
+    if errors := faults_of_account(row, context.programme.roles, context.today):
+        raise RowRefused(errors[0].field, errors[0].text)
+    row, _ = _drop_impossible_values(row, context.today)
     role = context.programme.roles.find_alike(row.role)
-    assert role is not None  # an unknown role is a fault
-    if row.state in _OPEN and await registrations.address_in_use(tx, row.email):
+    assert role is not None  # An unknown role was rejected above.
+    is_open = row.state in _OPEN_STATES
+    if is_open and await registrations.address_in_use(tx, row.email):
         raise RowRefused("email", "belongs to another open account or registration")
-    form, approved_at = await _form_of(context, row, role), context.policy.day_begins(row.approved_on)
-    further = [number for number in row.further_dea_numbers if number != form.institution_dea_number]
-    for number in further if row.state in _OPEN else ():  # before the first write, which a refusal does not undo
-        if any(holder.is_open for holder in await numbers.holders(tx, number)):
-            raise RowRefused("further_dea_numbers", "has a number that belongs to another open account")
+    form = await _build_registration_form(context, row, role)
+    approved_at = context.policy.day_begins(row.approved_on)
+    additional_numbers = [number for number in row.further_dea_numbers if number != form.institution_dea_number]
+    if is_open:
+        await _check_numbers_unused(context, additional_numbers)
+
     await imports.insert_account(tx, row, form, role=role.name, approved_at=approved_at, seq=context.seq)
-    await prescriber_numbers.rematch_account(tx, account_id)
-    for number in further:
+    await prescriber_numbers.rematch_account(tx, account_id)  # Updates which stored fills count as this prescriber's.
+    for number in additional_numbers:
         await add_dea_number(tx, account_id, number, field="further_dea_numbers")
     if row.trained_on is not None:
         await agencies.train(tx, account_id, trained_on=row.trained_on, by=IMPORT, now=context.now)
     if row.state != "active":
-        await record(context, account_id, row.state, "other", IMPORT, "As in the earlier system.")
-    if row.state == "suspended":
-        # When it began is not known. With today's date, the administrators' digest would report it as news.
-        cause = row.suspended_for or "administrator"
-        since = context.now if cause == "administrator" else approved_at
-        await suspensions.begin(tx, account_id, cause, until_on=row.suspended_until, now=since)
+        await _store_inactive_state(context, row, approved_at)
     await apply_silently(context, await credentials.of_account(tx, account_id))
     return True
 
 
-async def _check_same(context: AnyContext, row: ImportedAccount, known: Registration) -> None:
-    """Refuse a row that must not pass for a repetition: another person's, or one that has lost the access."""
+async def _check_numbers_unused(context: AnyContext, dea_numbers: Iterable[str]) -> None:
+    """Reject the row if another open account has one of its additional DEA numbers."""
+    for number in dea_numbers:
+        holders = await numbers.holders(context.tx, number)
+        if any(holder.is_open for holder in holders):
+            raise RowRefused("further_dea_numbers", "has a number that belongs to another open account")
+
+
+async def _store_inactive_state(context: AnyContext, row: ImportedAccount, approved_at: datetime) -> None:
+    """Add a suspended or closed state to the account's history, and store the suspension."""
+    await record(context, row.account_id, row.state, ground="other", actor=IMPORT, reason="As in the earlier system.")
+    if row.state == "suspended":
+        # Its start is unknown. With today's date, the administrators' digest would report it as news.
+        cause = row.suspended_for or "administrator"
+        started_at = context.now if cause == "administrator" else approved_at
+        await suspensions.begin(context.tx, row.account_id, cause, until_on=row.suspended_until, now=started_at)
+
+
+async def _check_is_repetition(context: AnyContext, row: ImportedAccount, registration: Registration) -> None:
+    """Reject a row that has the ID of an existing account, but is another person's or says that access has ended."""
     account = await accounts.get(context.tx, row.account_id)
-    if account is None or normalise_address(row.email) not in map(normalise_address, (account.email, known.email)):
+    if account is None or normalise_address(row.email) not in map(
+        normalise_address, (account.email, registration.email)
+    ):
         raise RowRefused("account_id", "exists here with another address. An import changes no account")
     if account.state == "active" and row.state != "active":
         raise RowRefused("state", "differs: the account is active here. An import changes none, so do it in the portal")
 
 
-async def _form_of(context: AnyContext, row: ImportedAccount, role: Role) -> Applicant:
+async def _build_registration_form(context: AnyContext, row: ImportedAccount, role: Role) -> Applicant:
+    """Return the row as a registration form. Reject an open account if another one has one of its numbers."""
     form = Applicant.model_construct(**{name: getattr(row, name) for name in Applicant.model_fields})
+    role_without_required_fields = role.model_copy(update={"fields": ()})
     try:
-        return await accepted_form(context, form, role.model_copy(update={"fields": ()}))
+        return await accepted_form(context, form, role_without_required_fields)
     except Refuse as refusal:
         field = refusal.faults[0].field.removeprefix("applicant.")
-        if row.state in _OPEN:
+        if row.state in _OPEN_STATES:
             raise RowRefused(field, "belongs to another open account. No two people share this number") from None
-        return form  # A person may have had another account before the present one.
+        return form  # A person may have had another account before the current one.
 
 
-class _Silent(Context):
+class _SilentContext(Context):
     """A context from which nothing is sent."""
 
     def notify(self, *_: object, **__: object) -> None:
-        """Send no e-mail."""
+        """Send no email."""
 
     def publish(self, *_: object, **__: object) -> None:
         """Send no event."""
 
 
 async def apply_silently(context: Context, held: Iterable[HeldCredential]) -> None:
-    """Suspend or reinstate as the credentials demand (rule 21), but tell nobody: it happened in the earlier system.
+    """Suspend or reinstate accounts as their credentials require (rule 21), but notify nobody: it happened in the old system.
 
-    A suspension has the day of the expiry, so neither a sweep nor a digest takes it for news.
+    A suspension is dated to the day of the expiry, so that neither a scheduled job nor a digest takes it for news.
     """
-    for one in held:
-        since = context.policy.day_begins(one.lapses_on) if one.lapses_on <= context.today else context.now
-        await apply_credentials(_Silent(tx=context.tx, programme=context.programme, now=since, seq=context.seq), [one])
+    for credential in held:
+        has_lapsed = credential.lapses_on <= context.today
+        effective_at = context.policy.day_begins(credential.lapses_on) if has_lapsed else context.now
+        silent_context = _SilentContext(tx=context.tx, programme=context.programme, now=effective_at, seq=context.seq)
+        await apply_credentials(silent_context, [credential])
 
 
 @handles(ImportDelegates, bulk=True)
 async def import_delegates(contexts: Sequence[HandlerContext[ImportDelegates]]) -> list[Outcome]:
     """Store each link as approved on its old day. The days until the supervisor's next confirmation begin now (rule 23)."""
-    return await row_by_row(contexts, _store_link, finish=_link_warnings)
+    return await row_by_row(contexts, _store_link, finish=_find_link_warnings)
 
 
-async def _link_warnings(context: AnyContext, rows: Mapping[int, ImportedLink]) -> Warnings:
-    for place, row in rows.items():
+async def _find_link_warnings(context: AnyContext, rows: Mapping[int, ImportedLink]) -> Warnings:
+    """Yield a warning for each account of a link that is not active."""
+    for position, row in rows.items():
         for name, account_id in (("delegate_id", row.delegate_id), ("supervisor_id", row.supervisor_id)):
             account = await accounts.get(context.tx, account_id)
             if account is not None and account.state != "active":
-                yield place, FieldFault(name, "not_active", f"is {account.state} here, so this link gives no access")
+                yield position, FieldFault(name, "not_active", f"is {account.state} here, so this link gives no access")
 
 
 async def _store_link(context: AnyContext, row: ImportedLink) -> bool:
-    if not (await role_of(context, row.delegate_id, field="delegate_id")).is_delegate:
+    """Validate and store one link. Return False if the two accounts have or had one."""
+    delegate_role = await role_of(context, row.delegate_id, field="delegate_id")
+    if not delegate_role.is_delegate:
         raise RowRefused("delegate_id", "is not the account of a delegate")
-    if not (await role_of(context, row.supervisor_id, field="supervisor_id")).delegates:
+    supervisor_role = await role_of(context, row.supervisor_id, field="supervisor_id")
+    if not supervisor_role.delegates:
         raise RowRefused("supervisor_id", "has a role without delegates. The roles file can change that")
     if row.linked_on > context.today:
         raise RowRefused("linked_on", "is in the future")
@@ -224,7 +286,7 @@ async def _store_link(context: AnyContext, row: ImportedLink) -> bool:
 
 
 async def role_of(context: AnyContext, account_id: str, *, field: str) -> Role:
-    """Return the role of an account in any state, or refuse the row."""
+    """Return the role of an account in any state. If there is no such account, reject the row because of ``field``."""
     account = await accounts.get(context.tx, account_id)
     if account is None:
         raise RowRefused(field, "is no account here. Import the accounts first")

@@ -1,4 +1,8 @@
-"""Import dispensers with their closing days and exemptions (rules 40 to 43, 130)."""
+"""Import dispensers from a state's previous system, with their closing days and exemptions (rules 40 to 43, 130).
+
+A dispenser, usually a pharmacy, can have a DEA, an NPI and an NCPDP number. Its key, the field ``Dispenser.dispenser``, is
+the first of these that it had when it was registered. Its submitters are the broker users that may report for it.
+"""
 
 from __future__ import annotations
 
@@ -23,8 +27,11 @@ async def import_dispensers(contexts: Sequence[HandlerContext[ImportDispensers]]
     """Store each dispenser. What was added here stays: its submitters, its closing and its exemptions."""
     outcomes: list[Outcome] = []
     for context in contexts:
+        # ``track_contacts`` records in each dispenser's history how the batch changed its contacts.
         async with track_contacts(context, await _find_affected_keys(context)):
-            outcomes += await row_by_row([context], _store_dispenser, _list_prerequisites, finish=_unreachable)
+            outcomes += await row_by_row(
+                [context], _store_dispenser, _list_prerequisites, finish=_warn_of_missing_email
+            )
     return outcomes
 
 
@@ -32,63 +39,103 @@ async def _find_affected_keys(context: HandlerContext[ImportDispensers]) -> set[
     """Return the keys of the dispensers that a batch may change. A number can itself be a key."""
     numbers: set[str] = set()
     for row in context.message.rows:
-        numbers.update(_numbers(row))
+        numbers.update(_list_numbers(row))
     registered = await dispensers.by_number(context.tx, numbers) or {}
     return numbers | {dispenser.dispenser for dispenser in registered.values()}
 
 
 def _list_prerequisites(row: ImportedDispenser) -> list[str]:
-    return [f"dispenser:{number}" for number in _numbers(row)]
+    """Name what a stored row provides, so that messages that are waiting for this dispenser are retried."""
+    return [f"dispenser:{number}" for number in _list_numbers(row)]
 
 
-async def _unreachable(context: AnyContext, rows: Mapping[int, ImportedDispenser]) -> Warnings:
+async def _warn_of_missing_email(context: AnyContext, rows: Mapping[int, ImportedDispenser]) -> Warnings:
+    """Yield a warning for each dispenser that has no email address, either in its row or from before."""
     text = "is lacking, so this dispenser gets no e-mail and cannot sign in to the portal until you import an address"
-    for place, row in rows.items():
-        stored = None if row.contact_email else await dispensers.get(context.tx, _numbers(row)[0])
+    for position, row in rows.items():
+        if row.contact_email:
+            continue
+        stored = await dispensers.get(context.tx, _list_numbers(row)[0])
         if stored is not None and not stored.contact_email:
-            yield place, FieldFault("contact_email", "missing", text)
+            yield position, FieldFault("contact_email", "missing", text)
 
 
-def _numbers(row: ImportedDispenser) -> list[str]:
+def _list_numbers(row: ImportedDispenser) -> list[str]:
     return [number for number in (row.dea, row.npi, row.ncpdp) if number]
 
 
 async def _store_dispenser(context: AnyContext, row: ImportedDispenser) -> bool:
-    tx, numbers = context.tx, _numbers(row)
-    owners = {one.dispenser: one for one in (await dispensers.by_number(tx, numbers) or {}).values()}
-    if len(owners) > 1:
-        raise RowRefused("", "Its numbers belong to more than one dispenser")
-    known = next(iter(owners.values()), None)
-    if known is not None and known.dea and row.dea and known.dea != row.dea:
-        raise RowRefused("dea", "differs from that of the dispenser with the same NPI or NCPDP number")
-    new = Dispenser(
-        numbers[0], row.name, row.dispenser_kind, row.facility or "", row.dea or "", row.npi or "", row.ncpdp or "",
-        row.contact_email or "", row.submitters, row.contact_phone or "",
-    )  # fmt: skip
-    closed_on, is_changed = row.closed_on, True
-    if known is not None:
-        details = await imports.dispenser_details(tx, known.dispenser)
-        new = replace(
-            new, dispenser=known.dispenser, submitters=tuple(dict.fromkeys((*known.submitters, *row.submitters))),
-            covered_to=known.covered_to, exemptions=known.exemptions, further_contacts=known.further_contacts,
-            # An empty cell may be one that was left out. Without its number, a pharmacy's reports would not count.
-            dea=new.dea or known.dea, npi=new.npi or known.npi, ncpdp=new.ncpdp or known.ncpdp,
-            contact_email=new.contact_email or known.contact_email,
-        )  # fmt: skip
+    """Register a dispenser, or update the one that has one of its numbers. Return whether anything changed."""
+    tx = context.tx
+    existing = await _find_existing(context, row)
+    dispenser = _build_dispenser(row)
+    closed_on = row.closed_on
+    is_changed = True
+    if existing is not None:
+        details = await imports.dispenser_details(tx, existing.dispenser)  # An ordinary lookup leaves these out.
+        existing = replace(existing, contact_phone=details.contact_phone)
+        dispenser = _merge_with_existing(dispenser, existing)
         closed_on = closed_on or details.closed_on
-        is_changed = (new, closed_on) != (replace(known, contact_phone=details.contact_phone), details.closed_on)
+        is_changed = dispenser != existing or closed_on != details.closed_on
+    key = dispenser.dispenser
     if is_changed:
-        await dispensers.register(tx, new, on=context.today, seq=context.seq)
+        await dispensers.register(tx, dispenser, on=context.today, seq=context.seq)
         if closed_on is not None:
-            await dispensers.close(tx, new.dispenser, closed_on=closed_on, today=context.today)
-    if row.exemption and row.exempt_from_on and not _has_exemption(new, row.exemption, row.exempt_from_on):
+            await dispensers.close(tx, key, closed_on=closed_on, today=context.today)
+    if row.exemption and row.exempt_from_on and not _has_exemption(dispenser, row.exemption, row.exempt_from_on):
         await dispensers.exempt(
-            tx, new.dispenser, reason=row.exemption, from_on=row.exempt_from_on, to_on=row.exempt_to_on, seq=context.seq
+            tx, key, reason=row.exemption, from_on=row.exempt_from_on, to_on=row.exempt_to_on, seq=context.seq
         )
         return True
     return is_changed
 
 
+async def _find_existing(context: AnyContext, row: ImportedDispenser) -> Dispenser | None:
+    """Return the registered dispenser that has one of the row's numbers. Reject the row if its numbers conflict."""
+    by_number = await dispensers.by_number(context.tx, _list_numbers(row)) or {}
+    by_key = {dispenser.dispenser: dispenser for dispenser in by_number.values()}
+    if len(by_key) > 1:
+        raise RowRefused("", "Its numbers belong to more than one dispenser")
+    existing = next(iter(by_key.values()), None)
+    if existing is not None and existing.dea and row.dea and existing.dea != row.dea:
+        raise RowRefused("dea", "differs from that of the dispenser with the same NPI or NCPDP number")
+    return existing
+
+
+def _build_dispenser(row: ImportedDispenser) -> Dispenser:
+    return Dispenser(
+        dispenser=_list_numbers(row)[0],
+        name=row.name,
+        kind=row.dispenser_kind,
+        facility=row.facility or "",
+        dea=row.dea or "",
+        npi=row.npi or "",
+        ncpdp=row.ncpdp or "",
+        contact_email=row.contact_email or "",
+        submitters=row.submitters,
+        contact_phone=row.contact_phone or "",
+    )
+
+
+def _merge_with_existing(imported: Dispenser, existing: Dispenser) -> Dispenser:
+    """Return the imported dispenser with the existing one's key, and with everything that was added in this system."""
+    return replace(
+        imported,
+        dispenser=existing.dispenser,
+        submitters=tuple(dict.fromkeys((*existing.submitters, *imported.submitters))),
+        covered_to=existing.covered_to,
+        exemptions=existing.exemptions,
+        further_contacts=existing.further_contacts,
+        # An empty cell may have been unreadable. If the number were erased, the pharmacy's submissions would not count.
+        dea=imported.dea or existing.dea,
+        npi=imported.npi or existing.npi,
+        ncpdp=imported.ncpdp or existing.ncpdp,
+        contact_email=imported.contact_email or existing.contact_email,
+    )
+
+
 def _has_exemption(dispenser: Dispenser, reason: str, from_on: date) -> bool:
-    """Return whether the exemption is known. Its end does not count, because it may have been ended here."""
-    return any((one.reason, one.from_on) == (reason, from_on.isoformat()) for one in dispenser.exemptions)
+    """Return whether the exemption is already stored. Its end is ignored, because it may have been ended in this system."""
+    return any(
+        (exemption.reason, exemption.from_on) == (reason, from_on.isoformat()) for exemption in dispenser.exemptions
+    )

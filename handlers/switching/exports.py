@@ -1,6 +1,9 @@
-"""Turn stored rows into the tables of ``pmp export``. The first six have the columns that ``pmp import`` reads.
+"""Turn stored rows into the CSV tables of ``pmp export``. The first six tables have the columns that ``pmp import`` reads.
 
-Rows are built without validation: what an older release stored must come out, also if an import would refuse it today.
+A ``Sheet`` describes the columns of such a table, and ``sheet.row`` is the pydantic model of one row. Rows are built
+without validation, because what an older release stored must be exported even if an import would reject it today.
+
+Patient IDs are hashes, so the patients' names are looked up in their fills.
 """
 
 from __future__ import annotations
@@ -31,95 +34,131 @@ from store.switching import exports
 from store.switching.exports import Query
 
 Lines = Sequence[Sequence[str] | None]
-"""The cells of some rows. None stands for a row that cannot be written, because nothing names its patient."""
-_PATIENT: Final = tuple(IdentifyingFacts.model_fields)
-_LOOKUP: Final = ("looked_at", "seen", "account_id", "on_behalf_of", "role", "case_number", "reason", "request_id")
+"""The cells of some rows. None stands for a row that cannot be written, because no fill names its patient."""
+_PATIENT_FIELDS: Final = tuple(IdentifyingFacts.model_fields)
+_LOOKUP_COLUMNS: Final = (
+    "looked_at",
+    "seen",
+    "account_id",
+    "on_behalf_of",
+    "role",
+    "case_number",
+    "reason",
+    "request_id",
+)
+_DISPENSER_COLUMNS: Final = ("name", "facility", "dea", "npi", "ncpdp", "contact_email", "contact_phone", "closed_on")
+"""The columns of a dispenser that are exported unchanged."""
+_ACCOUNT_COLUMNS: Final = (
+    "account_id",
+    "email",
+    "role",
+    "state",
+    "first_name",
+    "last_name",
+    "phone",
+    "specialty",
+    "trained_on",
+)
+"""The columns of an account that take precedence over its registration form."""
+_NO_EXEMPTION: Final = ("", "", "")
 
 
 @dataclass(frozen=True, slots=True)
 class Table:
-    """What one export reads, and how a page of it becomes cells. No cell is a formula."""
+    """One table of the export. Its cells are escaped, so that no spreadsheet takes them for formulas."""
 
     header: Sequence[str]
     queries: Sequence[Query]
+    """The paged queries that read its rows, one after the other."""
     lines_of: Callable[[Transaction, Sequence[Row], Policy], Awaitable[Lines]]
+    """Turns one page of rows into lines of cells."""
 
 
-def _line(sheet: Sheet, /, **values: Any) -> list[str]:
-    return sheet.cells_of(sheet.row.model_construct(**dict.fromkeys(sheet.row.model_fields) | values))
+def _format_line(sheet: Sheet, /, **values: Any) -> list[str]:
+    """Return the cells of one row of a sheet. Fields without a value are empty."""
+    empty_fields = dict.fromkeys(sheet.row.model_fields)
+    return sheet.cells_of(sheet.row.model_construct(**empty_fields | values))
 
 
-def _cells(values: Iterable[object]) -> list[str]:
+def _format_cells(values: Iterable[object]) -> list[str]:
     return [escaped(text_of(value)) for value in values]
 
 
-async def _dispensers(tx: Transaction, rows: Sequence[Row], _: Policy) -> Lines:
+async def _export_dispensers(tx: Transaction, rows: Sequence[Row], _: Policy) -> Lines:
+    """Return one line for each exemption of a dispenser, or a single line if it has none."""
     numbers = [row["dea"] or row["npi"] or row["ncpdp"] for row in rows]
-    known = await dispensers.by_number(tx, numbers) or {}
-    same = ("name", "facility", "dea", "npi", "ncpdp", "contact_email", "contact_phone", "closed_on")
-    return [
-        _line(
-            tables.DISPENSERS,
-            **{name: row[name] for name in same},
-            dispenser_kind=row["kind"],
-            submitters=json.loads(row["submitters"]),
-            exemption=reason,
-            exempt_from_on=from_on,
-            exempt_to_on=_unless_endless(to_on),
-        )
-        for row, number in zip(rows, numbers, strict=True)
-        for reason, from_on, to_on in known[number].exemptions or [("", "", "")]
-    ]
+    registered = await dispensers.by_number(tx, numbers) or {}
+    lines = []
+    for row, number in zip(rows, numbers, strict=True):
+        for reason, from_on, to_on in registered[number].exemptions or [_NO_EXEMPTION]:
+            line = _format_line(
+                tables.DISPENSERS,
+                **{name: row[name] for name in _DISPENSER_COLUMNS},
+                dispenser_kind=row["kind"],
+                submitters=json.loads(row["submitters"]),
+                exemption=reason,
+                exempt_from_on=from_on,
+                exempt_to_on=_format_end_date(to_on),
+            )
+            lines.append(line)
+    return lines
 
 
-def _unless_endless(day: str) -> str:
+def _format_end_date(day: str) -> str:
+    """Return a stored end date, or an empty text if it is the maximum date, which means "never"."""
     return "" if day == date.max.isoformat() else day
 
 
-async def _licenses(_: Transaction, rows: Sequence[Row], __: Policy) -> Lines:
+async def _export_licenses(_: Transaction, rows: Sequence[Row], __: Policy) -> Lines:
     return [
-        _line(
+        _format_line(
             tables.LICENSES,
             csp_number=row["number_key"],
             name=row["holder_name"],
             email=row["holder_email"],
             npi=row["npi"],
             status=row["status"],
-            expires_on=_unless_endless(row["lapses_on"]),
+            expires_on=_format_end_date(row["lapses_on"]),
             as_of="" if as_moment(row["as_of"]) == UNDATED else row["as_of"],
         )
         for row in rows
     ]
 
 
-async def _accounts(tx: Transaction, rows: Sequence[Row], policy: Policy) -> Lines:
-    return [await _account(tx, row, policy) for row in rows]
+async def _export_accounts(tx: Transaction, rows: Sequence[Row], policy: Policy) -> Lines:
+    return [await _export_account(tx, row, policy) for row in rows]
 
 
-async def _account(tx: Transaction, row: Row, policy: Policy) -> list[str]:
-    """Return the form of the registration, with what has changed since."""
-    account_id, values = row["account_id"], json.loads(row["applicant"])
-    for name in ("account_id", "email", "role", "state", "first_name", "last_name", "phone", "specialty", "trained_on"):
+async def _export_account(tx: Transaction, row: Row, policy: Policy) -> list[str]:
+    """Return an account's line: its registration form, updated with everything that has changed since."""
+    account_id = row["account_id"]
+    values = json.loads(row["applicant"])  # The registration form.
+    for name in _ACCOUNT_COLUMNS:
         values[name] = row[name] or values.get(name)
     values["employer_name"] = row["facility"] or values.get("employer_name")
-    for credential, number in (await exports.numbers_of(tx, account_id)).items():
-        if number != plain_number(values.get(f"{credential}_number") or ""):
-            values[f"{credential}_number"] = number
-    further, main = (
-        await additional_dea_numbers.of_account(tx, account_id),
-        plain_number(values.get("dea_number") or ""),
-    )
-    values["further_dea_numbers"] = [number for number in further if plain_number(number) != main]
+
+    # Current numbers are stored without punctuation. The form's spelling is kept as long as it is the same number.
+    current_numbers = await exports.numbers_of(tx, account_id)
+    for credential, number in current_numbers.items():
+        field = f"{credential}_number"
+        if number != plain_number(values.get(field) or ""):
+            values[field] = number
+    main_number = plain_number(values.get("dea_number") or "")
+    additional_numbers = await additional_dea_numbers.of_account(tx, account_id)
+    values["further_dea_numbers"] = [number for number in additional_numbers if plain_number(number) != main_number]
+
     if row["state"] == "suspended":
         values["suspended_for"], values["suspended_until"] = await exports.suspension_of(tx, account_id)
-    for name, document in (await exports.documents_of(tx, account_id)).items():
-        values[name] = ImportedDocument.model_construct(**{one: document[one] for one in ImportedDocument.model_fields})
-    return _line(tables.ACCOUNTS, **values, approved_on=policy.local_date(as_moment(row["approved_at"])))
+    documents = await exports.documents_of(tx, account_id)
+    for name, document in documents.items():
+        document_fields = {field: document[field] for field in ImportedDocument.model_fields}
+        values[name] = ImportedDocument.model_construct(**document_fields)
+    return _format_line(tables.ACCOUNTS, **values, approved_on=policy.local_date(as_moment(row["approved_at"])))
 
 
-async def _delegates(_: Transaction, rows: Sequence[Row], policy: Policy) -> Lines:
+async def _export_delegates(_: Transaction, rows: Sequence[Row], policy: Policy) -> Lines:
     return [
-        _line(
+        _format_line(
             tables.DELEGATES,
             delegate_id=row["delegate_id"],
             supervisor_id=row["supervisor_id"],
@@ -129,22 +168,30 @@ async def _delegates(_: Transaction, rows: Sequence[Row], policy: Policy) -> Lin
     ]
 
 
-async def _fills(tx: Transaction, rows: Sequence[Row], _: Policy) -> Lines:
-    in_period = [row for row in rows if row["original"] is not None]
-    known = await registrants.among(tx, {row["dispenser"] for row in in_period})
-    return [[cell and escaped(cell) for cell in build_cells(row, known.get(row["dispenser"]))] for row in in_period]
+async def _export_fills(tx: Transaction, rows: Sequence[Row], _: Policy) -> Lines:
+    # The query also returns the fills that are not exported, so that paging advances. Those have no ``original``.
+    exported_rows = [row for row in rows if row["original"] is not None]
+    pharmacies = await registrants.among(tx, {row["dispenser"] for row in exported_rows})
+    return [
+        [cell and escaped(cell) for cell in build_cells(row, pharmacies.get(row["dispenser"]))] for row in exported_rows
+    ]
 
 
-async def _reviews(tx: Transaction, rows: Sequence[Row], _: Policy) -> Lines:
-    ids = [(row["patient_key"] + row["part"], row["also_key"]) for row in rows]
-    named = await patients_named(tx, {one for pair in ids for one in pair if one})
-    return [_review(row, named.get(own) or named.get(other)) for row, (own, other) in zip(rows, ids, strict=True)]
+async def _export_reviews(tx: Transaction, rows: Sequence[Row], _: Policy) -> Lines:
+    """Return a line for each review of a patient's history."""
+    # A patient ID is the key plus an optional suffix. ``also_key`` is the same person's key with, or without, a known sex.
+    id_pairs = [(row["patient_key"] + row["part"], row["also_key"]) for row in rows]
+    patients = await patients_named(tx, {patient_id for pair in id_pairs for patient_id in pair if patient_id})
+    return [
+        _export_review(row, patients.get(patient_id) or patients.get(alternate_id))
+        for row, (patient_id, alternate_id) in zip(rows, id_pairs, strict=True)
+    ]
 
 
-def _review(row: Row, patient: IdentifyingFacts | None) -> list[str] | None:
+def _export_review(row: Row, patient: IdentifyingFacts | None) -> list[str] | None:
     if patient is None:
         return None
-    return _line(
+    return _format_line(
         tables.REVIEWS,
         reviewer=row["reviewer_id"],
         on_behalf_of=row["prescriber_id"] if row["prescriber_id"] != row["reviewer_id"] else None,
@@ -153,41 +200,46 @@ def _review(row: Row, patient: IdentifyingFacts | None) -> list[str] | None:
     )
 
 
-def _patient_header(name: str) -> list[str]:
-    return [f"{name}_id", *(f"{name}.{field}" for field in _PATIENT)]
+def _list_patient_headings(name: str) -> list[str]:
+    return [f"{name}_id", *(f"{name}.{field}" for field in _PATIENT_FIELDS)]
 
 
-def _patient(patient_id: str, named: Mapping[str, IdentifyingFacts]) -> list[object]:
-    return [patient_id, *(getattr(named.get(patient_id), field, None) for field in _PATIENT)]
+def _list_patient_values(patient_id: str, patients: Mapping[str, IdentifyingFacts]) -> list[object]:
+    return [patient_id, *(getattr(patients.get(patient_id), field, None) for field in _PATIENT_FIELDS)]
 
 
-async def _merges(tx: Transaction, rows: Sequence[Row], _: Policy) -> Lines:
-    named = await patients_named(tx, {row[column] for row in rows for column in ("patient_key", "to_patient_id")})
-    return [
-        _cells(
-            [
-                *(row["decided_at"], row["act"], row["undone_seq"] is not None, row["decided_by"], row["reason"]),
-                *_patient(row["patient_key"], named),
-                *_patient(row["to_patient_id"], named),
-            ]
-        )
-        for row in rows
-    ]
+async def _export_merges(tx: Transaction, rows: Sequence[Row], _: Policy) -> Lines:
+    """Return a line for each decision to merge or split patients."""
+    patients = await patients_named(tx, {row[column] for row in rows for column in ("patient_key", "to_patient_id")})
+    lines = []
+    for row in rows:
+        is_undone = row["undone_seq"] is not None
+        values = [row["decided_at"], row["act"], is_undone, row["decided_by"], row["reason"]]
+        values += _list_patient_values(row["patient_key"], patients)
+        values += _list_patient_values(row["to_patient_id"], patients)
+        lines.append(_format_cells(values))
+    return lines
 
 
-async def _lookups(tx: Transaction, rows: Sequence[Row], _: Policy) -> Lines:
-    named = await patients_named(tx, {row["patient_id"] for row in rows})
-    return [_cells([*(row[column] for column in _LOOKUP), *_patient(row["patient_id"], named)]) for row in rows]
+async def _export_lookups(tx: Transaction, rows: Sequence[Row], _: Policy) -> Lines:
+    """Return a line for each time that a user accessed a patient's record."""
+    patients = await patients_named(tx, {row["patient_id"] for row in rows})
+    lines = []
+    for row in rows:
+        values = [row[column] for column in _LOOKUP_COLUMNS]
+        values += _list_patient_values(row["patient_id"], patients)
+        lines.append(_format_cells(values))
+    return lines
 
 
 TABLES: Mapping[str, Table] = MappingProxyType(
     {
-        "dispensers": Table(tables.DISPENSERS.header, [exports.DISPENSERS], _dispensers),
-        "licenses": Table(tables.LICENSES.header, [exports.LICENSES], _licenses),
-        "accounts": Table(tables.ACCOUNTS.header, [exports.ACCOUNTS], _accounts),
-        "delegates": Table(tables.DELEGATES.header, [exports.DELEGATES], _delegates),
-        "fills": Table(fill_columns.COLUMNS, [exports.FILLS], _fills),
-        "reviews": Table(tables.REVIEWS.header, [exports.REVIEWS], _reviews),
+        "dispensers": Table(tables.DISPENSERS.header, [exports.DISPENSERS], _export_dispensers),
+        "licenses": Table(tables.LICENSES.header, [exports.LICENSES], _export_licenses),
+        "accounts": Table(tables.ACCOUNTS.header, [exports.ACCOUNTS], _export_accounts),
+        "delegates": Table(tables.DELEGATES.header, [exports.DELEGATES], _export_delegates),
+        "fills": Table(fill_columns.COLUMNS, [exports.FILLS], _export_fills),
+        "reviews": Table(tables.REVIEWS.header, [exports.REVIEWS], _export_reviews),
         "merges": Table(
             [
                 "decided_at",
@@ -195,12 +247,14 @@ TABLES: Mapping[str, Table] = MappingProxyType(
                 "is_undone",
                 "decided_by",
                 "reason",
-                *_patient_header("patient"),
-                *_patient_header("into"),
+                *_list_patient_headings("patient"),
+                *_list_patient_headings("into"),
             ],
             [exports.MERGES],
-            _merges,
+            _export_merges,
         ),
-        "lookups": Table([*_LOOKUP, *_patient_header("patient")], [exports.RELEASES, exports.QUERIES], _lookups),
+        "lookups": Table(
+            [*_LOOKUP_COLUMNS, *_list_patient_headings("patient")], [exports.RELEASES, exports.QUERIES], _export_lookups
+        ),
     }
 )

@@ -1,8 +1,12 @@
-"""Store the fills of an earlier system (rules 49, 130).
+"""Import the fills of a state's previous system (rules 49 and 130).
 
-Nobody can correct an old fill, so a row is refused only if it cannot be identified or shown, or if it conflicts with an
-earlier row of its extract. Its other faults are warnings.
-A fill that is imported is never late, opens no error, covers no day of reporting, and sends nothing.
+They come from an extract, a file that is sent in batches. Each row of a batch is written in ASAP, the format in which
+pharmacies report. It has the segments PHA (pharmacy), PAT (patient) and DSP (the fill), and may have PRE (prescriber), CDI
+(ingredients of a compound) and AIR (additional information). A code such as DSP05 names a field of a segment.
+
+Nobody can correct an old fill, so a row is rejected only if it cannot be identified or shown, or if it conflicts with an
+earlier row of its extract. All other problems are warnings. An imported fill is never late, opens no error, does not count
+as the pharmacy's report for a day, and causes no notification.
 """
 
 from __future__ import annotations
@@ -47,7 +51,7 @@ from store.dispensing.dispensations import Content, with_marks
 from store.dispensing.extracts import IMPORTED, real_time_of, said_at_of
 from store.dispensing.registrants import Registrant, registrant_of
 
-_MUST_BE: Mapping[str, str] = MappingProxyType(
+_REQUIRED_FIELD_RULES: Mapping[str, str] = MappingProxyType(
     {
         "DSP01": "must be new, revise or void",
         "DSP02": f"must have 1 to {NUMBER_MAX} characters on one line",
@@ -58,27 +62,34 @@ _MUST_BE: Mapping[str, str] = MappingProxyType(
         "DSP13": "must be empty, or a whole number from 0 to 99",
     }
 )
-"""The fields that identify a record (rule 48), and its status."""
-_NOT_PARTIAL: Final = 2
-"""DSP13 of a whole fill in ASAP 4.1. Later versions count the partial fills instead."""
-_REDEFINED: Final = frozenset({"DSP18", "DSP19"})
+"""What the status and the fields of a record's key (rule 48) must look like. A row with an error in one is rejected."""
+_OLD_COMPLETE_FILL: Final = 2
+"""The partial fill indicator (DSP13) of a complete fill in ASAP 4.1. Later versions count the partial fills instead."""
+_REDEFINED_FIELDS: Final = frozenset({"DSP18", "DSP19"})
 """These fields meant something else in ASAP 4.1."""
+_LAST_NAME: Final = 7  # PAT07
+_FIRST_NAME: Final = 8  # PAT08
+_STATUS: Final = 1  # DSP01
 
 
 @dataclass(frozen=True, slots=True)
 class ReadFills:
-    """A batch that is read and checked. The ``lines`` of a run are places in the batch."""
+    """A batch that has been parsed and checked, but not stored yet."""
 
     said_at: str
+    """The extract's time, in the form that sorts before everything that pharmacies send."""
     pharmacies: Sequence[Pharmacy]
     runs: Sequence[Run]
+    """The valid records, in groups of one pharmacy and status. The ``lines`` of a run are positions in the batch."""
     refused: Sequence[RefusedRow]
+    """The rejected rows."""
     patients: unprojected_patients.Packed = ()
+    """The batch's patients by the sound of their names, so that searches find them at once."""
 
 
 def read_fills(message: ImportFills, now: datetime, policy: Policy) -> ReadFills:
-    """Read and check a batch. This needs no store."""
-    rules = _rules(now, policy)
+    """Parse and check a batch. This does not need the database."""
+    rules = _build_check_rules(now, policy)
     said_at = said_at_of(min(message.extracted_at or now, now))
     reader = _RowReader(message, rules, Ledger(rules))
     runs = collect_runs(reader.records(), received_on=rules.today.isoformat(), created_at=said_at)
@@ -88,101 +99,122 @@ def read_fills(message: ImportFills, now: datetime, policy: Policy) -> ReadFills
 def check_fills(
     message: ImportFills, now: datetime, policy: Policy, ledger_of: Callable[[CheckRules], Ledger]
 ) -> tuple[Sequence[Record], Sequence[Pharmacy], Sequence[RefusedRow]]:
-    """Run the checks of ``read_fills`` alone. The ``line`` of a record is its place in the batch."""
-    rules = _rules(now, policy)
+    """Check a batch without preparing it for storage, and return its records, its pharmacies and its rejected rows.
+
+    ``ledger_of`` creates the object that collects the validation errors. The ``line`` of a record is its position in the
+    batch.
+    """
+    rules = _build_check_rules(now, policy)
     reader = _RowReader(message, rules, ledger_of(rules))
     return list(reader.records()), reader.pharmacies, reader.refused
 
 
-def _rules(now: datetime, policy: Policy) -> CheckRules:
+def _build_check_rules(now: datetime, policy: Policy) -> CheckRules:
     return CheckRules(today=policy.local_date(now), ndc_digits=policy.ndc_digits, faults_listed=0)
 
 
 class _RowReader:
-    """Read the rows of a batch with the checks of a file."""
+    """Parses the rows of a batch, with the same checks as for a pharmacy's file."""
 
     def __init__(self, message: ImportFills, rules: CheckRules, ledger: Ledger) -> None:
-        self._message, self._ledger = message, ledger
-        self._is_old = message.version == OLD_VERSION
+        self._message = message
+        self._ledger = ledger  # It collects the validation errors.
+        self._is_old_version = message.version == OLD_VERSION
+        # A frame describes a file. There is none here, so only the delimiters and the encoding matter.
         frame = Frame(b"", 0, 0, 0, message.separator, message.terminator, UTF_8)
-        self._reader = RecordReader(frame, "4.2" if self._is_old else message.version, rules, self._ledger)
+        self._reader = RecordReader(frame, "4.2" if self._is_old_version else message.version, rules, self._ledger)
         self._escapes = Escapes(message.separator, message.terminator)
-        self._starts = [f"{name}{message.separator}" for name in ("PHA", "PAT", "DSP")]
+        self._required_prefixes = [f"{name}{message.separator}" for name in ("PHA", "PAT", "DSP")]
         self.pharmacies: list[Pharmacy] = []
-        self._pharmacy_of = Memo(partial(_read_pharmacy, self._reader, self._ledger, self.pharmacies))
+        # A ``Memo`` is a dictionary that computes missing values, so each distinct PHA segment is parsed once.
+        self._pharmacy_by_segment = Memo(partial(_read_pharmacy, self._reader, self._ledger, self.pharmacies))
         self.refused: list[RefusedRow] = []
 
     def records(self) -> Iterator[Record]:
-        """Yield the records that can be stored, and note the others."""
-        for place, text in enumerate(self._message.rows):
+        """Yield the records that can be stored, and collect the other rows in ``refused``."""
+        for position, text in enumerate(self._message.rows):
             try:
-                yield self._record(text, place)
+                yield self._read_row(text, position)
             except RowRefused as refusal:
-                self.refused.append(RefusedRow(row=place, field=refusal.field, text=refusal.text))
+                self.refused.append(RefusedRow(row=position, field=refusal.field, text=refusal.text))
 
-    def _record(self, text: str, place: int) -> Record:
-        hidden = self._escapes.hide(text.encode(), UTF_8).decode() if ESCAPE in text else text
-        pieces = hidden.split(self._message.terminator)
-        if [piece[:4] for piece in pieces[:3]] != self._starts or "\0" in text:
+    def _read_row(self, text: str, position: int) -> Record:
+        """Parse one row, or raise ``RowRefused``. This runs for every imported fill, so it stays in one function."""
+        # Escaped delimiters are replaced by other characters first, so that the split ignores them.
+        masked_text = self._escapes.hide(text.encode(), UTF_8).decode() if ESCAPE in text else text
+        segments = masked_text.split(self._message.terminator)
+        # A segment begins with its three-letter name and the separator.
+        if [segment[:4] for segment in segments[:3]] != self._required_prefixes or "\0" in text:
             raise RowRefused("", "The row must begin with the segments PHA, PAT and DSP, and have no zero byte")
-        pre, air, cdi = "", "", []
-        for piece in pieces[3:]:
-            name = piece[:3]
+        pha, pat, dsp, *optional_segments = segments
+        pre = ""
+        air = ""
+        cdi = []
+        for segment in optional_segments:
+            name = segment[:3]
             if name == "PRE" and not pre:
-                pre = piece
+                pre = segment
             elif name == "AIR" and not air:
-                air = piece
+                air = segment
             elif name == "CDI":
-                cdi.append(piece)
+                cdi.append(segment)
             else:
                 raise RowRefused("", "After DSP, a row may have only one PRE, one AIR, and CDI")
-        patient = _with_placeholders(self._reader.patient(pieces[1], place))
-        record = self._reader.record(
-            self._pharmacy_of[pieces[0]], patient, (pieces[2], pre or f"PRE{self._message.separator}", cdi, air), place
-        )
-        if self._is_old:
-            record = _as_of_today(record)
+        pre = pre or f"PRE{self._message.separator}"
+
+        patient = _flag_placeholder_names(self._reader.patient(pat, position))
+        record = self._reader.record(self._pharmacy_by_segment[pha], patient, (dsp, pre, cdi, air), position)
+        if self._is_old_version:
+            record = _convert_from_old_version(record)
+        # ``is_zero`` means a zero report, by which a pharmacy says that it dispensed nothing.
         if not record.is_valid or patient.is_zero:
             _check_usable(record, is_zero=patient.is_zero)
         return record if record.written_on else record._replace(written_on=record.filled_on)
 
 
-def _read_pharmacy(reader: RecordReader, ledger: Ledger, known: list[Pharmacy], text: str) -> Pharmacy:
-    pha = reader.segments["PHA"].read_plain(text)
-    known.append(read_pharmacy(pha, reader.checks.pharmacy(pha), len(known), 0, ledger))
-    return known[-1]
+def _read_pharmacy(reader: RecordReader, ledger: Ledger, pharmacies: list[Pharmacy], text: str) -> Pharmacy:
+    """Parse and check a PHA segment, and append the pharmacy to the list."""
+    fields = reader.segments["PHA"].read_plain(text)
+    findings = reader.checks.pharmacy(fields)
+    index = len(pharmacies)
+    pharmacy = read_pharmacy(fields, findings, index, 0, ledger)  # The segment has no line of its own.
+    pharmacies.append(pharmacy)
+    return pharmacy
 
 
-def _with_placeholders(patient: Patient) -> Patient:
-    """Extend check R27 to what databases write for a missing name."""
-    fields = placeholder_names(PAT07=patient.fields[7], PAT08=patient.fields[8])
+def _flag_placeholder_names(patient: Patient) -> Patient:
+    """Add a finding of check R27 if a name is a placeholder that databases write for a missing value, such as NULL."""
+    fields = placeholder_names(PAT07=patient.fields[_LAST_NAME], PAT08=patient.fields[_FIRST_NAME])
     if not fields:
         return patient
     findings = dict.fromkeys((*patient.findings, *(Finding("R27", field) for field in fields)))
     return patient._replace(findings=tuple(findings))
 
 
-def _as_of_today(record: Record) -> Record:
+def _convert_from_old_version(record: Record) -> Record:
     """Return a record of ASAP 4.1 with the meanings of later versions."""
     return record._replace(
-        partial_fill=0 if record.partial_fill == _NOT_PARTIAL else record.partial_fill,
-        faults=tuple(fault for fault in record.faults if fault.field not in _REDEFINED),
+        partial_fill=0 if record.partial_fill == _OLD_COMPLETE_FILL else record.partial_fill,
+        faults=tuple(fault for fault in record.faults if fault.field not in _REDEFINED_FIELDS),
     )
 
 
 def _check_usable(record: Record, *, is_zero: bool) -> None:
-    """Refuse a record that cannot be identified, or that no search for a patient could find."""
+    """Reject a record that cannot be identified, or that no search for a patient could find."""
     if not 0 < len(record.dispenser) <= NUMBER_MAX:
         raise RowRefused(JSON_NAMES["PHA03"], "a fill needs the pharmacy's DEA number, NPI or NCPDP number")
     for fault in record.faults:
         field = fault.field or ""
-        if fault.severity == "error" and field in _MUST_BE and (field != "DSP01" or record.dsp[1].strip()):
-            raise RowRefused(JSON_NAMES[field], _MUST_BE[field])
+        if fault.severity != "error" or field not in _REQUIRED_FIELD_RULES:
+            continue
+        is_empty_status = field == "DSP01" and not record.dsp[_STATUS].strip()  # An import may leave the status out.
+        if not is_empty_status:
+            raise RowRefused(JSON_NAMES[field], _REQUIRED_FIELD_RULES[field])
     if is_zero:
         raise RowRefused(JSON_NAMES["PAT07"], "this is a zero report, and no fill")
     if record.status == "void":
         return
-    if not record.pat[7].strip():
+    if not record.pat[_LAST_NAME].strip():
         raise RowRefused(JSON_NAMES["PAT07"], "is missing")
     if not record.born_on:
         raise RowRefused(
@@ -199,27 +231,33 @@ def prepare_fills(message: ImportFills, context: PrepareContext) -> ReadFills:
 @handles(ImportFills, bulk=True, prepare=prepare_fills)
 async def import_fills(contexts: Sequence[HandlerContext[ImportFills, ReadFills]]) -> list[Outcome]:
     """Store the fills of each batch, and how to reach their pharmacies."""
-    return [await _store(context) for context in contexts]
+    return [await _store_batch(context) for context in contexts]
 
 
-async def _store(context: HandlerContext[ImportFills, ReadFills]) -> Outcome:
-    read = context.prepared
-    products = {product for run in read.runs for content in run.contents for product in content.products}
-    checks, sources = await load_checks_and_registrations(context, read.pharmacies, products)
-    named = {run.pharmacy: read.pharmacies[run.pharmacy] for run in read.runs}
-    numbers = {place: _numbers_of(pharmacy, sources[place]) for place, pharmacy in named.items()}
+async def _store_batch(context: HandlerContext[ImportFills, ReadFills]) -> Outcome:
+    """Store the fills, the patients and the pharmacies' contact details of one batch, and return the counts."""
+    batch = context.prepared
+    products = {product for run in batch.runs for content in run.contents for product in content.products}
+    # ``registrations`` says what the register of dispensers knows about each pharmacy. ``run.pharmacy`` is an index into both.
+    checks, registrations = await load_checks_and_registrations(context, batch.pharmacies, products)
+    pharmacies = {run.pharmacy: batch.pharmacies[run.pharmacy] for run in batch.runs}
+    numbers = {index: _list_pharmacy_numbers(pharmacy, registrations[index]) for index, pharmacy in pharmacies.items()}
     rows: list[FillRow] = []
-    for run in read.runs:
-        contents = _marked(run, checks, sources[run.pharmacy], context.message.exemptions)
+    for run in batch.runs:
+        contents = _flag_contents(run, checks, registrations[run.pharmacy], context.message.exemptions)
         rows += _build_rows(run, contents, dispenser=numbers[run.pharmacy][0])
     tally = await _store_rows(context, rows)
-    await unprojected_patients.add(context.tx, read.patients, seq=context.seq)
-    particulars = [_registrant(named[place], numbers[place][0], sources[place]) for place in sorted(named)]
-    await registrants.update(context.tx, [(registrant, read.said_at, context.seq) for registrant in particulars])
-    tally.contained = _describe_batch(read, rows, numbers)
+    await unprojected_patients.add(context.tx, batch.patients, seq=context.seq)
+
+    contact_details = [
+        _build_registrant(pharmacies[index], numbers[index][0], registrations[index]) for index in sorted(pharmacies)
+    ]
+    await registrants.update(context.tx, [(registrant, batch.said_at, context.seq) for registrant in contact_details])
+
+    tally.contained = _describe_batch(batch, rows, numbers)
     refused_positions = {refusal.row for refusal in tally.refused}
-    fills = (row.content for row in rows if row.status != "void" and row.position not in refused_positions)
-    tally.unknown_drugs = checks.count_unlisted(fills)
+    accepted_fills = (row.content for row in rows if row.status != "void" and row.position not in refused_positions)
+    tally.unknown_drugs = checks.count_unlisted(accepted_fills)
     return tally.done(context)
 
 
@@ -233,6 +271,7 @@ def _build_rows(run: Run, contents: Iterable[Content], *, dispenser: str) -> Ite
 async def _store_rows(context: HandlerContext[ImportFills, ReadFills], rows: Sequence[FillRow]) -> Tally:
     """Store the rows, and count each row of the batch as stored, repeated or refused."""
     tx = context.tx
+    # A twin is the same fill under another of the pharmacy's numbers. This drops the rows that have a newer twin.
     contents = await other_numbers.replace_twins(tx, [row.content for row in rows], now=context.now, seq=context.seq)
     remaining_rows = rows
     if len(contents) < len(rows):
@@ -250,49 +289,57 @@ async def _store_rows(context: HandlerContext[ImportFills, ReadFills], rows: Seq
     )
 
 
-def _describe_batch(read: ReadFills, rows: Sequence[FillRow], numbers: Mapping[int, Sequence[str]]) -> FillsContained:
+def _describe_batch(batch: ReadFills, rows: Sequence[FillRow], numbers: Mapping[int, Sequence[str]]) -> FillsContained:
     """Return the time, days and pharmacies of a batch. ``numbers`` has all numbers of each pharmacy, by its position."""
     days = map(date.fromisoformat, {row.content.filled_on for row in rows})
     all_numbers: set[str] = set()
     stored_under = {}
-    for place, pharmacy_numbers in numbers.items():
+    for index, pharmacy_numbers in numbers.items():
         all_numbers.update(pharmacy_numbers)
-        number_in_rows = read.pharmacies[place].dispenser
+        number_in_rows = batch.pharmacies[index].dispenser
         if number_in_rows != pharmacy_numbers[0]:
             stored_under[number_in_rows] = pharmacy_numbers[0]
     return FillsContained(
-        extracted_at=as_moment(real_time_of(read.said_at)),
+        extracted_at=as_moment(real_time_of(batch.said_at)),
         periods=joined_periods((day, day) for day in days),
         dispensers=tuple(sorted(all_numbers)),
         stored_under=stored_under,
     )
 
 
-def _numbers_of(pharmacy: Pharmacy, source: PharmacyRegistration) -> tuple[str, ...]:
+def _list_pharmacy_numbers(pharmacy: Pharmacy, registration: PharmacyRegistration) -> tuple[str, ...]:
     """Return all numbers of a pharmacy, first the one under which its fills are stored. The register decides, if it can."""
-    registered = source.known.numbers if source.known else ()
+    registered = registration.known.numbers if registration.known else ()
     return registered if pharmacy.dispenser in registered else (pharmacy.dispenser,)
 
 
-def _registrant(pharmacy: Pharmacy, number: str, source: PharmacyRegistration) -> Registrant:
+def _build_registrant(pharmacy: Pharmacy, number: str, registration: PharmacyRegistration) -> Registrant:
+    """Return a pharmacy's contact details, under the number by which its fills are stored."""
     registrant = registrant_of(pharmacy.fields)
-    if source.known is None or number == pharmacy.dispenser:
+    if registration.known is None or number == pharmacy.dispenser:
         return registrant
-    return registrant._replace(number=number, dea=source.known.dea, npi=source.known.npi)
+    return registrant._replace(number=number, dea=registration.known.dea, npi=registration.known.npi)
 
 
-def _marked(
-    run: Run, checks: RegisterChecks, source: PharmacyRegistration, exemptions: Sequence[str | None]
+def _flag_contents(
+    run: Run, checks: RegisterChecks, registration: PharmacyRegistration, exemptions: Sequence[str | None]
 ) -> Iterator[Content]:
-    """Yield the contents with the marks and warnings of daily work, except those of a late report (check R31)."""
-    for content, place, detail in zip(run.contents, run.lines, run.details, strict=True):
+    """Yield the records of a run with the same flags and warnings as a pharmacy's own would get, except "late" (check R31).
+
+    ``exemptions`` has the reason why each row of the batch is exempt from reporting, if the extract says so.
+    """
+    for content, position, detail in zip(run.contents, run.lines, run.details, strict=True):
         if run.status == "void":
             yield content._replace(state="voided", marks=IMPORTED)
             continue
-        mark, findings = checks.record(content, detail, source, is_new=False)  # only new records get check R31
-        if exemptions and (exemption := exemptions[place]):
-            mark = EXEMPT + exemption
+        flag, findings = checks.record(content, detail, registration, is_new=False)  # Only new records get check R31.
+        if exemptions and (exemption := exemptions[position]):
+            flag = EXEMPT + exemption
         warnings = content.warnings
         if findings:
-            warnings = " ".join((warnings, *(one.check.partition(".")[0] for one in findings))).strip()
-        yield with_marks(content, f"{IMPORTED} {mark}" if mark and mark != LATE else IMPORTED, warnings)
+            check_ids = (
+                finding.check.partition(".")[0] for finding in findings
+            )  # The part after a dot names a variant.
+            warnings = " ".join((warnings, *check_ids)).strip()
+        flags = f"{IMPORTED} {flag}" if flag and flag != LATE else IMPORTED
+        yield with_marks(content, flags, warnings)

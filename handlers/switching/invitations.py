@@ -1,4 +1,8 @@
-"""Tell imported users how to set a password, a limited number each day (rule 130)."""
+"""Email imported users how to set a password, a limited number each day (rule 130).
+
+Accounts from the state's previous system have no password. An operator puts them into a queue and sets the daily limit. A
+scheduled job then sends each day's share.
+"""
 
 from __future__ import annotations
 
@@ -14,6 +18,7 @@ from store.switching import invitations
 from store.switching.invitations import Invitee
 
 _SENT_A_STEP = 500
+"""The most invitations in one transaction if the operator works in steps, so that other writers do not wait long."""
 
 
 @handles(ImportInvitations, bulk=True)
@@ -21,44 +26,59 @@ async def plan_invitations(contexts: Sequence[HandlerContext[ImportInvitations]]
     """Line up all who were never invited, and invite today's share."""
     outcomes: list[Outcome] = []
     for context in contexts:
-        step = context.message.step
+        step = context.message.step  # "line_up" only fills the queue, "send" only sends, and None does both.
         if step == "send":
             waiting = await invitations.count_in_line(context.tx)
         else:
             waiting = await invitations.line_up(context.tx, context.message.per_day)
-        sent = 0 if step == "line_up" else await invite_next(context, _SENT_A_STEP if step else INVITATIONS_MAX)
+        sent = 0
+        if step != "line_up":
+            limit = _SENT_A_STEP if step == "send" else INVITATIONS_MAX
+            sent = await invite_next(context, limit)
         outcomes.append(Done(PlannedInvitations(sent=sent, waiting=waiting - sent).as_json()))
     return outcomes
 
 
 async def invite_next(context: Context, most: int = INVITATIONS_MAX) -> int:
-    """E-mail those next in line until the day's number or ``most`` is reached. Return how many."""
+    """Invite the next users in the queue, until the daily limit or the given limit is reached. Return how many were invited."""
     share = await todays_share(context, most)
     if share is None:
-        await invitations.forget_waiting(context.tx)  # They have set a password, or lost their access.
-    return sum([await invite(context, one) for one in share or ()])
+        # Anybody who is still queued has set a password or lost access.
+        await invitations.forget_waiting(context.tx)
+        return 0
+    sent = 0
+    for invitee in share:
+        if await invite(context, invitee):
+            sent += 1
+    return sent
 
 
 async def todays_share(context: Context, most: int = INVITATIONS_MAX) -> Sequence[Invitee] | None:
-    """Return those next in line who may still be invited today, or None if nobody waits."""
-    first = await invitations.waiting(context.tx, limit=1)
-    if not first:
+    """Return the next users in the queue who may still be invited today, or None if nobody needs an invitation."""
+    head_of_queue = await invitations.waiting(context.tx, limit=1)
+    if not head_of_queue:
         return None
+    daily_limit = head_of_queue[0].per_day
     while True:
-        invited = await invitations.count_on(context.tx, context.today)
-        share = await invitations.waiting(context.tx, limit=min(max(first[0].per_day - invited, 0), most))
-        if invited == await invitations.count_on(context.tx, context.today):  # or another machine has invited some
+        invited_today = await invitations.count_on(context.tx, context.today)
+        remaining_today = max(daily_limit - invited_today, 0)
+        share = await invitations.waiting(context.tx, limit=min(remaining_today, most))
+        # If another machine has invited some users in the meantime, the share is too large, so it is read again.
+        if invited_today == await invitations.count_on(context.tx, context.today):
             return share
 
 
 async def invite(context: Context, one: Invitee) -> bool:
-    """E-mail a user. Return False if the user does not wait any more."""
-    # The daily sweep may not have seen the end of a credential yet, for example right after an upgrade.
-    held = await credentials.of_account(context.tx, one.account_id)
-    await apply_silently(context, [credential for credential in held if credential.lapses_on <= context.today])
+    """Email an invitation to a user. Return False if the user is no longer in the queue."""
+    # The daily job may not have suspended the account for a lapsed license yet, for example right after an upgrade.
+    held_credentials = await credentials.of_account(context.tx, one.account_id)
+    await apply_silently(
+        context, [credential for credential in held_credentials if credential.lapses_on <= context.today]
+    )
     if not await invitations.mark(context.tx, one.account_id, context.today):
         return False
+    # The email names the day on which this system takes over, if that is still to come.
     begins_on = context.policy.first_day.isoformat() if context.today < context.policy.first_day else None
-    facts = {"name": f"{one.first_name} {one.last_name}", "begins_on": begins_on}
-    context.notify("account.invited", one.email, facts, occasion=one.account_id, is_per_address=False)
+    variables = {"name": f"{one.first_name} {one.last_name}", "begins_on": begins_on}
+    context.notify("account.invited", one.email, variables, occasion=one.account_id, is_per_address=False)
     return True

@@ -1,4 +1,8 @@
-"""Import the holders of CSP registrations (rules 5, 21, 130)."""
+"""Import the holders of CSP registrations from a state's previous system (rules 5, 21 and 130).
+
+A CSP registration is the state's license for a controlled substance practitioner. An account that requires one is suspended
+when it lapses, and reinstated when it is active again.
+"""
 
 from __future__ import annotations
 
@@ -19,7 +23,10 @@ from store.accounts.credentials import CredentialStatus
 from store.switching import imports
 
 UNDATED: Final = datetime(1970, 1, 1, tzinfo=UTC)
-"""The moment of a row that names none. Every report of the licensing system is later. Exports up to 0.4.0 have it as a date."""
+"""The time of a row that has none, so that every update from the licensing system is newer.
+
+Exports of releases up to 0.4.0 contain it as a date.
+"""
 
 
 @handles(ImportLicenses, bulk=True)
@@ -31,46 +38,56 @@ async def import_licenses(contexts: Sequence[HandlerContext[ImportLicenses]]) ->
 async def _apply_to_accounts(context: AnyContext, rows: Mapping[int, ImportedLicense]) -> Warnings:
     """Apply the registrations that a batch has changed, and yield a warning for each account whose state changes."""
     tx = context.tx
-    places = {credentials.match_key("csp", row.csp_number): place for place, row in rows.items()}
+    # ``match_key`` normalizes a number, so that different spellings match.
+    position_by_number = {credentials.match_key("csp", row.csp_number): position for position, row in rows.items()}
     async for page in credentials.changed_by_message(tx, context.seq):
-        for held in page:
-            before = await accounts.get(tx, held.account_id)
-            await apply_silently(context, [held])
-            after = await accounts.get(tx, held.account_id)
+        for credential in page:
+            before = await accounts.get(tx, credential.account_id)
+            await apply_silently(context, [credential])
+            after = await accounts.get(tx, credential.account_id)
             if before and after and before.state != after.state:
-                number = await credentials.number_of(tx, held.account_id, "csp")
-                place = places[credentials.match_key("csp", number or "")]
-                yield place, _change(rows[place], is_suspended=after.state == "suspended")
+                number = await credentials.number_of(tx, credential.account_id, "csp")
+                position = position_by_number[credentials.match_key("csp", number or "")]
+                yield position, _describe_state_change(rows[position], is_suspended=after.state == "suspended")
 
 
-def _change(row: ImportedLicense, *, is_suspended: bool) -> FieldFault:
+def _describe_state_change(row: ImportedLicense, *, is_suspended: bool) -> FieldFault:
     if not is_suspended:
         return FieldFault("status", "changed", "is active, so the import reinstated the account with this number")
-    name, why = ("expires_on", "is past") if row.status == "active" else ("status", f"is {row.status}")
-    return FieldFault(name, "changed", f"{why}, so the import suspended the account with this number")
+    consequence = "so the import suspended the account with this number"
+    if row.status == "active":
+        return FieldFault("expires_on", "changed", f"is past, {consequence}")
+    return FieldFault("status", "changed", f"is {row.status}, {consequence}")
 
 
 async def _store_license(context: AnyContext, row: ImportedLicense) -> bool:
+    """Store the status of one registration. Return False if that changes nothing."""
     as_of = min(row.as_of or UNDATED, context.now)
-    ends_on = lapses_on(
-        row.status, row.expires_on, context.policy.local_date(context.now if as_of == UNDATED else as_of)
-    )
+    reported_on = context.policy.local_date(context.now if as_of == UNDATED else as_of)
     status = CredentialStatus(
-        "csp", row.csp_number, row.status, ends_on, as_of, row.name or "", row.email or "", row.npi or ""
+        kind="csp",
+        number=row.csp_number,
+        status=row.status,
+        lapses_on=lapses_on(row.status, row.expires_on, reported_on),
+        as_of=as_of,
+        holder_name=row.name or "",
+        holder_email=row.email or "",
+        npi=row.npi or "",
     )
-    known = await imports.csp_status(context.tx, row.csp_number)
-    if known is not None and _adds_nothing(status, known):
+    stored = await imports.csp_status(context.tx, row.csp_number)
+    if stored is not None and _adds_nothing(status, stored):
         return False
     return await credentials.store_all(context.tx, [status], context.seq) > 0
 
 
-def _adds_nothing(new: CredentialStatus, known: CredentialStatus) -> bool:
-    # The end of a registration that is not active counts from the first import that told of it.
-    is_same_end = new.lapses_on == known.lapses_on or (new.status != "active" and known.lapses_on < new.lapses_on)
+def _adds_nothing(new: CredentialStatus, stored: CredentialStatus) -> bool:
+    """Return whether a row only repeats the stored status. An empty cell does not count as a difference."""
+    # An inactive registration lapses on the day of the first import that reported it, so a later day is no change.
+    is_same_end = new.lapses_on == stored.lapses_on or (new.status != "active" and stored.lapses_on < new.lapses_on)
     return (
         is_same_end
-        and new.status == known.status
-        and new.holder_name in ("", known.holder_name)
-        and new.holder_email in ("", known.holder_email)
-        and new.npi in ("", known.npi)
+        and new.status == stored.status
+        and new.holder_name in ("", stored.holder_name)
+        and new.holder_email in ("", stored.holder_email)
+        and new.npi in ("", stored.npi)
     )

@@ -1,4 +1,9 @@
-"""Import past reviews of patients' records (rules 51, 56, 130)."""
+"""Import past reviews from a state's previous system (rules 51, 56 and 130).
+
+A review is a check of a patient's prescription history, made by a prescriber or by a delegate on the prescriber's behalf. A
+patient key is a hash of the name, birth date and sex. If two people share a key, ``part`` is the suffix that says which is
+meant.
+"""
 
 from __future__ import annotations
 
@@ -24,24 +29,44 @@ async def import_reviews(contexts: Sequence[HandlerContext[ImportReviews]]) -> l
 
 
 async def _store_review(context: AnyContext, row: ImportedReview) -> bool:
-    tx, prescriber_id = context.tx, await _prescriber_of(context, row)
+    """Validate and store one review. Return False if it is already stored."""
+    tx = context.tx
+    prescriber_id = await _find_prescriber_id(context, row)
     if row.reviewed_at > context.now:
         raise RowRefused("reviewed_at", "is in the future")
-    patient, day = (
-        await resolve_patient(tx, NamedPatient(facts=row.patient)),
-        context.policy.local_date(row.reviewed_at),
+    patient = await resolve_patient(tx, NamedPatient(facts=row.patient))
+    reviewed_on = context.policy.local_date(row.reviewed_at)
+    is_stored = await imports.has_review(
+        tx,
+        patient.key,
+        part=patient.part,
+        reviewer_id=row.reviewer,
+        prescriber_id=prescriber_id,
+        on=reviewed_on,
+        at=row.reviewed_at,
     )
-    who = {"part": patient.part, "reviewer_id": row.reviewer, "prescriber_id": prescriber_id}
-    if await imports.has_review(tx, patient.key, **who, on=day, at=row.reviewed_at):
+    if is_stored:
         return False
+    prescriber_numbers = await reviews.numbers_of(tx, prescriber_id)
+    # The same person may have fills under a second key, with or without a known sex. The review counts for those too.
+    alternate_key = await find_alternate_key(tx, build_person(row.patient))
     await reviews.insert(
-        tx, patient.key, **who, numbers=await reviews.numbers_of(tx, prescriber_id), reviewed_on=day,
-        reviewed_at=row.reviewed_at, seq=context.seq, also_key=await find_alternate_key(tx, build_person(row.patient)),
-    )  # fmt: skip
+        tx,
+        patient.key,
+        part=patient.part,
+        reviewer_id=row.reviewer,
+        prescriber_id=prescriber_id,
+        numbers=prescriber_numbers,
+        reviewed_on=reviewed_on,
+        reviewed_at=row.reviewed_at,
+        seq=context.seq,
+        also_key=alternate_key,
+    )
     return True
 
 
-async def _prescriber_of(context: AnyContext, row: ImportedReview) -> str:
+async def _find_prescriber_id(context: AnyContext, row: ImportedReview) -> str:
+    """Return the account for which a review counts: the reviewer's own, or the supervisor's if the reviewer is a delegate."""
     role = await role_of(context, row.reviewer, field="reviewer")
     if not role.is_delegate:
         if role.queries != "yes":
@@ -51,6 +76,7 @@ async def _prescriber_of(context: AnyContext, row: ImportedReview) -> str:
         return row.reviewer
     if row.on_behalf_of is None:
         raise RowRefused("on_behalf_of", "is required for the review of a delegate")
-    if not (await role_of(context, row.on_behalf_of, field="on_behalf_of")).delegates:
+    supervisor_role = await role_of(context, row.on_behalf_of, field="on_behalf_of")
+    if not supervisor_role.delegates:
         raise RowRefused("on_behalf_of", "has a role without delegates")
     return row.on_behalf_of

@@ -1,4 +1,8 @@
-"""Compare an extract of fills with earlier ones, and withdraw what it lacks (rule 130)."""
+"""Compare an extract of fills with earlier ones, and void the fills that it no longer contains (rule 130).
+
+An extract is a file of fills exported from the state's previous system. It may be imported several times before the
+cutover.
+"""
 
 from __future__ import annotations
 
@@ -12,7 +16,8 @@ from store.switching import snapshots
 @handles(ImportComparison, only_reads=True)
 async def compare_fills(context: HandlerContext[ImportComparison]) -> Done:
     """Count one page of imported fills."""
-    return Done((await snapshots.compare(context.tx, context.message, seq=context.seq)).as_json())
+    counts = await snapshots.compare(context.tx, context.message, seq=context.seq)
+    return Done(counts.as_json())
 
 
 @handles(ImportWithdrawal)
@@ -22,7 +27,7 @@ async def withdraw_fills(context: HandlerContext[ImportWithdrawal]) -> Done:
     if message.extracted_at > context.received_at:
         raise Refuse("extract_in_future", "The time of the extract has not come yet.", field="extracted_at")
     result = await snapshots.withdraw(context.tx, message, now=context.now, seq=context.seq)
-    record = (
+    audit_text = (
         f"{result.withdrawn} fills of {message.period} that the extract of {message.extracted_at.isoformat()} lacks"
     )
-    return Done(result.as_json(), record=record)
+    return Done(result.as_json(), record=audit_text)

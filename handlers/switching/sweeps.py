@@ -1,4 +1,7 @@
-"""Daily work after a switch: the next invitations."""
+"""The scheduled job that sends each day's invitations to users who were imported from the state's previous system.
+
+``change`` runs a function in a write transaction of its own. The job yields wherever the scheduler may pause it.
+"""
 
 from __future__ import annotations
 
@@ -11,20 +14,20 @@ from handlers.switching.invitations import invite, todays_share
 from store.switching.invitations import forget_if_needless, in_line
 
 
-# The staff has asked for these e-mails, so they also leave before the first day of duty.
+# The staff has requested these emails, so they are sent even before the program's first day of operation.
 @daily("08:00", is_for_staff=True)
 async def invitations(context: Context) -> AsyncIterator[None]:
     """Invite the next imported users, after `pmp import invite` (rule 130)."""
     share = await todays_share(context)
-    for one in share or ():
-        await change(context, partial(invite, one=one))
-    if share is None:
+    for invitee in share or ():
+        await change(context, partial(invite, one=invitee))
+    if share is None:  # Nobody needs an invitation. Remove the users who have set a password or lost access.
         async for page in in_line(context.tx):
             for account_id in page:
-                await change(context, partial(_call_off, account_id=account_id))
+                await change(context, partial(_remove_from_queue, account_id=account_id))
             yield
     yield
 
 
-async def _call_off(context: Context, account_id: str) -> None:
+async def _remove_from_queue(context: Context, account_id: str) -> None:
     await forget_if_needless(context.tx, account_id)

@@ -1,4 +1,8 @@
-"""Count what becomes of the rows of an import."""
+"""Store the rows of an import one by one, and count what becomes of them.
+
+An import from the state's previous system is sent in batches, one message each. A row is stored, repeats what is already
+stored, or is rejected. A rejected row does not affect the rest of its batch.
+"""
 
 from __future__ import annotations
 
@@ -14,12 +18,12 @@ from messages.import_ import FillsContained, ImportedRows, ImportStarted, Refuse
 from messages.sheets.left_out import left_out_of, left_out_warning
 
 Warnings = AsyncIterator[tuple[int, FieldFault]]
-"""Each warning with the place of its row in the batch."""
+"""Each warning with the position of its row in the batch."""
 
 
 @dataclass
 class RowRefused(Exception):
-    """One row cannot be stored. Nothing of it may have been written, and the text has none of its values."""
+    """A row is rejected. Raise this before writing anything of the row, and keep the row's values out of the text."""
 
     field: str
     text: str
@@ -27,25 +31,28 @@ class RowRefused(Exception):
 
 @dataclass(slots=True)
 class Tally:
-    """The rows of one batch."""
+    """What became of the rows of one batch."""
 
     stored: int = 0
     repeated: int = 0
+    """The number of rows that changed nothing."""
     refused: list[RefusedRow] = field(default_factory=list)
     warnings: list[RefusedRow] = field(default_factory=list)
     contained: FillsContained | None = None
+    """For a batch of fills: the time of its extract, and its days and pharmacies."""
     unknown_drugs: int | None = None
+    """For a batch of fills: how many have a drug that is not in the drug table."""
 
     def warn(self, row: int, field: str, text: str) -> None:
-        """Note something about a row that is taken. The text has none of its values."""
+        """Add a warning about the accepted row at this position. The text must not contain the row's values."""
         self.warnings.append(RefusedRow(row=row, field=field, text=text))
 
     def refuse(self, row: int, field: str, text: str) -> None:
-        """Count a row as refused."""
+        """Count the row at this position as rejected."""
         self.refused.append(RefusedRow(row=row, field=field, text=text))
 
     def done(self, context: AnyContext, brings: Sequence[str] = ()) -> Done:
-        """Return the outcome of the batch."""
+        """Return the outcome of the batch. ``brings`` names what now exists, so that messages waiting for it are retried."""
         result = ImportedRows(
             seq=context.seq,
             stored=self.stored,
@@ -65,34 +72,37 @@ async def row_by_row(
     *,
     finish: Callable[[AnyContext, Mapping[int, Any]], Warnings] | None = None,
 ) -> list[Outcome]:
-    """Store the rows of some batches.
+    """Store the rows of some batches, and return the outcome of each batch.
 
     Args:
-        contexts: the batches.
-        store: stores a row, returns False if that changes nothing, or raises ``RowRefused``.
-        brings: returns the prerequisites that exist when a row is stored.
-        finish: gets the rows of a batch that were not refused, by place, when all are stored. It yields their warnings.
+        contexts: The batches.
+        store: Stores one row. It returns False if that changes nothing, and raises ``RowRefused`` to reject the row.
+        brings: Names what a stored row provides, such as an account, so that messages that are waiting for it are retried.
+        finish: Runs when a batch is stored. It gets the accepted rows by position, and yields warnings about them.
     """
     outcomes: list[Outcome] = []
     for context in contexts:
-        tally, brought, taken = Tally(), list[str](), dict[int, Any]()
-        for place, row in enumerate(context.message.rows):
+        tally = Tally()
+        provided: list[str] = []
+        accepted_rows: dict[int, Any] = {}
+        for position, row in enumerate(context.message.rows):
             try:
                 if await store(context, row):
                     tally.stored += 1
-                    brought += brings(row)
+                    provided += brings(row)
                 else:
                     tally.repeated += 1
             except RowRefused as refusal:
-                tally.refuse(place, refusal.field, refusal.text)
+                tally.refuse(position, refusal.field, refusal.text)
                 continue
-            taken[place] = row
-            for fault in map(left_out_warning, left_out_of(row)):
-                tally.warn(place, fault.field, fault.text)
+            accepted_rows[position] = row
+            for unreadable_cell in left_out_of(row):  # The row was stored without these cells.
+                warning = left_out_warning(unreadable_cell)
+                tally.warn(position, warning.field, warning.text)
         if finish is not None:
-            async for place, fault in finish(context, taken):
-                tally.warn(place, fault.field, fault.text)
-        outcomes.append(tally.done(context, brought))
+            async for position, warning in finish(context, accepted_rows):
+                tally.warn(position, warning.field, warning.text)
+        outcomes.append(tally.done(context, provided))
     return outcomes
 
 
@@ -100,5 +110,5 @@ async def row_by_row(
 async def start_import(context: HandlerContext[ImportStarted]) -> Done:
     """Put the operator and the reason into the audit trail (rule 60)."""
     message = context.message
-    record = f"{message.what} by {message.operator}: {message.why}"
-    return Done(StartedImport(seq=context.seq).as_json(), record=record)
+    audit_text = f"{message.what} by {message.operator}: {message.why}"
+    return Done(StartedImport(seq=context.seq).as_json(), record=audit_text)

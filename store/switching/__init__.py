@@ -1,1 +1,1 @@
-"""The tables that only a switch from another system needs."""
+"""The queries for importing data from a state's previous system, and for exporting it again."""

@@ -12,17 +12,21 @@ from store.contract import Row, Transaction, Value
 
 @dataclass(frozen=True, slots=True)
 class Query:
-    """A statement that pages like those of ``store.paging``. ``first`` has the columns of its key, with the least values."""
+    """A query that reads a table page by page, with keyset pagination."""
 
     statement: str
+    """The name of the SQL statement."""
     first: Mapping[str, Value]
+    """The columns of the sort key, each with a value that sorts before all rows."""
     page: int = 500
+    """The number of rows in a page."""
 
     async def rows(self, tx: Transaction, last: Row | None, period: tuple[date, date]) -> Sequence[Row]:
-        """Return the page behind a row, or the first page. The period counts only for fills."""
+        """Return the page after the row ``last``, or the first page. The period applies only to fills."""
         values = dict(self.first) if last is None else {column: last[column] for column in self.first}
         if self.statement == FILLS.statement:
-            values |= {"from_on": period[0].isoformat(), "to_on": period[1].isoformat()}
+            from_on, to_on = period
+            values |= {"from_on": from_on.isoformat(), "to_on": to_on.isoformat()}
         return await tx.rows(self.statement, **values, most=self.page)
 
 
@@ -42,7 +46,7 @@ MERGES: Final = Query("exports.merges", {"no": 0})
 
 
 async def numbers_of(tx: Transaction, account_id: str) -> Mapping[str, str]:
-    """Return the present number of each credential of an account, normalised."""
+    """Return the current, normalized number of each of an account's credentials, by type of credential."""
     return {row["credential"]: row["number_key"] for row in await tx.rows("exports.numbers", account_id=account_id)}
 
 
@@ -53,5 +57,5 @@ async def suspension_of(tx: Transaction, account_id: str) -> tuple[str | None, s
 
 
 async def documents_of(tx: Transaction, account_id: str) -> Mapping[str, Row]:
-    """Return the newest accepted document of each type."""
+    """Return an account's newest accepted document of each type."""
     return {row["document"]: row for row in await tx.rows("exports.documents", account_id=account_id)}

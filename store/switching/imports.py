@@ -1,4 +1,8 @@
-"""Store accounts and links with the dates of an earlier system, and find what an import has brought already (rule 130)."""
+"""Store accounts and delegate links from a state's previous system, and find what is already imported (rule 130).
+
+A link lets a delegate request patient reports for a supervisor. A CSP registration is the state's license for a controlled
+substance practitioner. ``seq`` is the sequence number of the message that contains the imported rows.
+"""
 
 from __future__ import annotations
 
@@ -17,12 +21,12 @@ from store.dispensing.dispensations import Content, identity_of
 from store.fields import read, run_with
 
 IMPORT: Final = "import"
-"""Who approved an imported account, and who suspended it."""
+"""The name that is recorded in place of the administrator who approved or suspended an imported account."""
 
 
 @dataclass(frozen=True, slots=True)
 class DispenserDetails:
-    """What a ``Dispenser`` from the store lacks."""
+    """The columns of a registered dispenser that an ordinary lookup does not load."""
 
     contact_phone: str
     closed_on: date | None
@@ -59,27 +63,37 @@ async def load_fill_versions(tx: Transaction, content: Content) -> list[FillVers
 async def insert_account(
     tx: Transaction, row: ImportedAccount, form: Applicant, *, role: str, approved_at: datetime, seq: int
 ) -> None:
-    """Store an account in its state, with its approved registration, its numbers and its documents."""
-    facts = {
-        "account_id": row.account_id, "email": row.email, "email_key": normalise_address(row.email), "role": role,
-        "state": row.state, "approved_at": approved_at, "decided_by": IMPORT, "seq": seq, "never": NO_PASSWORD_ON,
-        "applicant": form.model_dump_json(exclude_none=True), "facility": form.employer_name or "",
-    }  # fmt: skip
+    """Store an imported account, together with an approved registration, its license numbers and its documents."""
+    # The account has no password yet. ``never`` is the placeholder for the day on which one was set.
+    columns = {
+        "account_id": row.account_id,
+        "email": row.email,
+        "email_key": normalise_address(row.email),
+        "role": role,
+        "state": row.state,
+        "approved_at": approved_at,
+        "decided_by": IMPORT,
+        "seq": seq,
+        "never": NO_PASSWORD_ON,
+        "applicant": form.model_dump_json(exclude_none=True),
+        "facility": form.employer_name or "",
+    }
     for statement in ("imports.registration", "imports.account"):
-        await run_with(tx, statement, form, **facts)
+        await run_with(tx, statement, form, **columns)
     await credentials.set_numbers(tx, row.account_id, form)
     for name, document in (("identity_form", row.identity_form), ("photo_id", row.photo_id)):
         if document is not None:
-            await run_with(tx, "imports.document", document, document=name, **facts)
+            await run_with(tx, "imports.document", document, document=name, **columns)
 
 
 async def insert_link(
     tx: Transaction, delegate_id: str, supervisor_id: str, *, linked_at: datetime, now: datetime
 ) -> bool:
-    """Store an approved link. Return False if the two have or had one."""
+    """Store an approved link between a delegate and a supervisor. Return False if the two have or had one."""
     ids = {"delegate_id": delegate_id, "supervisor_id": supervisor_id}
     if not await tx.run("imports.link", **ids, linked_at=as_text(linked_at)):
         return False
+    # Supervisors must confirm their list of delegates regularly. The first interval begins now.
     await tx.run("imports.start_roster", supervisor_id=supervisor_id, confirmed_at=as_text(now))
     return True
 
@@ -104,9 +118,17 @@ async def has_licenses(tx: Transaction) -> bool:
 async def has_review(
     tx: Transaction, patient_key: str, *, part: str, reviewer_id: str, prescriber_id: str, on: date, at: datetime
 ) -> bool:
-    """Return whether this user's review of this patient at this moment is stored."""
+    """Return whether this user's review of a patient's history, on this day and at this time, is already stored.
+
+    If two people share the patient key, ``part`` is the suffix that says which of them was reviewed.
+    """
     row = await tx.row(
-        "imports.review", patient_key=patient_key, part=part, reviewer_id=reviewer_id, prescriber_id=prescriber_id,
-        reviewed_on=on.isoformat(), reviewed_at=as_text(at),
-    )  # fmt: skip
+        "imports.review",
+        patient_key=patient_key,
+        part=part,
+        reviewer_id=reviewer_id,
+        prescriber_id=prescriber_id,
+        reviewed_on=on.isoformat(),
+        reviewed_at=as_text(at),
+    )
     return row is not None

@@ -1,4 +1,8 @@
-"""Store which imported users wait for their invitation, and who got it on which day (rule 130)."""
+"""Store the queue of imported users who await an invitation, and the day on which each one was invited (rule 130).
+
+Accounts from the state's previous system have no password. The invitation is an email that explains how to set one. Only a
+limited number are sent each day.
+"""
 
 from __future__ import annotations
 
@@ -21,45 +25,52 @@ class Invitee:
     first_name: str
     last_name: str
     per_day: int
+    """How many invitations may be sent each day. It is the same for the whole queue."""
 
 
 async def line_up(tx: Transaction, per_day: int) -> int:
-    """Let all wait who have neither password nor invitation; with 0 a day, nobody. Return how many wait."""
+    """Replace the queue with all users who have neither a password nor an invitation. Return its length.
+
+    With ``per_day=0``, the queue stays empty.
+    """
     await forget_waiting(tx)
-    return per_day and await tx.run("invitations.line_up", per_day=per_day, never=NO_PASSWORD_ON.isoformat())
+    if not per_day:
+        return 0
+    # ``never`` is the placeholder date of accounts whose password was never set.
+    return await tx.run("invitations.line_up", per_day=per_day, never=NO_PASSWORD_ON.isoformat())
 
 
 async def forget_waiting(tx: Transaction) -> None:
-    """Let nobody wait any more."""
+    """Empty the queue."""
     await tx.run("invitations.forget_waiting")
 
 
 async def in_line(tx: Transaction, *, page: int = 1000) -> AsyncIterator[Sequence[str]]:
-    """Yield the accounts that are in line, whether or not they still need an invitation, page by page."""
+    """Yield the IDs of the queued accounts, whether or not they still need an invitation, page by page."""
     async for rows in paged(tx, "invitations.in_line", page=page, after={"after": ("no", 0)}):
         yield [row["account_id"] for row in rows]
 
 
 async def forget_if_needless(tx: Transaction, account_id: str) -> None:
-    """Take a user out of the line who has set a password, or has lost access."""
+    """Remove a user from the queue if the user has set a password or lost access."""
     await tx.run("invitations.forget_if_needless", account_id=account_id)
 
 
 async def count_in_line(tx: Transaction) -> int:
-    """Return how many are in line."""
+    """Return the length of the queue."""
     return await count_with(tx, "invitations.count_in_line")
 
 
 async def count_on(tx: Transaction, day: date) -> int:
-    """Return how many were invited on a day."""
+    """Return how many users were invited on a day."""
     return await count_with(tx, "invitations.count_on", invited_on=day)
 
 
 async def waiting(tx: Transaction, *, limit: int) -> Sequence[Invitee]:
-    """Return those next in line who are still active and still have no password."""
+    """Return the next users in the queue who are still active and still have no password."""
     return [read(Invitee, row) for row in await tx.rows("invitations.waiting", most=limit)]
 
 
 async def mark(tx: Transaction, account_id: str, day: date) -> bool:
-    """Store the day of an invitation. Return False if the user does not wait any more."""
+    """Record that a user was invited on this day. Return False if the user is no longer in the queue."""
     return await tx.run("invitations.mark", account_id=account_id, invited_on=day.isoformat()) == 1

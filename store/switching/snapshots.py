@@ -1,7 +1,10 @@
-"""Find and withdraw the imported fills that a later extract lacks (rule 130).
+"""Find and void the imported fills that are missing from a later extract (rule 130).
 
-A fill carries the time of the last extract that contained it. So the store knows what an extract lacks, however many runs brought
-it. Fills are read in pages of whole messages, which keeps each transaction short.
+An extract is a file of fills exported from the state's previous system. It is imported in batches, each of which is a
+message with a sequence number (``seq``). A fill carries the time and the message (a ``Said``) of the last extract that
+contained it, so the database knows what an extract lacks, however many runs it took to import.
+
+Fills are read in pages of whole messages, which keeps each transaction short.
 """
 
 from __future__ import annotations
@@ -20,7 +23,7 @@ from store.dispensing.order import Said
 from store.fill_rows import read_fill_key
 
 _PAGE_ROWS: Final = 10_000
-"""Other writers wait while a page is read."""
+"""The size of a page is limited because other writers wait while it is read."""
 
 
 class _Page(NamedTuple):
@@ -31,12 +34,16 @@ class _Page(NamedTuple):
 
     @property
     def next_seq(self) -> int | None:
+        """The ``after_seq`` with which to request the next page, or None if there is none."""
         return None if self.is_last else self.to_seq
 
 
 async def compare(tx: Transaction, asked: ImportComparison, *, seq: int) -> ComparedFills:
-    """Count the imported fills of the next page by the extract that last contained them."""
-    page = await _page(tx, asked.after_seq, asked.before_seq or seq)
+    """Count the imported fills of the next page by whether this extract, an older one or a newer one last contained them.
+
+    Active fills that only older extracts contained are the missing ones. ``seq`` is the request's own message.
+    """
+    page = await _find_page(tx, asked.after_seq, asked.before_seq or seq)
     rows = await tx.rows(
         "snapshots.imported",
         after_seq=asked.after_seq,
@@ -44,22 +51,35 @@ async def compare(tx: Transaction, asked: ImportComparison, *, seq: int) -> Comp
         first_on=min(period.first_on for period in asked.periods).isoformat(),
         last_on=max(period.last_on for period in asked.periods).isoformat(),
     )
-    own_seqs, said_at = set(asked.batch_seqs), said_at_of(asked.extracted_at)
-    extract, counts = Said(said_at, max(own_seqs, default=0)), Counter[str]()
+    batch_seqs = set(asked.batch_seqs)
+    extract = Said(said_at_of(asked.extracted_at), max(batch_seqs, default=0))
+    counts = Counter[str]()
     missing_rows: list[Row] = []
     present_rows: list[Row] = []
-    for row in _in_scope(rows, asked):
-        last = max(Said(row["said_at"], row["seq"]), Said(row["confirmed_at"], row["confirmed_seq"]))
-        is_same = last.seq in own_seqs if own_seqs else last.at == said_at
-        age = "same" if is_same else "older" if last < extract else "newer"
+    for row in _select_requested_rows(rows, asked):  # Each row is a group of fills, and ``fills`` is its size.
+        age = _classify_age(row, extract, batch_seqs)
         if row["state"] == "active":
             counts[age] += row["fills"]
-            same_age_rows = missing_rows if age == "older" else present_rows
-            same_age_rows.append(row)
+            if age == "older":
+                missing_rows.append(row)
+            else:
+                present_rows.append(row)
         elif age == "newer":
             counts["withdrawn_later"] += row["fills"]
     pharmacy_months = await _count_pharmacy_months(tx, missing_rows, present_rows) if asked.by_pharmacy else ()
     return ComparedFills(**counts, pharmacy_months=pharmacy_months, next_seq=page.next_seq)
+
+
+def _classify_age(row: Row, extract: Said, batch_seqs: set[int]) -> str:
+    """Return whether the last extract that contained some fills is the ``same`` as this one, ``older`` or ``newer``."""
+    stored_by = Said(row["said_at"], row["seq"])
+    repeated_by = Said(row["confirmed_at"], row["confirmed_seq"])
+    last_message = max(stored_by, repeated_by)
+    # An extract is recognized by its batches if they are known, and otherwise by its time.
+    is_same = last_message.seq in batch_seqs if batch_seqs else last_message.at == extract.at
+    if is_same:
+        return "same"
+    return "older" if last_message < extract else "newer"
 
 
 async def _count_pharmacy_months(
@@ -90,7 +110,8 @@ def _group_by_pharmacy_month(
     for row in rows:
         pharmacy = register.get(row["dispenser"])
         number = pharmacy.numbers[0] if pharmacy else row["dispenser"]
-        groups[number, row["filled_on"][:7]].append(row)
+        month = row["filled_on"][: len("YYYY-MM")]
+        groups[number, month].append(row)
     return groups
 
 
@@ -98,16 +119,19 @@ def _find_last_day(rows: Sequence[Row]) -> date | None:
     return date.fromisoformat(max(row["filled_on"] for row in rows)) if rows else None
 
 
-def _in_scope(rows: Sequence[Row], asked: ImportComparison) -> Iterator[Row]:
-    periods = [(period.first_on.isoformat(), period.last_on.isoformat()) for period in asked.periods]
-    days = {day for day in {row["filled_on"] for row in rows} if any(first <= day <= last for first, last in periods)}
-    numbers = set(asked.dispensers)
+def _select_requested_rows(rows: Sequence[Row], request: ImportComparison) -> Iterator[Row]:
+    """Return the rows in the requested periods and, if the request names any, of the requested pharmacies."""
+    periods = [(period.first_on.isoformat(), period.last_on.isoformat()) for period in request.periods]
+    all_days = {row["filled_on"] for row in rows}
+    days = {day for day in all_days if any(first <= day <= last for first, last in periods)}
+    numbers = set(request.dispensers)
     return (row for row in rows if row["filled_on"] in days and (not numbers or row["dispenser"] in numbers))
 
 
 async def withdraw(tx: Transaction, asked: ImportWithdrawal, *, now: datetime, seq: int) -> WithdrawnFills:
     """Void the next active fills of the period that only older extracts have contained."""
-    page, said_at = await _page(tx, asked.after_seq, seq), said_at_of(asked.extracted_at)
+    page = await _find_page(tx, asked.after_seq, seq)
+    said_at = said_at_of(asked.extracted_at)
     rows = await tx.rows(
         "snapshots.older",
         after_seq=asked.after_seq,
@@ -117,17 +141,19 @@ async def withdraw(tx: Transaction, asked: ImportWithdrawal, *, now: datetime, s
         said_at=said_at,
         limit=asked.limit,
     )
-    identities = [read_fill_key(row) for row in rows]
+    keys = [read_fill_key(row) for row in rows]
     withdrawn = 0
     # Read them again under their locks, because a pharmacy may just have sent one.
-    for identity, last in (await dispensations.last_versions(tx, identities)).items():
-        if last.is_active and last.said.at < said_at:
-            await dispensations.void_stored(tx, identity, Said(said_at, seq), now=now)
+    current_versions = await dispensations.last_versions(tx, keys)
+    for key, version in current_versions.items():
+        if version.is_active and version.said.at < said_at:
+            await dispensations.void_stored(tx, key, Said(said_at, seq), now=now)
             withdrawn += 1
-    may_have_more = len(rows) == asked.limit
-    return WithdrawnFills(withdrawn=withdrawn, next_seq=rows[-1]["seq"] - 1 if may_have_more else page.next_seq)
+    # If the limit was reached, the last message may have more fills, so the next request starts with it again.
+    next_seq = rows[-1]["seq"] - 1 if len(rows) == asked.limit else page.next_seq
+    return WithdrawnFills(withdrawn=withdrawn, next_seq=next_seq)
 
 
-async def _page(tx: Transaction, after_seq: int, before_seq: int) -> _Page:
+async def _find_page(tx: Transaction, after_seq: int, before_seq: int) -> _Page:
     row = await tx.row("snapshots.page_end", after_seq=after_seq, before_seq=before_seq, page_rows=_PAGE_ROWS)
     return _Page(before_seq - 1, is_last=True) if row is None else _Page(row["seq"], is_last=False)
