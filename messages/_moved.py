@@ -352,6 +352,8 @@ MOVED = {
     "store.accounts.delegates:roster": "store._legacy",
     "store.age": "store.engines.age",
     "store.background": "store._legacy",
+    "store.dispensing.dispensations:Identity": "store.fill_rows:RecordKey",
+    "store.dispensing.dispensations:identity_in": "store._legacy",
     "store.dispensing.drugs:listed": "store._legacy",
     "store.dispensing.drugs:put_all": "store._legacy",
     "store.dispensing.unread_persons": "store.dispensing.unprojected_patients",

@@ -19,6 +19,7 @@ from store.contract import Row, Transaction, as_text
 from store.dispensing.drugs import Drug, Entry, _by_number, _values, in_force
 from store.engines.long_reads import long_reads
 from store.fields import full_name
+from store.fill_rows import FillKey
 from store.help_desk.ticket_targets import TargetNotice, due_notices, take_notice
 from store.history.fills import searched
 from store.history.requests import Request, request_from_row
@@ -386,3 +387,8 @@ async def note_animal(tx: Transaction, row: Row) -> bool:
 def normalise_number(number: str) -> str:
     """Return the form of a number in which two numbers are compared, without case, spaces, dots and dashes."""
     return plain_number(number)
+
+
+def identity_in(row: Row) -> FillKey:
+    """Return the key of a stored record, wherever its columns are in the row."""
+    return FillKey._make(row[name] for name in FillKey._fields)

@@ -24,8 +24,9 @@ from handlers.dispensing.register_checks import (
 from messages.asap.report import FileReport
 from messages.asap.validation_errors import Fault, Finding, Ledger, Subject, printable
 from messages.record_layout import with_json_names
-from store.dispensing.dispensations import Content, Identity, with_marks
+from store.dispensing.dispensations import Content, with_marks
 from store.dispensing.submissions import OpenError, correction_key
+from store.fill_rows import RecordKey
 
 
 @dataclass(frozen=True, slots=True)
@@ -100,9 +101,9 @@ class CheckedSubmission:
         )
 
     @property
-    def revised_identities(self) -> set[Identity]:
+    def revised_identities(self) -> set[RecordKey]:
         """Return the keys of the records that were sent as revisions."""
-        identities: set[Identity] = set()
+        identities: set[RecordKey] = set()
         for run in self.runs:
             if run.status == "revise":
                 identities.update(content.identity for content in run.contents)
@@ -127,11 +128,11 @@ class CheckedSubmission:
         """Note a revision or a void that a newer message undoes (check R33, rule 49)."""
         self._add_fault(OUTDATED, pharmacy, content, line, of="void" if is_void else "record")
 
-    def note_repeating(self, identities: Iterable[Identity]) -> None:
+    def note_repeating(self, identities: Iterable[RecordKey]) -> None:
         """Note the new records that may report a fill twice (check R32)."""
         self.note_duplicates(dict.fromkeys(identities, REPORTED_TWICE))
 
-    def note_duplicates(self, findings: Mapping[Identity, Finding]) -> None:
+    def note_duplicates(self, findings: Mapping[RecordKey, Finding]) -> None:
         """Note the new and revised records that are active beside another record of their fill (check R32)."""
         unreported = dict(findings)
         for run in self.runs:

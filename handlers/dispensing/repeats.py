@@ -19,8 +19,9 @@ from messages.asap.report import FileReport
 from messages.asap.validation_errors import Fault
 from store.contract import as_moment, as_text
 from store.dispensing import repeats
-from store.dispensing.dispensations import Content, Counts, Identity
+from store.dispensing.dispensations import Content, Counts
 from store.dispensing.submissions import OpenError
+from store.fill_rows import RecordKey
 
 _UNREGISTERED = PharmacyRegistration(known=None, facility="", finding=None)
 
@@ -129,7 +130,7 @@ async def backdate_to_first_attempt(context: AnyContext, read: ParsedSubmission,
     return replace(read, created_at=created_at, made_at=None, runs=runs, errors=errors)
 
 
-def _drop_corrected_errors(errors: Sequence[OpenError], changed_keys: Iterable[Identity]) -> tuple[OpenError, ...]:
+def _drop_corrected_errors(errors: Sequence[OpenError], changed_keys: Iterable[RecordKey]) -> tuple[OpenError, ...]:
     """Return the errors of rejected records that none of the changed records corrects."""
     fills_by_prescription: dict[tuple[object, ...], list[tuple[str, str, str]]] = {}
     for dispenser, prescription_number, filled_on, fill_number, _quantity, partial_fill in changed_keys:

@@ -13,23 +13,23 @@ from handlers.patients.keys import Person, patient_key
 from messages.asap.validation_errors import Finding
 from store.contract import Transaction
 from store.dispensing import dispensations, drugs, repeats
-from store.dispensing.dispensations import Identity
 from store.dispensing.drugs import Drug
 from store.dispensing.repeats import ActiveRecord
+from store.fill_rows import RecordKey
 
 _QUANTITIES_NAMED_MAX: Final = 3
 """A warning stays short, however many records a pharmacy has sent for one fill."""
 
 
 async def find_duplicates(
-    tx: Transaction, seqs: Collection[int], revised: Collection[Identity]
-) -> dict[Identity, Finding]:
+    tx: Transaction, seqs: Collection[int], revised: Collection[RecordKey]
+) -> dict[RecordKey, Finding]:
     """Return check R32's finding for the new records of some messages, and for the revisions with these keys."""
     findings = dict.fromkeys(await dispensations.repeating(tx, seqs), REPORTED_TWICE)
     return findings | await find_revised_quantities(tx, {*findings, *revised})
 
 
-async def find_revised_quantities(tx: Transaction, identities: Collection[Identity]) -> dict[Identity, Finding]:
+async def find_revised_quantities(tx: Transaction, identities: Collection[RecordKey]) -> dict[RecordKey, Finding]:
     """Return a finding for each of these records that is active beside another quantity of the same fill and drug."""
     fills = [records for records in await repeats.active_by_fill(tx, identities) if len(records) > 1]
     if not fills:

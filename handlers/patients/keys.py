@@ -19,13 +19,10 @@ from typing import Final, Literal, NamedTuple
 from handlers.patients.names import main_words, name_words, surname
 from messages.asap.fields import ANIMAL
 from messages.errors import Misconfigured
-from store.fill_rows import FillKey, FillPatient
 
 KEY_DIGITS: Final = 32
 _SUFFIX_DIGITS: Final = 8
 _ZIP_DIGITS: Final = 5
-PATIENT_COLUMNS: Final = slice(len(FillKey._fields), len(FillKey._fields) + len(FillPatient._fields))
-"""The patient's columns in the row of a fill. Code that runs for every record uses this to avoid building a ``FillPatient``."""
 
 
 class Person(NamedTuple):

@@ -21,7 +21,7 @@ from functools import cache, lru_cache
 from itertools import combinations
 from typing import Final, NamedTuple
 
-from handlers.patients.keys import PATIENT_COLUMNS, Person, hash_id_suffix, is_animal, patient_key, short_zip
+from handlers.patients.keys import Person, hash_id_suffix, is_animal, patient_key, short_zip
 from handlers.patients.model import ComparisonResult, NameVariant, ValueFrequencies, compare
 from handlers.patients.name_variants import normalize_phone, normalize_street
 from handlers.patients.names import all_words, name_words, parse_generation, repair_encoding, surname
@@ -29,11 +29,8 @@ from handlers.patients.originals import Original, patient_text, read_original
 from messages.asap.fields import PLACEHOLDERS, species_of
 from messages.values.animal_names import is_animal_name
 from store.contract import Row
-from store.fill_rows import FillKey
+from store.fill_rows import KEY_COLUMNS, PATIENT_COLUMNS
 from store.reviews.treatments import RecordKey
-
-_KEY_COLUMNS: Final = slice(len(FillKey._fields))
-"""The columns of a fill's key. This is needed for every record, and slicing is faster than building a ``FillKey``."""
 
 _MIDDLE_NAME: Final = "PAT09"
 _NAME_SUFFIX: Final = "PAT11"
@@ -101,7 +98,7 @@ class ParsedRecord(NamedTuple):
     @property
     def record(self) -> RecordKey:
         """Return the values that identify the fill, in the order of ``FillKey``."""
-        return tuple(self.row[_KEY_COLUMNS])
+        return tuple(self.row[KEY_COLUMNS])
 
     @property
     def ids(self) -> tuple[str, ...]:
@@ -183,7 +180,7 @@ def parse_records(rows: Iterable[Row]) -> list[ParsedRecord]:
         if parsed is None:
             parsed = parsed_by_patient[patient_fields] = parse_record(row)
         _, key, zip_code, traits, original = parsed
-        entries[row["filled_on"], row[_KEY_COLUMNS]] = ParsedRecord(row, key, zip_code, traits, original)
+        entries[row["filled_on"], row[KEY_COLUMNS]] = ParsedRecord(row, key, zip_code, traits, original)
     return [entries[date_and_key] for date_and_key in sorted(entries)]
 
 

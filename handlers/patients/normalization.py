@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from handlers.patients.keys import PATIENT_COLUMNS, Person, is_animal, patient_key, short_zip
+from handlers.patients.keys import Person, is_animal, patient_key, short_zip
 from handlers.patients.names import repair_encoding
 from store.contract import Row
+from store.fill_rows import PATIENT_COLUMNS
 from store.patients.identities import Identity
 
 

@@ -15,14 +15,14 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Final
 
-from handlers.patients.keys import PATIENT_COLUMNS, Person, former_key, hash_id_suffix, is_animal, patient_key
+from handlers.patients.keys import Person, former_key, hash_id_suffix, is_animal, patient_key
 from handlers.patients.names import encode_name_sounds, repair_encoding, surname
 from handlers.patients.namesakes import read_animal_name
 from handlers.patients.normalization import build_identity
 from handlers.patients.originals import read_original
 from messages.asap.fields import ANIMAL
 from store.contract import Row, Transaction
-from store.fill_rows import read_fill_patient
+from store.fill_rows import PATIENT_COLUMNS, read_fill_patient
 from store.patients import identities, patients, proposals, rekeying
 from store.patients.patients import Decision
 from store.reviews import spans, treatments

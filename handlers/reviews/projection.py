@@ -31,7 +31,7 @@ from handlers.reviews.schedules import ScheduledFill, load_scheduled_fills
 from handlers.reviews.threshold_crossings import find_crossings_with_evidence, find_recount_days, format_rule_versions
 from handlers.reviews.treatments import add_days, apply_reviews, build_course, join_courses
 from store.contract import Row, Transaction
-from store.fill_rows import StoredFill
+from store.fill_rows import FILL_COLUMNS
 from store.patients import alerts, patients, proposals
 from store.patients.alerts import Basis, Crossing
 from store.reviews import projection_progress, reviews, treatments
@@ -43,7 +43,6 @@ Pair = tuple[str, str]
 ReviewDays = dict[Pair, set[str]]
 """The days on which a prescriber, or a delegate for that prescriber, reviewed a patient (rule 56)."""
 
-_FILL_COLUMNS = slice(len(StoredFill._fields))
 _FROM_FIRST_RECORD = ""
 
 
@@ -96,7 +95,7 @@ async def write(tx: Transaction, counted: CountResult, *, today: date) -> None:
 
 def read_patient_record(row: Row) -> PatientRecord:
     """Return a stored record under its patient. The row begins with the columns of the query ``stream.changed``."""
-    # The columns are those of ``StoredFill``. Building one would cost two calls and an allocation for every record.
+    # This runs for every record, and unpacking is much faster than reading each column by its name.
     (
         dispenser,
         prescription_number,
@@ -117,7 +116,7 @@ def read_patient_record(row: Row) -> PatientRecord:
         product_id,
         ingredients,
         flags,
-    ) = row[_FILL_COLUMNS]
+    ) = row[FILL_COLUMNS]
     return PatientRecord(
         month_of(filled_on),
         patient_key(Person(last_name, first_name, born_on, gender, zip_code, species)),
