@@ -1,4 +1,9 @@
-"""Read what is stored of files and records that are sent again (rule 48)."""
+"""Read the stored files and records that a pharmacy may be sending for a second time (rule 48).
+
+A record describes one fill. Its key, also called its identity, is the pharmacy, prescription number, date filled, fill
+number, quantity and partial fill. A transaction is one submitted file, and ``seq`` is the sequence number of a received
+message.
+"""
 
 from __future__ import annotations
 
@@ -9,22 +14,15 @@ from dataclasses import dataclass
 from typing import NamedTuple
 
 from store.contract import Transaction
-from store.dispensing.dispensations import Identity, identity_in
 from store.fields import read, read_one
+from store.fill_rows import PATIENT_COLUMN_NAMES, FillPatient, RecordKey, read_fill_key
 
-_PATIENT_COLUMNS = (
-    "patient_last_name",
-    "patient_first_name",
-    "patient_born_on",
-    "patient_gender",
-    "patient_zip",
-    "species",
-)
+_KeyWithoutQuantity = tuple[str, str, str, int, int]
 
 
 @dataclass(frozen=True, slots=True)
 class FirstAttempt:
-    """The message that first brought a transaction, and the time that it got (rule 49)."""
+    """The message that first contained a transaction, and the creation time that was stored for it (rule 49)."""
 
     seq: int
     created_at: str
@@ -32,11 +30,14 @@ class FirstAttempt:
 
 @dataclass(frozen=True, slots=True)
 class StoredFill:
-    """The drug, prescriber and patient of a stored record, under the names of ``Content``."""
+    """The fields of a stored record that are compared with a duplicate: its drug, prescriber and patient."""
 
     said_at: str
+    """The time at which the sender created the transaction."""
     product_id: str
+    """The NDC, or another product number."""
     ingredients: str
+    """The NDCs of a compound's ingredients, separated by spaces."""
     days_supply: int
     prescriber_dea: str
     prescriber_npi: str
@@ -50,7 +51,7 @@ class RecordVersion(NamedTuple):
 
     Args:
         said_at: The time of the transaction (rule 49).
-        is_revision: Whether it was sent as a revision (DSP01 = 01).
+        is_revision: Whether it was sent as a revision (ASAP field DSP01 = 01).
         is_first: Whether its key had no earlier version.
     """
 
@@ -70,9 +71,9 @@ class RecordVersion(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class ActiveRecord:
-    """An active record, with what tells whether another one is the same fill."""
+    """An active record, with the fields that decide whether another record is the same fill."""
 
-    identity: Identity
+    identity: RecordKey
     """The record's key (rule 48)."""
     quantity: str
     """The quantity in that key."""
@@ -89,7 +90,7 @@ class ActiveRecord:
 async def first_attempt(
     tx: Transaction, sender: str, transaction_control: str, *, content_digest: str, contact: str
 ) -> FirstAttempt | None:
-    """Return the first submission with this number and content, or None."""
+    """Return a sender's first submission with this transaction control number and content hash, or None."""
     return await read_one(
         tx,
         FirstAttempt,
@@ -103,39 +104,40 @@ async def first_attempt(
 
 async def changed_since(
     tx: Transaction, prescriptions: Collection[tuple[str, str]], seq: int
-) -> Mapping[Identity, str]:
-    """Return the records whose last version was first sent after a message, each with that version's time.
+) -> Mapping[RecordKey, str]:
+    """Return the key and the time of each record of these prescriptions whose last version was first sent after message ``seq``.
 
     A prescription is a dispenser and a prescription number.
     """
     rows = await tx.rows("repeats.changed_since", prescriptions=json.dumps(list(prescriptions)), seq=seq)
-    return {identity_in(row): row["said_at"] for row in rows}
+    return {read_fill_key(row): row["said_at"] for row in rows}
 
 
-async def unrevised(tx: Transaction, identities: Collection[Identity]) -> Mapping[Identity, StoredFill]:
-    """Return those of these records that are active and were never revised."""
+async def unrevised(tx: Transaction, identities: Collection[RecordKey]) -> Mapping[RecordKey, StoredFill]:
+    """Return the records with these keys that are active and were never revised."""
     rows = await tx.rows("repeats.unrevised", identities=json.dumps(list(identities)))
-    return {identity_in(row): read(StoredFill, row) for row in rows}
+    return {read_fill_key(row): read(StoredFill, row) for row in rows}
 
 
-async def active_by_fill(tx: Transaction, identities: Collection[Identity]) -> list[list[ActiveRecord]]:
+async def active_by_fill(tx: Transaction, identities: Collection[RecordKey]) -> list[list[ActiveRecord]]:
     """Return the active records whose keys equal one of these in everything but the quantity, grouped by fill."""
     fills = {_without_quantity(identity) for identity in identities}
     rows = await tx.rows("repeats.active_of_fills", fills=json.dumps(list(fills))) if fills else ()
-    records: dict[Identity, list[ActiveRecord]] = defaultdict(list)
+    records_by_fill: dict[_KeyWithoutQuantity, list[ActiveRecord]] = defaultdict(list)
     for row in rows:
         record = ActiveRecord(
-            identity=identity_in(row),
+            identity=read_fill_key(row),
             quantity=row["quantity"],
             product_id=row["product_id"],
             ingredients=row["ingredients"],
-            patient=tuple(row[column] for column in _PATIENT_COLUMNS),
+            patient=FillPatient._make(row[column] for column in PATIENT_COLUMN_NAMES),
+            # ``basis`` says how the current version was sent, and ``revision`` is its version number.
             version=RecordVersion(row["said_at"], is_revision=row["basis"] == "revise", is_first=row["revision"] == 1),
         )
-        records[_without_quantity(record.identity)].append(record)
-    return list(records.values())
+        records_by_fill[_without_quantity(record.identity)].append(record)
+    return list(records_by_fill.values())
 
 
-def _without_quantity(identity: Identity) -> Identity:
+def _without_quantity(identity: RecordKey) -> _KeyWithoutQuantity:
     dispenser, number, filled_on, fill_number, _, partial_fill = identity
     return dispenser, number, filled_on, fill_number, partial_fill
