@@ -1,4 +1,9 @@
-"""Store accounts and their passwords."""
+"""Store user accounts and their passwords.
+
+An account is created when a registration is approved, and has the same ID. It is open while it is active or suspended,
+and closed once it is revoked or deactivated. ``run_with`` fills a statement's parameters from its keywords, and the
+rest from the attributes of the objects that it is given.
+"""
 
 from __future__ import annotations
 
@@ -35,7 +40,7 @@ class Account:
 
     @property
     def name(self) -> str:
-        """Return the name of the person, as e-mails address them."""
+        """Return the name of the person, as emails address them."""
         return whole_name(self.first_name, self.last_name)
 
 
@@ -54,14 +59,22 @@ async def open_account(
 ) -> None:
     """Create an account from an approved registration.
 
-    The account gets the numbers on the form and the terms that the applicant accepted (rules 21 and 26).
+    The account gets the license and DEA numbers on the registration form, and the terms of use that the applicant
+    accepted (rules 21 and 26). Prescriptions that were already reported under those numbers are linked to it.
     """
     form = registration.applicant
     await run_with(
-        tx, "accounts.insert", registration, form, account_id=registration.registration_id,
-        email_key=normalise_address(registration.email), password_set_on=set_on, password_expires_on=expires_on,
-        approved_at=now, facility=form.employer_name or "",
-    )  # fmt: skip
+        tx,
+        "accounts.insert",
+        registration,
+        form,
+        account_id=registration.registration_id,
+        email_key=normalise_address(registration.email),
+        password_set_on=set_on,
+        password_expires_on=expires_on,
+        approved_at=now,
+        facility=form.employer_name or "",
+    )
     await credentials.set_numbers(tx, registration.registration_id, form)
     await terms.accept_at_registration(tx, registration.registration_id)
     await prescriber_numbers.rematch_account(tx, registration.registration_id)
@@ -85,7 +98,7 @@ async def by_address(tx: Transaction, email: str) -> Account | None:
 async def set_password(
     tx: Transaction, account_id: str, *, password_hash: str, replaces: str, set_on: date, expires_on: date
 ) -> None:
-    """Replace the hash of the password.
+    """Replace the password hash, provided that the stored hash is still ``replaces``.
 
     Raises:
         Conflict: Another password was set since the new one was compared with the old one (rule 31).
@@ -113,7 +126,8 @@ async def set_state(tx: Transaction, account: Account, state: State) -> None:
 
 
 async def set_profile(tx: Transaction, account: Account, message: AccountProfileChanged) -> None:
-    """Store what the user reported. What the message leaves out stays as it is (rule 22)."""
+    """Store the profile changes that a user reported (rule 22). Fields that the message omits keep their values."""
+    # The statement treats an empty facility, job or employment as unchanged.
     await tx.run(
         "accounts.set_profile",
         account_id=account.account_id,
@@ -148,10 +162,13 @@ async def passwords_expiring(
 ) -> AsyncIterator[Sequence[ExpiringPassword]]:
     """Yield the active accounts whose password expires between two dates, including both, page by page."""
     pages = paged(
-        tx, "accounts.passwords_expiring", page=page,
+        tx,
+        "accounts.passwords_expiring",
+        page=page,
         after={"after_date": ("password_expires_on", ""), "after_no": ("no", 0)},
-        expires_from=expires_from.isoformat(), expires_to=expires_to.isoformat(),
-    )  # fmt: skip
+        expires_from=expires_from.isoformat(),
+        expires_to=expires_to.isoformat(),
+    )
     async for rows in pages:
         yield [
             read(ExpiringPassword, row, name=full_name(row), expires_on=date.fromisoformat(row["password_expires_on"]))

@@ -1,4 +1,4 @@
-"""Find the accounts that belong to an e-mail address, also closed ones and those that have another address now."""
+"""Find the accounts that have or once had an email address, including closed accounts."""
 
 from __future__ import annotations
 
@@ -13,21 +13,23 @@ from store.fields import read
 
 @dataclass(frozen=True, slots=True)
 class KnownAccount:
-    """An account that has or had an address. ``is_present``: it is the one open account that has it now (rule 2)."""
+    """An account that has or once had a given email address."""
 
     account_id: str
     role: str
     state: State
     is_present: bool
+    """Whether this is the one open (active or suspended) account that has the address now (rule 2)."""
 
 
 async def accounts_of(tx: Transaction, address: str) -> Sequence[KnownAccount]:
     """Return the accounts that have this address or had it, the newest first."""
-    key = normalise_address(address)
-    return [
-        read(KnownAccount, row, is_present=row["email_key"] == key and row["state"] in ("active", "suspended"))
-        for row in await tx.rows("addresses.accounts", email_key=key)
-    ]
+    email_key = normalise_address(address)
+    accounts = []
+    for row in await tx.rows("addresses.accounts", email_key=email_key):
+        is_open = row["state"] in ("active", "suspended")
+        accounts.append(read(KnownAccount, row, is_present=is_open and row["email_key"] == email_key))
+    return accounts
 
 
 async def of_role(tx: Transaction, role: str) -> Sequence[str]:
@@ -36,6 +38,6 @@ async def of_role(tx: Transaction, role: str) -> Sequence[str]:
 
 
 async def last_closed(tx: Transaction, address: str) -> str:
-    """Return the id of the newest closed account with this address, or an empty one."""
+    """Return the ID of the newest closed account with this address, or an empty string."""
     row = await tx.row("addresses.last_closed", email_key=normalise_address(address))
     return "" if row is None else row["account_id"]

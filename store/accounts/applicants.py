@@ -1,4 +1,8 @@
-"""Find pending registrations for a login, and change their passwords (rules 34 and 36)."""
+"""Find pending registrations for sign-in, and change their passwords (rules 34 and 36).
+
+An applicant is someone whose registration has not been decided yet. Applicants have no account, but can sign in to
+follow their registration.
+"""
 
 from __future__ import annotations
 
@@ -22,7 +26,7 @@ async def get_for_update(tx: Transaction, registration_id: str) -> Registration 
 
 
 async def set_password(tx: Transaction, registration_id: str, *, password_hash: str, replaces: str | None) -> None:
-    """Replace the hash of the password, and end the applicant's sessions.
+    """Replace the password hash and end the applicant's sessions. ``replaces`` is the hash that the caller read.
 
     Raises:
         Conflict: The registration was decided, or another password was set, since the old one was read.

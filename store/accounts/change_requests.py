@@ -1,4 +1,7 @@
-"""Store the changes of accounts that wait for an administrator (rule 125). Whoever writes holds the lock of the account."""
+"""Store the account changes that require an administrator's approval (rule 125).
+
+Lock the account before you call a function that writes.
+"""
 
 from __future__ import annotations
 
@@ -16,25 +19,34 @@ from store.paging import paged
 
 Ended = Literal["approved", "rejected", "withdrawn", "replaced"]
 _PAST_ALL_ROWS: Final = 1 << 62
+"""Higher than any row number, so that paging backward starts at the newest request."""
 
 
 @dataclass(frozen=True, slots=True)
 class ChangeRequest:
-    """A new role with its form, a further DEA number, a new address with its link, or a correction of numbers."""
+    """A request for a new role, an additional DEA number, a new email address, or a correction of license numbers."""
 
     change_id: str
     account_id: str
     what: Literal["role", "dea_number", "address", "numbers"]
+    """Which of these changes is requested."""
     value: str
+    """The requested role, number or address, or a summary of the correction."""
     asked_at: datetime
     state: Literal["open", Ended] = "open"
     form: Applicant | None = None
+    """For a new role, the registration form that goes with it."""
     correction: AccountCorrected | None = None
+    """For a correction, the message with the corrected numbers."""
     started_by: str | None = None
+    """The administrator who started the change, if the user did not."""
     reason: str | None = None
     secret_hash: str | None = None
+    """For a new address, the hash of the secret in the confirmation link that was sent to it."""
     expires_at: datetime | None = None
+    """When that link expires."""
     confirmed_at: datetime | None = None
+    """When that link was opened."""
 
     def has_open_link(self, now: datetime) -> bool:
         """Return whether the link to the new address still works."""
@@ -43,7 +55,7 @@ class ChangeRequest:
 
 
 def from_row(row: Row) -> ChangeRequest:
-    """Return the request in a row of any query."""
+    """Build a request from a row of any query on this table."""
     form = row["form"] and Applicant.model_validate_json(row["form"])
     correction = row["correction"] and AccountCorrected.model_validate_json(row["correction"])
     return read(ChangeRequest, row, form=form, correction=correction)

@@ -1,4 +1,9 @@
-"""Store credentials as the licensing system reports them, and which account has which credential (rules 5 and 21)."""
+"""Store credentials as the state licensing system reports them, and which account holds which (rules 5 and 21).
+
+A credential is a state license, a DEA registration or a state controlled substance practitioner (CSP) registration. It
+lapses on the first day on which it is no longer valid. ``seq`` is the inbox number of the message that reported a
+status.
+"""
 
 from __future__ import annotations
 
@@ -19,6 +24,7 @@ from store.paging import Key, paged
 
 Kind = Literal["csp", "dea", "license"]
 _BY_CREDENTIAL: Key = MappingProxyType({"after_no": ("no", 0), "after_account": ("account_id", "")})
+"""The keyset for paging: each parameter with the column that fills it and its first value."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -29,17 +35,28 @@ class CredentialStatus:
     number: str
     status: str
     lapses_on: date
+    """The first day on which the credential is not valid."""
     as_of: datetime
+    """When the licensing system knew this status to be true."""
     holder_name: str = ""
     holder_email: str = ""
     npi: str = ""
+    """The holder's National Provider Identifier."""
 
     def as_row(self, seq: int) -> tuple[Value, ...]:
         """Return the values in the order of the parameters of ``credentials.put``."""
         return (
-            self.kind, plain_number(self.number), self.status, self.lapses_on.isoformat(), as_text(self.as_of),
-            self.holder_name, self.holder_email, normalise_address(self.holder_email), self.npi, seq,
-        )  # fmt: skip
+            self.kind,
+            plain_number(self.number),
+            self.status,
+            self.lapses_on.isoformat(),
+            as_text(self.as_of),
+            self.holder_name,
+            self.holder_email,
+            normalise_address(self.holder_email),
+            self.npi,
+            seq,
+        )
 
 
 @dataclass(frozen=True, slots=True)
@@ -71,23 +88,30 @@ class UnregisteredHolder:
     email: str
     npi: str
     invited_on: date | None
+    """When the holder was last reminded to register, or None."""
 
 
 def match_key(kind: Kind, number: str) -> str:
-    """Return what all forms of a number have in common, as the column ``match_key`` has it.
+    """Return the part that all spellings of a number share, as stored in the column ``match_key``.
 
-    Rosters write one CSP registration as ``CSP.0002016``, ``0002016`` or ``2016``.
+    For example, rosters write the same CSP registration as ``CSP.0002016``, ``0002016`` or ``2016``.
     """
     key = plain_number(number)
     return key.replace("CSP", "").lstrip("0") if kind == "csp" else key
 
 
 async def store_all(tx: Transaction, statuses: Sequence[CredentialStatus], seq: int) -> int:
-    """Store what one message reports, each number once. Return how many statuses were new."""
+    """Store the statuses that one message reports, and return how many were new.
+
+    If the message repeats a number, its last status counts. A number that is already stored keeps its stored spelling.
+    """
     latest = {(status.kind, match_key(status.kind, status.number)): status for status in statuses}
-    for row in await tx.rows("credentials.stored_forms", match_keys=json.dumps([key for _, key in latest])):
-        if (stored := (row["credential"], row["match_key"])) in latest:
-            latest[stored] = replace(latest[stored], number=row["number_key"])
+    match_keys = [key for _kind, key in latest]
+    for row in await tx.rows("credentials.stored_forms", match_keys=json.dumps(match_keys)):
+        kind_and_key = (row["credential"], row["match_key"])
+        if kind_and_key in latest:
+            stored_spelling = row["number_key"]
+            latest[kind_and_key] = replace(latest[kind_and_key], number=stored_spelling)
     return await tx.insert_all("credentials.put", [status.as_row(seq) for status in latest.values()])
 
 
@@ -99,15 +123,17 @@ async def set_number(tx: Transaction, account_id: str, kind: Kind, number: str) 
 async def set_numbers(tx: Transaction, account_id: str, form: Applicant) -> None:
     """Store the credentials that the applicant named on the form."""
     numbers: tuple[tuple[Kind, str | None], ...] = (
-        ("csp", form.csp_number), ("dea", form.dea_number), ("license", form.license_number),
-    )  # fmt: skip
+        ("csp", form.csp_number),
+        ("dea", form.dea_number),
+        ("license", form.license_number),
+    )
     for kind, number in numbers:
         if number is not None and plain_number(number):
             await set_number(tx, account_id, kind, number)
 
 
 async def number_of(tx: Transaction, account_id: str, kind: Kind) -> str | None:
-    """Return the normalised number of an account's credential, or None."""
+    """Return the normalized number of an account's credential, or None."""
     row = await tx.row("credentials.held_number", account_id=account_id, credential=kind)
     return str(row["number_key"]) if row is not None else None
 
@@ -115,25 +141,25 @@ async def number_of(tx: Transaction, account_id: str, kind: Kind) -> str | None:
 async def of_account(tx: Transaction, account_id: str) -> list[HeldCredential]:
     """Return the credentials of an account that the licensing system knows."""
     rows = await tx.rows("credentials.held_by", account_id=account_id)
-    return [_credential(account_id, row) for row in rows]
+    return [_read_held_credential(account_id, row) for row in rows]
 
 
 async def lapsed_without_suspension(
     tx: Transaction, today: date, *, page: int = 500
 ) -> AsyncIterator[Sequence[HeldCredential]]:
-    """Yield credentials that are no longer valid, but have not suspended their account.
+    """Yield the lapsed credentials that have not suspended their account yet, page by page.
 
-    The caller knows whether the account needs them.
+    The caller decides whether the account's role requires them.
     """
     after = {"after_date": ("lapses_on", ""), **_BY_CREDENTIAL}
     async for rows in paged(tx, "credentials.lapsed_unnoticed", page=page, after=after, today=today.isoformat()):
-        yield [_credential(row["account_id"], row) for row in rows]
+        yield [_read_held_credential(row["account_id"], row) for row in rows]
 
 
 async def changed_by_message(tx: Transaction, seq: int, *, page: int = 500) -> AsyncIterator[Sequence[HeldCredential]]:
-    """Yield the accounts whose credentials one message changed."""
+    """Yield the credentials of accounts whose status one message changed, page by page."""
     async for rows in paged(tx, "credentials.told_by", page=page, after=_BY_CREDENTIAL, seq=seq):
-        yield [_credential(row["account_id"], row) for row in rows]
+        yield [_read_held_credential(row["account_id"], row) for row in rows]
 
 
 async def lapsing_on(tx: Transaction, day: date, *, page: int = 500) -> AsyncIterator[Sequence[CredentialHolder]]:
@@ -161,11 +187,11 @@ async def record_invitations(tx: Transaction, numbers: Sequence[str], today: dat
 
 
 async def suspended_since(tx: Transaction, moment: datetime, *, page: int = 500) -> AsyncIterator[Sequence[Suspension]]:
-    """Yield accounts that were suspended since a moment because of a credential, and still are."""
+    """Yield accounts that were suspended since the given time because of a credential, and still are."""
     after = {"after_no": ("no", 0)}
     async for rows in paged(tx, "credentials.suspended_since", page=page, after=after, moment=as_text(moment)):
         yield [read(Suspension, row) for row in rows]
 
 
-def _credential(account_id: str, row: Row) -> HeldCredential:
+def _read_held_credential(account_id: str, row: Row) -> HeldCredential:
     return HeldCredential(account_id, row["credential"], date.fromisoformat(row["lapses_on"]))

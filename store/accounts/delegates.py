@@ -1,4 +1,9 @@
-"""Store links between delegates and supervisors: who may act for whom (rules 7 and 23)."""
+"""Store the links between delegates and supervisors (rules 7 and 23).
+
+A delegate, such as a nurse, requests patient reports on behalf of a supervisor, who is a prescriber or pharmacist. The
+delegate requests a link, and the supervisor approves or refuses it. A roster is a supervisor's list of delegates, which
+the supervisor must confirm periodically.
+"""
 
 from __future__ import annotations
 
@@ -30,12 +35,13 @@ class SupervisorLink:
 
 @dataclass(frozen=True, slots=True)
 class OpenLink:
-    """A link that is asked for or approved. ``delegate_state`` is that of the account, or ``applicant``."""
+    """A link that is requested or approved."""
 
     state: Literal["asked", "approved"]
     delegate_id: str
     delegate_email: str
     delegate_state: str
+    """The state of the delegate's account, or ``applicant`` if the registration is still pending."""
     supervisor_id: str
     supervisor_email: str
 
@@ -51,13 +57,15 @@ class RosterEntry:
 
 @dataclass(frozen=True, slots=True)
 class Roster:
-    """A supervisor's list of delegates, with the time of the last confirmation (rule 23)."""
+    """A summary of a supervisor's list of delegates (rule 23)."""
 
     supervisor_id: str
     email: str
     name: str
     delegates: int
+    """The number of approved delegates."""
     since: datetime
+    """When the supervisor last confirmed the list, or else approved its first delegate."""
 
 
 async def ask(tx: Transaction, delegate_id: str, supervisor_id: str, *, now: datetime) -> bool:
@@ -90,7 +98,7 @@ async def linked_since(tx: Transaction, delegate_id: str, supervisor_id: str) ->
 
 
 async def links(tx: Transaction, delegate_id: str) -> Sequence[SupervisorLink]:
-    """Return all supervisors whom a delegate named."""
+    """Return each supervisor whom a delegate has named, with the state of the link."""
     return [
         read(SupervisorLink, row, is_supervisor_active=row["account_state"] == "active", name=full_name(row))
         for row in await tx.rows("delegates.links", delegate_id=delegate_id)
@@ -103,7 +111,7 @@ async def of_account(tx: Transaction, account_id: str) -> Sequence[OpenLink]:
 
 
 async def roster_since(tx: Transaction, supervisor_id: str) -> datetime | None:
-    """Return the moment from which the days until the next confirmation count, or None without delegates (rule 23)."""
+    """Return when the period until the next roster confirmation began, or None without delegates (rule 23)."""
     row = await tx.row("delegates.roster_since", supervisor_id=supervisor_id)
     return None if row is None or row["since"] is None else as_moment(row["since"])
 
@@ -134,7 +142,7 @@ async def confirm(tx: Transaction, supervisor_id: str, *, now: datetime) -> None
 
 
 async def rosters_unconfirmed(tx: Transaction, *, before: datetime, page: int = 500) -> AsyncIterator[Sequence[Roster]]:
-    """Yield the lists of active supervisors that nobody confirmed since a moment (rule 23)."""
+    """Yield the lists of active supervisors that nobody confirmed since the given time (rule 23)."""
     after = {"after_id": ("account_id", "")}
     async for rows in paged(tx, "delegates.rosters_unconfirmed", page=page, after=after, before=as_text(before)):
         yield [read(Roster, row, supervisor_id=row["account_id"], name=full_name(row)) for row in rows]

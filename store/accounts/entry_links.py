@@ -1,4 +1,7 @@
-"""Store the one-time links of people who cannot sign in (rule 121). Only the hash of a secret is stored (rule 38)."""
+"""Store the one-time email links that let people without an account into the portal (rule 121).
+
+Only the hash of a link's secret is stored (rule 38).
+"""
 
 from __future__ import annotations
 
@@ -15,11 +18,12 @@ class EntryLink:
     """A link that still works."""
 
     address_key: str
+    """The normalized email address to which the link was sent."""
     secret_hash: str
 
 
 async def count_requests(tx: Transaction, address: str, moment: datetime) -> int:
-    """Return how often an address asked for a link since a moment."""
+    """Return how often an address asked for a link since the given time."""
     return await count_with(tx, "entry_links.asked_since", address_key=normalise_address(address), moment=moment)
 
 
@@ -29,8 +33,15 @@ async def insert(
     """Store a new link. Earlier links of the address no longer work."""
     key = normalise_address(address)
     await tx.run("entry_links.replace", address_key=key)
-    times = {"requested_at": now, "expires_at": expires_at}
-    await run_with(tx, "entry_links.insert", link_id=link_id, address_key=key, secret_hash=secret_hash, **times)
+    await run_with(
+        tx,
+        "entry_links.insert",
+        link_id=link_id,
+        address_key=key,
+        secret_hash=secret_hash,
+        requested_at=now,
+        expires_at=expires_at,
+    )
 
 
 async def get_open(tx: Transaction, link_id: str, now: datetime) -> EntryLink | None:
@@ -44,5 +55,5 @@ async def use(tx: Transaction, link_id: str) -> bool:
 
 
 async def forget_before(tx: Transaction, moment: datetime, *, page: int) -> int:
-    """Delete some links from before a moment. Return how many; 0 means that none are left."""
+    """Delete up to ``page`` links from before this time. Return how many; 0 means that none are left."""
     return await tx.run("entry_links.forget_before", moment=as_text(moment), most=page)

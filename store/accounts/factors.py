@@ -1,4 +1,8 @@
-"""Store the second factors of accounts (rule 122). Hold the account with ``accounts.get_for_update`` before you change one."""
+"""Store each account's second factor for multi-factor authentication (rule 122).
+
+A factor is the seed of an authenticator app (TOTP), with single-use recovery codes. The seed is encrypted with one of
+the site's sealing keys. Lock the account with ``accounts.get_for_update`` before you change its factor.
+"""
 
 from __future__ import annotations
 
@@ -17,8 +21,9 @@ class Factor:
 
     account_id: str
     seed: str = field(repr=False)
+    """The ID of the sealing key, a period, and the encrypted seed."""
     last_step: int
-    """The time step of the last code that was accepted."""
+    """The TOTP time step of the last accepted code, so that no code works twice."""
     failures: int
     """The number of wrong codes since then."""
     recovery_hashes: tuple[str, ...] = field(repr=False)
@@ -26,25 +31,28 @@ class Factor:
 
     @property
     def key_id(self) -> str:
-        """Return the id of the sealing key to which the seed is encrypted."""
+        """Return the ID of the sealing key to which the seed is encrypted."""
         return self.seed.partition(".")[0]
 
 
 async def get(tx: Transaction, account_id: str) -> Factor | None:
     """Return the second factor of an account, or None."""
     row = await tx.row("factors.one", account_id=account_id)
-    return None if row is None else _factor(row)
+    return None if row is None else _read_factor(row)
 
 
 async def put(tx: Transaction, factor: Factor) -> None:
-    """Store a factor in place of the account's present one. From now on, only releases that check it may use the store."""
-    await _write(tx, "factors.put", factor)
+    """Store a factor, replacing the account's current one.
+
+    From then on, the database refuses older releases, because they would not ask for the factor.
+    """
+    await _write_factor(tx, "factors.put", factor)
     await tx.run("factors.refuse_older_releases")
 
 
 async def set_use(tx: Transaction, factor: Factor) -> None:
-    """Store which codes are used up, and the failures."""
-    await _write(tx, "factors.set_use", factor)
+    """Store the last accepted time step, the remaining recovery codes and the number of wrong codes."""
+    await _write_factor(tx, "factors.set_use", factor)
 
 
 async def remove(tx: Transaction, account_id: str) -> bool:
@@ -60,17 +68,17 @@ async def per_key(tx: Transaction) -> dict[str, int]:
 async def with_key(tx: Transaction, key_id: str, *, page: int = 500) -> AsyncIterator[Sequence[Factor]]:
     """Yield the factors whose seed this key encrypts, page by page."""
     async for rows in paged(tx, "factors.with_key", page=page, after={"after": ("account_id", "")}, key_id=key_id):
-        yield [_factor(row) for row in rows]
+        yield [_read_factor(row) for row in rows]
 
 
 async def set_seed(tx: Transaction, factor: Factor, *, was: str) -> None:
-    """Store the seed in another encryption, unless the factor was replaced since it was read."""
+    """Store a re-encrypted seed, provided that the stored seed is still ``was``."""
     await run_with(tx, "factors.set_seed", factor, was=was)
 
 
-async def _write(tx: Transaction, statement: str, factor: Factor) -> None:
+async def _write_factor(tx: Transaction, statement: str, factor: Factor) -> None:
     await run_with(tx, statement, factor, recovery_hashes=" ".join(factor.recovery_hashes))
 
 
-def _factor(row: Row) -> Factor:
+def _read_factor(row: Row) -> Factor:
     return read(Factor, row, recovery_hashes=tuple(row["recovery_hashes"].split()))

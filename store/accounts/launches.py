@@ -1,4 +1,4 @@
-"""Store launches from a patient's chart (rule 123)."""
+"""Store launches (rule 123). A launch opens a patient report directly from the patient's chart in an EHR."""
 
 from __future__ import annotations
 
@@ -11,13 +11,16 @@ from store.fields import read_one, run_with
 
 @dataclass(frozen=True, slots=True)
 class Launch:
-    """One launch. ``subject`` is the user's id in the health record system ``ehr``."""
+    """One launch from an electronic health record system (EHR)."""
 
     request_id: str
+    """The ID of the one patient report request that this launch may make."""
     session_hash: str
     account_id: str
     ehr: str
+    """The name of the EHR."""
     subject: str
+    """The user's ID in that EHR."""
     launched_at: datetime
 
 

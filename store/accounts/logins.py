@@ -1,6 +1,6 @@
-"""Count failed logins for each address (rule 37).
+"""Count failed sign-ins for each email address, and lock addresses that have too many (rule 37).
 
-Unknown addresses are counted, too, so nobody learns who has an account (rule 36).
+Unknown addresses are counted too, so that nobody can learn who has an account (rule 36).
 """
 
 from __future__ import annotations
@@ -15,11 +15,14 @@ from store.fields import read
 
 @dataclass(frozen=True, slots=True)
 class Failures:
-    """The failures of an address since its last lock, the end of that lock, and the number of locks."""
+    """The failed sign-ins of one address."""
 
     number: int
+    """The number of failures since the last lock."""
     locked_until: datetime | None
+    """When the last lock ends or ended."""
     locks: int
+    """How many times the address has been locked."""
 
 
 async def locked_until(tx: Transaction, address: str) -> datetime | None:
@@ -31,7 +34,7 @@ async def locked_until(tx: Transaction, address: str) -> datetime | None:
 async def get_for_update(tx: Transaction, address: str) -> Failures:
     """Return the failures of an address. No other transaction can count one until this one ends."""
     row = await tx.row("logins.of_address", address_key=normalise_address(address))
-    return Failures(0, None, 0) if row is None else _failures(row)
+    return Failures(number=0, locked_until=None, locks=0) if row is None else _read_failures(row)
 
 
 async def count_failure(tx: Transaction, address: str, *, now: datetime, counts_from: datetime) -> Failures:
@@ -39,11 +42,11 @@ async def count_failure(tx: Transaction, address: str, *, now: datetime, counts_
     (row,) = await tx.rows(
         "logins.failed", address_key=normalise_address(address), now=as_text(now), counts_from=as_text(counts_from)
     )
-    return _failures(row)
+    return _read_failures(row)
 
 
 async def lock(tx: Transaction, address: str, *, until: datetime) -> None:
-    """Lock the address until a moment."""
+    """Lock the address until the given time."""
     await tx.run("logins.lock", address_key=normalise_address(address), locked_until=as_text(until))
 
 
@@ -53,7 +56,7 @@ async def forget(tx: Transaction, address: str) -> None:
 
 
 async def forget_before(tx: Transaction, moment: datetime, *, locked_before: datetime, page: int) -> int:
-    """Delete failures that began before a moment. Keep those with a lock that ended after ``locked_before``.
+    """Delete failures that began before the given time. Keep those with a lock that ended after ``locked_before``.
 
     Returns:
         How many were deleted. If it is 0, none are left.
@@ -61,5 +64,5 @@ async def forget_before(tx: Transaction, moment: datetime, *, locked_before: dat
     return await tx.run("logins.forget_before", moment=as_text(moment), locked_before=as_text(locked_before), most=page)
 
 
-def _failures(row: Row) -> Failures:
+def _read_failures(row: Row) -> Failures:
     return read(Failures, row, number=row["failures"])

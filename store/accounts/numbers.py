@@ -1,4 +1,9 @@
-"""Find who has or had an NPI or a personal DEA number. Such a number identifies its holder (rules 3 and 102)."""
+"""Find who has or had an NPI or a personal DEA number. Such a number identifies its holder (rules 3 and 102).
+
+An NPI is a National Provider Identifier. Someone who prescribes under an institution's DEA number is identified by that
+number plus a personal suffix. The form is the registration form (``Applicant``). An account's numbers can change after
+approval, so both the form and the account are checked.
+"""
 
 from __future__ import annotations
 
@@ -13,32 +18,36 @@ from messages.values.typed import plain_number
 from store.accounts.credentials import match_key
 from store.contract import Row, Transaction
 
+_AGREEMENTS_MIN = 2
+
 
 @dataclass(frozen=True, slots=True)
 class Identity:
-    """What tells two people apart."""
+    """The details that show whether two registrations belong to the same person."""
 
     name: str
     email: str
     born_on: date | None
 
     def is_same(self, other: Identity) -> bool:
-        """Return whether two of name, address and birth date agree. People change one of the first two now and then."""
+        """Return whether at least two of name, email address and birth date agree. People sometimes change the first two."""
         agreements = (
             self.name.casefold() == other.name.casefold(),
             normalise_address(self.email) == normalise_address(other.email),
             self.born_on is not None and self.born_on == other.born_on,
         )
-        return sum(agreements) > 1
+        return agreements.count(True) >= _AGREEMENTS_MIN
 
 
 @dataclass(frozen=True, slots=True)
 class Holder:
-    """An account with a number, or an open registration. Then ``state`` is ``pending``."""
+    """An account or a pending registration that has a number."""
 
     registration_id: str
     account_no: int
+    """The account's row number, which is higher for later accounts. It is 0 for a pending registration."""
     state: str
+    """The state of the account, or ``pending``."""
     identity: Identity
     is_confirmed: bool
     """Whether an administrator confirmed at the approval that the numbers belong to this person."""
@@ -63,32 +72,39 @@ def personal(form: Applicant) -> Mapping[str, str]:
     numbers = {"dea_number": form.dea_number, "npi": form.npi}
     if form.institution_dea_number and plain_number(form.institution_dea_suffix or ""):
         numbers["institution_dea_suffix"] = f"{form.institution_dea_number}{form.institution_dea_suffix}"
-    return {field: key for field, number in numbers.items() if (key := plain_number(number or ""))}
+    normalized = {field: plain_number(number or "") for field, number in numbers.items()}
+    return {field: number for field, number in normalized.items() if number}
 
 
 async def holders(tx: Transaction, number: str) -> list[Holder]:
     """Return the accounts in any state and the open registrations that have a number, oldest first."""
-    key, found = plain_number(number), []
-    dea, suffix = key[:DEA_LENGTH], key[DEA_LENGTH:]
-    for row in await tx.rows(
-        "numbers.holders", number=key, written=f"{dea}-{suffix}", institution=dea if suffix else ""
-    ):
+    normalized = plain_number(number)
+    dea = normalized[:DEA_LENGTH]
+    suffix = normalized[DEA_LENGTH:]
+    # The query also looks for the number as an institution's DEA number with a suffix.
+    candidates = await tx.rows(
+        "numbers.holders", number=normalized, written=f"{dea}-{suffix}", institution=dea if suffix else ""
+    )
+    matches = []
+    for row in candidates:
         form = Applicant.model_validate_json(row["applicant"])
-        fields = {field for field, value in personal(form).items() if value == key}
-        is_held = key in (row["held_dea"], row["further_dea"])
-        if is_held or fields:
-            is_replaced = fields == {"dea_number"} and row["held_dea"] is not None and not is_held
-            found.append(_holder(row, form, is_replaced=is_replaced))
-    return found
+        matching_fields = {field for field, value in personal(form).items() if value == normalized}
+        current_dea = row["held_dea"]
+        additional_dea = row["further_dea"]
+        is_on_account = normalized in (current_dea, additional_dea)
+        if is_on_account or matching_fields:
+            is_replaced = matching_fields == {"dea_number"} and current_dea is not None and not is_on_account
+            matches.append(_read_holder(row, form, is_replaced=is_replaced))
+    return matches
 
 
 async def licensed(tx: Transaction, number: str) -> list[Holder]:
     """Return the accounts in any state whose state license or CSP registration has this number, oldest first."""
     rows = await tx.rows("numbers.licensed", number=plain_number(number), csp=match_key("csp", number))
-    return [_holder(row, Applicant.model_validate_json(row["applicant"])) for row in rows]
+    return [_read_holder(row, Applicant.model_validate_json(row["applicant"])) for row in rows]
 
 
-def _holder(row: Row, form: Applicant, *, is_replaced: bool = False) -> Holder:
+def _read_holder(row: Row, form: Applicant, *, is_replaced: bool = False) -> Holder:
     return Holder(
         registration_id=row["registration_id"],
         account_no=row["account_no"],
@@ -101,19 +117,21 @@ def _holder(row: Row, form: Applicant, *, is_replaced: bool = False) -> Holder:
 
 
 async def rivals(tx: Transaction, number: str) -> list[Holder]:
-    """Return the accounts between which a number does not decide. Empty if it names one person, or nobody.
+    """Return the accounts that have competing claims to a number. The list is empty if it identifies at most one person.
 
-    Closing the later of two accounts settles the matter. Closing the earlier one does not: the later may have copied the number.
+    Closing the later of two accounts settles the conflict. Closing the earlier one does not, because the later one may
+    have copied the number.
     """
-    found = await holders(tx, number)
-    in_use = [one for one in found if one.is_open]
-    if len(in_use) != 1:
-        return in_use
-    (user,) = in_use
-    earlier = [one for one in found if one.is_closed and one.account_no < user.account_no]
-    if not earlier or user.is_confirmed or user.identity.is_same(earlier[-1].identity):
+    all_holders = await holders(tx, number)
+    open_accounts = [holder for holder in all_holders if holder.is_open]
+    if len(open_accounts) != 1:
+        return open_accounts
+    (current,) = open_accounts
+    predecessors = [holder for holder in all_holders if holder.is_closed and holder.account_no < current.account_no]
+    if not predecessors or current.is_confirmed:
         return []
-    return [earlier[-1], user]
+    previous = predecessors[-1]
+    return [] if current.identity.is_same(previous.identity) else [previous, current]
 
 
 async def repeated(tx: Transaction) -> Sequence[str]:

@@ -1,7 +1,11 @@
 """Store which account each reported pair of DEA number and NPI identifies (rule 21).
 
-The projection adds the pairs. Whatever opens or closes an account, or changes its numbers or its approved name, must call
-``rematch_account``. So counting needs only one query for a whole batch of records, which usually returns nothing.
+A dispensation record names its prescriber by DEA number and National Provider Identifier (NPI). The projection, which processes
+new records in the background, adds the pairs. Whatever opens or closes an account, or changes its numbers or its approved name,
+must call ``rematch_account``. So the projection needs only one query for a whole batch of records, which usually returns nothing.
+
+A prescriber can have several DEA numbers, and their records are all counted under one main number. When that assignment changes
+for a DEA number, ``additional_dea_numbers.recount`` marks the affected patients to be counted again.
 """
 
 from __future__ import annotations
@@ -68,7 +72,8 @@ async def rematch_page(tx: Transaction, *, after: NumberPair, limit: int) -> Non
 
 
 async def _load_page(tx: Transaction, after: NumberPair, limit: int) -> list[AccountMatch]:
-    rows = await tx.rows("prescriber_numbers.page", dea=after[0], npi=after[1], limit=limit)
+    after_dea, after_npi = after
+    rows = await tx.rows("prescriber_numbers.page", dea=after_dea, npi=after_npi, limit=limit)
     return [AccountMatch._make(row) for row in rows]
 
 
@@ -100,8 +105,8 @@ async def find_unregistered_numbers(tx: Transaction, own_numbers: Collection[str
 
 
 async def _load_with_numbers(tx: Transaction, own_numbers: Iterable[str], account_id: str = "") -> list[AccountMatch]:
-    wanted = json.dumps(sorted(own_numbers))
-    rows = await tx.rows("prescriber_numbers.with_numbers", numbers=wanted, account_id=account_id)
+    numbers_json = json.dumps(sorted(own_numbers))
+    rows = await tx.rows("prescriber_numbers.with_numbers", numbers=numbers_json, account_id=account_id)
     return [AccountMatch._make(row) for row in rows]
 
 
@@ -146,12 +151,13 @@ async def _find_npi_holders(tx: Transaction, npis: Collection[str]) -> dict[str,
 async def _find_main_number(tx: Transaction, account_id: str) -> str:
     """Return the number under which the records with an account's own DEA number are counted. Without any, it is the NPI."""
     own_numbers = await reviews.numbers_of(tx, account_id)
-    held_number = additional_dea_numbers.as_reported(await credentials.number_of(tx, account_id, "dea") or "")
+    current_dea = await credentials.number_of(tx, account_id, "dea")
+    held_number = additional_dea_numbers.as_reported(current_dea or "")
     candidates = (held_number, own_numbers.dea, *own_numbers.others, own_numbers.npi)
     number = next(candidate for candidate in candidates if candidate in own_numbers)
     main_numbers = await additional_dea_numbers.counted_as(tx, [number])
     return main_numbers.get(number, number)
 
 
-async def _select_by_numbers(tx: Transaction, statement: str, wanted: Collection[str]) -> Sequence[Row]:
-    return await tx.rows(statement, numbers=json.dumps(sorted(wanted))) if wanted else ()
+async def _select_by_numbers(tx: Transaction, statement: str, dea_or_npi_numbers: Collection[str]) -> Sequence[Row]:
+    return await tx.rows(statement, numbers=json.dumps(sorted(dea_or_npi_numbers))) if dea_or_npi_numbers else ()

@@ -1,4 +1,7 @@
-"""Store the links for a new password (rule 36) or a new address (rule 22). Only the hash of a secret is stored (rule 38)."""
+"""Store the emailed links that reset a password (rule 36) or confirm a new address (rule 22).
+
+Only the hash of a link's secret is stored (rule 38).
+"""
 
 from __future__ import annotations
 
@@ -13,14 +16,16 @@ from store.fields import count_with, read, run_with
 
 @dataclass(frozen=True, slots=True)
 class SentLink:
-    """A link that was sent by e-mail. For a new password, the account is empty if nobody has the address."""
+    """A link that was sent by email."""
 
     link_id: str
     account_id: str
+    """It is empty if a password reset was requested for an address that has no account."""
     secret_hash: str
     state: Literal["open", "used", "replaced"]
     expires_at: datetime
     new_email: str = ""
+    """For an address change, the address that the link confirms."""
 
     def is_open(self, now: datetime) -> bool:
         """Return whether the link still works."""
@@ -28,12 +33,12 @@ class SentLink:
 
 
 async def count_requests(tx: Transaction, address: str, moment: datetime) -> int:
-    """Return how often an address asked for a new password since a moment."""
+    """Return how often an address asked for a new password since the given time."""
     return await count_with(tx, "resets.asked_since", address_key=normalise_address(address), moment=moment)
 
 
 async def insert(tx: Transaction, address: str, link: SentLink, now: datetime) -> None:
-    """Store a new link. Earlier links of the address no longer work."""
+    """Store a new password reset link. Earlier links for the address stop working."""
     key = normalise_address(address)
     await tx.run("resets.replace", address_key=key)
     await run_with(tx, "resets.insert", link, reset_id=link.link_id, address_key=key, requested_at=now)
@@ -56,12 +61,12 @@ async def invalidate_all(tx: Transaction, account_id: str) -> None:
 
 
 async def forget_before(tx: Transaction, moment: datetime, *, page: int) -> int:
-    """Delete some links from before a moment. Return how many; 0 means that none are left."""
+    """Delete up to ``page`` reset links from before this time. Return how many; 0 means that none are left."""
     return await tx.run("resets.forget_before", moment=as_text(moment), most=page)
 
 
 async def insert_address_change(tx: Transaction, link: SentLink, now: datetime) -> None:
-    """Store a new link. An earlier one of the account no longer works."""
+    """Store a link that confirms a new address. The account's earlier such link stops working."""
     await tx.run("resets.replace_address_change", account_id=link.account_id)
     await run_with(tx, "resets.insert_address_change", link, change_id=link.link_id, requested_at=now)
 

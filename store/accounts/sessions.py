@@ -1,4 +1,4 @@
-"""Store the sessions of portals (rule 120). Only the hash of a session's secret is stored (rule 38)."""
+"""Store portal sessions (rule 120). Only the hash of a session's secret is stored (rule 38)."""
 
 from __future__ import annotations
 
@@ -11,18 +11,29 @@ from store.contract import Transaction, as_text
 from store.fields import read_one, run_with
 
 Holder = Literal["account", "applicant", "link", "code", "launch"]
-"""``code``: the password of an account was right, and its second factor is still missing. ``launch``: rule 123."""
+"""Who holds a session.
+
+* ``account``: a user who is signed in.
+* ``applicant``: someone whose registration is pending.
+* ``link``: someone without an account who opened a one-time email link.
+* ``code``: a user who gave the right password and must still enter the MFA code.
+* ``launch``: a user who came from a patient's chart in an EHR (rule 123).
+"""
+_END_OF_TIME = "9999"  # Sorts after every stored timestamp.
 
 
 @dataclass(frozen=True, slots=True)
 class Session:
-    """One session. ``holder_id`` is the account or registration, and empty for the holder of a link."""
+    """One session."""
 
     session_hash: str
     holder: Holder
     holder_id: str
+    """The ID of the account or registration. It is empty for the holder of a link."""
     address: str
+    """The holder's email address."""
     seen_at: datetime
+    """When the session was last used."""
     ends_at: datetime
 
 
@@ -32,7 +43,7 @@ async def insert(tx: Transaction, session: Session) -> bool:
 
 
 async def get(tx: Transaction, session_hash: str) -> Session | None:
-    """Return a session, also one whose time is over, or None."""
+    """Return a session, even an expired one, or None."""
     return await read_one(tx, Session, "sessions.one", session_hash=session_hash)
 
 
@@ -53,12 +64,12 @@ async def end_all_of(tx: Transaction, holder_id: str, *, but: str = "") -> None:
 
 async def end_all(tx: Transaction) -> None:
     """End every session."""
-    while await tx.run("sessions.forget_before", moment="9999", most=10_000):
+    while await tx.run("sessions.forget_before", moment=_END_OF_TIME, most=10_000):
         pass
 
 
 async def forget_before(tx: Transaction, moment: datetime, *, page: int) -> int:
-    """Delete some sessions that ended before a moment. Return how many; 0 means that none are left."""
+    """Delete up to ``page`` sessions that ended before this time. Return how many; 0 means that none are left."""
     return await tx.run("sessions.forget_before", moment=as_text(moment), most=page)
 
 

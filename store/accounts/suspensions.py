@@ -1,4 +1,9 @@
-"""Store why accounts are suspended, and the history of their access (rules 20–23)."""
+"""Store why accounts are suspended, the history of changes to each account, and eligibility checks (rules 20–23).
+
+An account can be suspended for several causes at once: by an administrator, or because a credential has lapsed (``csp``
+is the state's controlled substance registration). When a user reports a change that may end their eligibility for an
+account, an administrator must check it.
+"""
 
 from __future__ import annotations
 
@@ -24,12 +29,16 @@ class Suspension:
 
 @dataclass(frozen=True, slots=True)
 class Change:
-    """One change of an account: who changed what, when and why."""
+    """One entry in an account's history."""
 
     what: str
+    """What happened to the account."""
     ground: str
+    """The cause, as a fixed code."""
     actor: str
+    """Who made the change."""
     reason: str | None
+    """An explanation in words. For a profile change, the names of the changed fields, separated by commas."""
     changed_at: datetime
 
 
@@ -39,6 +48,7 @@ class EligibilityReport:
 
     account_id: str
     why: str
+    """Which reported change puts the eligibility in question."""
     reported_at: datetime
 
 
@@ -58,7 +68,7 @@ async def causes(tx: Transaction, account_id: str) -> list[Cause]:
 
 
 async def expired(tx: Transaction, today: date, *, page: int = 500) -> AsyncIterator[Sequence[Suspension]]:
-    """Yield temporary suspensions that are over, page by page."""
+    """Yield the temporary suspensions whose end date has come, page by page."""
     after: Key = {"after_on": ("until_on", ""), "after_no": ("no", 0)}
     async for rows in paged(tx, "standing.over", page=page, after=after, today=today.isoformat()):
         yield [Suspension(row["account_id"], row["cause"]) for row in rows]
@@ -75,10 +85,11 @@ async def record(tx: Transaction, account_id: str, change: Change) -> None:
 
 
 async def reported_changes(tx: Transaction, since: datetime, until: datetime) -> dict[str, list[str]]:
-    """Return the fields that users changed between two moments, by account (rule 22)."""
+    """Return the fields that users changed between two times, by account (rule 22)."""
     changed: dict[str, set[str]] = {}
     for row in await tx.rows("standing.reported_changes", since=as_text(since), until=as_text(until)):
-        changed.setdefault(row["account_id"], set()).update((row["reason"] or row["what"]).split(", "))
+        field_names = row["reason"] or row["what"]
+        changed.setdefault(row["account_id"], set()).update(field_names.split(", "))
     return {account_id: sorted(fields) for account_id, fields in changed.items()}
 
 

@@ -55,5 +55,5 @@ async def accepted_at(tx: Transaction, account_id: str, version: str) -> datetim
 
 
 async def has_accepted_any(tx: Transaction, account_id: str) -> bool:
-    """Return whether a user ever accepted terms here. Everybody has who registered here."""
+    """Return whether a user has ever accepted a version. Only users who were imported may not have."""
     return await tx.row("terms.accepted_any", account_id=account_id) is not None

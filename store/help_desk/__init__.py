@@ -1,1 +1,1 @@
-"""The tables of tickets and misconduct cases."""
+"""The tables of help desk tickets and complaints."""

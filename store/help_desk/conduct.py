@@ -1,4 +1,8 @@
-"""Store misconduct cases and all their steps (rules 25 and 64)."""
+"""Store complaints about misuse of the program, and every step taken on them (rules 25 and 64).
+
+A complaint comes from a person or is raised by the system. Storing it opens a case. ``seq`` is the inbox
+number of the message that caused a step.
+"""
 
 from __future__ import annotations
 
@@ -18,29 +22,37 @@ Act = Literal["referred", "noted", "outcome_recorded"]
 
 @dataclass(frozen=True, slots=True)
 class Report:
-    """A report before it becomes a case. ``occasion`` prevents a second case of the system for the same reason."""
+    """A complaint before it becomes a case."""
 
     case_id: str
     what: What
+    """The type of misconduct."""
     text: str
     account_id: str | None = None
+    """The account that the complaint is about, if known."""
     reporter_name: str | None = None
     reporter_email: str | None = None
     occasion: str | None = None
+    """A deduplication key, so that the system does not open a second case for the same event."""
     account_email: str | None = None
+    """The address of the person whom the complaint is about, if known."""
 
 
 @dataclass(frozen=True, slots=True)
 class Case:
-    """One case. ``revision`` counts its steps."""
+    """One case."""
 
     no: int
+    """Its row number."""
     case_id: str
     reference: str
+    """The case number that people see, such as ``C2026-000042``."""
     what: What
+    """The type of misconduct."""
     state: State
     reported_at: datetime
     revision: int = 0
+    """The number of steps so far, for optimistic locking."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -61,11 +73,19 @@ async def insert(tx: Transaction, report: Report, *, year: int, now: datetime, s
     row = await tx.row("conduct.insert", **values_of("conduct.insert", report, reported_at=now, seq=seq))
     if row is None:
         return None
-    case = Case(row["no"], report.case_id, f"C{year}-{row['no']:06d}", report.what, "open", now)
+    case = Case(
+        no=row["no"],
+        case_id=report.case_id,
+        reference=f"C{year}-{row['no']:06d}",
+        what=report.what,
+        state="open",
+        reported_at=now,
+    )
+    # The reference contains the row number, so it can be stored only now.
     await tx.run("conduct.refer_to", no=case.no, reference=case.reference)
     if report.account_email is not None:
         await tx.run("conduct.name_person", no=case.no, account_email=report.account_email)
-    await _record(tx, case, Step("reported", report.reporter_email or "", now, seq))
+    await _insert_step(tx, case, Step("reported", actor=report.reporter_email or "", at=now, seq=seq))
     return case
 
 
@@ -87,17 +107,19 @@ async def person_by_reference(tx: Transaction, reference: str) -> tuple[str | No
 
 
 async def store_step(tx: Transaction, after: Case, step: Step, *, outcome: Finding | None = None) -> Case:
-    """Store a step of a case and the state after it. An outcome closes the case.
+    """Store a step, together with ``after``, the case as the step leaves it. An outcome closes the case.
+
+    Return the case with its new revision.
 
     Raises:
         Conflict: Another step was stored since the case was read. Read it again and decide again.
     """
     closed_at = None if outcome is None else step.at
-    moved = await run_with(tx, "conduct.move", after, outcome=outcome, closed_at=closed_at)
-    if not moved:
+    is_updated = await run_with(tx, "conduct.move", after, outcome=outcome, closed_at=closed_at)
+    if not is_updated:
         raise Conflict("Another step of this case was stored first.")
     after = replace(after, revision=after.revision + 1)
-    await _record(tx, after, step)
+    await _insert_step(tx, after, step)
     return after
 
 
@@ -109,10 +131,10 @@ async def open_cases(tx: Transaction, *, page: int = 500) -> AsyncIterator[Seque
 
 
 async def closed_between(tx: Transaction, since: datetime, until: datetime) -> list[tuple[str, str]]:
-    """Return the reference and the outcome of each case that was closed between two moments."""
+    """Return the reference and the outcome of each case that was closed between two times."""
     rows = await tx.rows("conduct.closed_between", since=as_text(since), until=as_text(until))
     return [(row["reference"], row["outcome"]) for row in rows]
 
 
-async def _record(tx: Transaction, case: Case, step: Step) -> None:
+async def _insert_step(tx: Transaction, case: Case, step: Step) -> None:
     await run_with(tx, "conduct.record", step, case, case_no=case.no, acted_at=step.at)

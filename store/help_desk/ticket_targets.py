@@ -1,6 +1,8 @@
-"""Store the target times of tickets for response and resolution, and which warnings were sent (rule 71).
+"""Store each ticket's response and resolution deadlines (targets), and which notifications about them were sent (rule 71).
 
-A ticket gets new targets when it is reopened or its category changes. ``period`` counts these.
+Administrators are notified twice about a target: shortly before it is due, and when it is missed. The column
+``speaks_at`` holds the time of the next notification, or NULL after the last one. A ticket gets new targets when it is
+reopened or its category changes.
 """
 
 from __future__ import annotations
@@ -29,11 +31,14 @@ class TargetTimes:
 
 @dataclass(frozen=True, slots=True)
 class TargetNotice:
-    """A target that is missed or soon will be. The administrators get a notice."""
+    """A target that is missed or soon will be, about which the administrators must be notified."""
 
     no: int
+    """The row number of the target."""
     number: str
+    """The ticket number that people see."""
     period: int
+    """How many times the ticket's targets have started."""
     what: TargetName
     category: Category
     due_at: datetime
@@ -58,21 +63,25 @@ async def begin(tx: Transaction, ticket: Ticket, what: TargetName, promise: Targ
 
 
 async def end(tx: Transaction, ticket: Ticket, act: Act, now: datetime, *, what: TargetName | None = None) -> None:
-    """End one target of a ticket, or all. If it was missed and no notice was sent yet, the notice is still sent."""
+    """End one target of a ticket, or all. If it was missed and no notification was sent yet, the notification is still sent."""
     await tx.run("ticket_targets.end", ticket_no=ticket.no, what=what or "", ended_at=as_text(now), ended_by=act)
 
 
 async def due_notices(
     tx: Transaction, now: datetime, *, page: int = 500
 ) -> AsyncIterator[Sequence[tuple[TargetNotice, datetime]]]:
-    """Yield the notices that are due, each with the time when it became due, page by page."""
+    """Yield the notifications that are due, each with the time when it became due, page by page."""
     after: Key = {"after_at": ("speaks_at", ""), "after_no": ("no", 0)}
     async for rows in paged(tx, "ticket_targets.speaking", page=page, after=after, now=as_text(now)):
         yield [(read(TargetNotice, row), as_moment(row["speaks_at"])) for row in rows]
 
 
 async def take_notice(tx: Transaction, notice: TargetNotice, next_notice_at: datetime, now: datetime) -> bool:
-    """Mark a notice as sent. Return False if it was sent since it was read, or its target has ended."""
+    """Mark a notification as sent, and schedule the next one if this was only the warning.
+
+    ``next_notice_at`` is the time for which this notification was scheduled. Return False if it was sent since it was
+    read, or if its target has ended.
+    """
     next_at = None if notice.due_at <= now else as_text(notice.due_at)
     return await tx.run("ticket_targets.spoken", no=notice.no, speaks_at=as_text(next_notice_at), next_at=next_at) == 1
 
@@ -81,4 +90,4 @@ async def missed(tx: Transaction, now: datetime, *, page: int = 500) -> AsyncIte
     """Yield the open targets that were missed, oldest first, page by page."""
     after: Key = {"after_due": ("due_at", ""), "after_no": ("no", 0)}
     async for rows in paged(tx, "ticket_targets.past", page=page, after=after, now=as_text(now)):
-        yield [MissedTarget(r["number"], r["category"], r["what"], as_moment(r["due_at"])) for r in rows]
+        yield [MissedTarget(row["number"], row["category"], row["what"], as_moment(row["due_at"])) for row in rows]

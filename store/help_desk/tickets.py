@@ -1,4 +1,7 @@
-"""Store help desk tickets and all their steps (rules 70–75)."""
+"""Store help desk tickets and every step taken on them (rules 70–75).
+
+``seq`` is the inbox number of the message that caused a step.
+"""
 
 from __future__ import annotations
 
@@ -12,31 +15,31 @@ from store.contract import Conflict, Transaction, as_text
 from store.fields import read_one, run_with, values_of
 
 State = Literal["open", "resolved", "closed"]
-Act = Literal[
-    "answered", "recategorised", "assigned", "escalated", "resolved", "closed", "reopened", "reply_received"
-]  # fmt: skip
+Act = Literal["answered", "recategorised", "assigned", "escalated", "resolved", "closed", "reopened", "reply_received"]
 
 
 @dataclass(frozen=True, slots=True)
 class Ticket:
-    """One ticket.
-
-    ``revision`` counts its steps. ``period`` counts how often its targets started. ``answered_at`` is the first answer and
-    ``ended_at`` the end, both since the ticket was last opened.
-    """
+    """One ticket."""
 
     no: int
+    """Its row number."""
     ticket_id: str
     number: str
+    """The ticket number that people see, such as ``T2026-000042``."""
     category: Category
     state: State
     requester_email: str
     requester_name: str = ""
     requester_phone: str | None = None
     revision: int = 0
+    """The number of steps so far, for optimistic locking."""
     period: int = 1
+    """How many times its response and resolution deadlines have started."""
     answered_at: datetime | None = None
+    """The time of the first answer since the ticket was last opened."""
     ended_at: datetime | None = None
+    """When it was resolved or closed, since it was last opened."""
     assignee: str | None = None
     escalated_to: str | None = None
 
@@ -64,10 +67,16 @@ async def insert(tx: Transaction, message: TicketOpened, *, year: int, now: date
     number = f"T{year}-{row['no']:06d}"
     await tx.run("tickets.number", no=row["no"], number=number)
     ticket = Ticket(
-        row["no"], message.ticket_id, number, message.category, "open", message.requester_email, message.requester_name,
-        message.requester_phone,
-    )  # fmt: skip
-    await _record(tx, ticket, Step("opened", message.requester_email, now, seq))
+        no=row["no"],
+        ticket_id=message.ticket_id,
+        number=number,
+        category=message.category,
+        state="open",
+        requester_email=message.requester_email,
+        requester_name=message.requester_name,
+        requester_phone=message.requester_phone,
+    )
+    await _insert_step(tx, ticket, Step("opened", actor=message.requester_email, at=now, seq=seq))
     return ticket
 
 
@@ -77,16 +86,16 @@ async def get(tx: Transaction, ticket_id: str) -> Ticket | None:
 
 
 async def store_step(tx: Transaction, after: Ticket, step: Step) -> Ticket:
-    """Store a step of a ticket and the state after it.
+    """Store a step, together with ``after``, the ticket as the step leaves it. Return the ticket with its new revision.
 
     Raises:
         Conflict: Another step was stored since the ticket was read. Read it again and decide again.
     """
-    moved = await run_with(tx, "tickets.move", after)
-    if not moved:
+    is_updated = await run_with(tx, "tickets.move", after)
+    if not is_updated:
         raise Conflict("Another step of this ticket was stored first.")
     after = replace(after, revision=after.revision + 1)
-    await _record(tx, after, step)
+    await _insert_step(tx, after, step)
     return after
 
 
@@ -102,5 +111,5 @@ async def subject_of(tx: Transaction, number: str) -> str | None:
     return None if row is None else row["subject"]
 
 
-async def _record(tx: Transaction, ticket: Ticket, step: Step) -> None:
+async def _insert_step(tx: Transaction, ticket: Ticket, step: Step) -> None:
     await run_with(tx, "tickets.record", step, ticket, ticket_no=ticket.no, acted_at=step.at)

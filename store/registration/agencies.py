@@ -1,4 +1,8 @@
-"""Store the lists of people whom agencies name, and completed trainings (rules 8 and 9)."""
+"""Store the lists of authorized staff that agencies send, and completed trainings (rules 8 and 9).
+
+Some roles, such as law enforcement, require the person to be on their agency's current list. A person who was on an
+earlier list but not on the current one is dropped, and an administrator then reviews their account.
+"""
 
 from __future__ import annotations
 
@@ -28,29 +32,43 @@ def normalise_agency(name: str) -> str:
 
 
 async def listed_on(tx: Transaction, agency: str) -> date | None:
-    """Return the date of an agency's present list, or None if it never sent one."""
+    """Return the date of an agency's current list, or None if it never sent one."""
     row = await tx.row("agencies.last_list", agency_key=normalise_agency(agency))
     return None if row is None else date.fromisoformat(row["sent_on"])
 
 
 async def replace_list(tx: Transaction, message: ApprovalAgencyListReceived, *, now: datetime, seq: int) -> None:
-    """Replace the list of an agency. People who are not on the new list are marked."""
-    agency_key, sent_on = normalise_agency(message.agency), message.sent_on.isoformat()
-    names = {normalise_address(person.email): person.name for person in message.persons}
-    facts = {"agency_key": agency_key, "persons": len(names), "recorded_by": message.administrator}
-    await run_with(tx, "agencies.insert_list", message, **facts, received_at=now, seq=seq)
+    """Replace an agency's list. People who are not on the new one are marked as dropped.
+
+    ``seq`` is the inbox number of the message.
+    """
+    agency_key = normalise_agency(message.agency)
+    sent_on = message.sent_on.isoformat()
+    names_by_address = {normalise_address(person.email): person.name for person in message.persons}
+    await run_with(
+        tx,
+        "agencies.insert_list",
+        message,
+        agency_key=agency_key,
+        persons=len(names_by_address),
+        recorded_by=message.administrator,
+        received_at=now,
+        seq=seq,
+    )
+    # Drop everyone first. Inserting the new list then reinstates those who are on it.
     await tx.run("agencies.drop_all", agency_key=agency_key, dropped_on=sent_on)
-    await tx.insert_all("agencies.list_person", [(agency_key, key, name, sent_on) for key, name in names.items()])
+    rows = [(agency_key, address, name, sent_on) for address, name in names_by_address.items()]
+    await tx.insert_all("agencies.list_person", rows)
 
 
 async def is_listed(tx: Transaction, agency: str, email: str) -> bool:
-    """Return whether an address is on the present list of this agency."""
+    """Return whether an address is on the current list of this agency."""
     key = normalise_agency(agency)
     return await tx.row("agencies.is_listed", agency_key=key, email_key=normalise_address(email)) is not None
 
 
 async def listing(tx: Transaction, email: str) -> tuple[str, ...]:
-    """Return the names of the agencies whose present lists have this address."""
+    """Return the names of the agencies whose current lists have this address."""
     rows = await tx.rows("agencies.listing", email_key=normalise_address(email))
     return tuple(sorted(row["agency"] for row in rows))
 
@@ -62,7 +80,7 @@ async def delisted_accounts(tx: Transaction, *, page: int = 500) -> AsyncIterato
 
 
 async def dropped_by(tx: Transaction, email: str) -> str | None:
-    """Return the agency because of which ``delisted_accounts`` names this address, or None."""
+    """Return the agency that dropped this address, if the account still awaits an administrator's review, or None."""
     rows = await tx.rows("agencies.dropped_by", email_key=normalise_address(email))
     return min((row["agency"] for row in rows), default=None)
 
@@ -77,8 +95,10 @@ async def keep(tx: Transaction, email: str, today: date) -> bool:
 
 async def train(tx: Transaction, registration_id: str, *, trained_on: date, by: str, now: datetime) -> bool:
     """Store a completed training. Return False if there is one already."""
-    dates = {"trained_on": trained_on, "recorded_at": now}
-    return await run_with(tx, "agencies.train", registration_id=registration_id, recorded_by=by, **dates) == 1
+    inserted = await run_with(
+        tx, "agencies.train", registration_id=registration_id, recorded_by=by, trained_on=trained_on, recorded_at=now
+    )
+    return inserted == 1
 
 
 async def is_trained(tx: Transaction, account_id: str) -> bool:

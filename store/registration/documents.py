@@ -1,4 +1,7 @@
-"""Store references to the documents of a registration, and how they were judged. They are never deleted (rules 4 and 62)."""
+"""Store references to the documents that applicants upload, and the administrators' decisions about them.
+
+They are never deleted (rules 4 and 62).
+"""
 
 from __future__ import annotations
 
@@ -15,15 +18,16 @@ from store.fields import run_with, values_of
 
 @dataclass(frozen=True, slots=True)
 class Document:
-    """The last document of its type, with its deficiencies."""
+    """The latest document of one type in a registration."""
 
     document_id: str
     state: Literal["received", "accepted", "deficient"]
     lacks: tuple[str, ...]
+    """The codes of the deficiencies that an administrator found."""
 
 
 async def insert(tx: Transaction, message: RegistrationDocumentReceived, *, seq: int) -> bool:
-    """Store a reference to a document. Return False if the registration already has a document with this id."""
+    """Store a reference to a document. Return False if the registration already has a document with this ID."""
     is_new = await run_with(tx, "documents.insert", message, seq=seq) == 1
     if is_new and message.administrator is not None:
         await run_with(tx, "documents.added_by", message, added_by=message.administrator)
@@ -32,8 +36,14 @@ async def insert(tx: Transaction, message: RegistrationDocumentReceived, *, seq:
 
 async def judge(tx: Transaction, message: ApprovalDocumentJudged, *, now: datetime) -> bool:
     """Store an administrator's decision about a document. Return False if there is no such document."""
-    lacks, by = " ".join(message.deficiencies), message.administrator
-    values = values_of("documents.judge", message, state=message.verdict, lacks=lacks, judged_by=by, judged_at=now)
+    values = values_of(
+        "documents.judge",
+        message,
+        state=message.verdict,
+        lacks=" ".join(message.deficiencies),
+        judged_by=message.administrator,
+        judged_at=now,
+    )
     return await tx.run("documents.judge", **values) == 1
 
 
@@ -44,10 +54,13 @@ async def judge_again(tx: Transaction, registration_id: str) -> None:
 
 async def latest(tx: Transaction, registration_id: str) -> Mapping[str, Document]:
     """Return the last document of each type."""
-    rows = await tx.rows("documents.latest", registration_id=registration_id)
-    return {r["document"]: Document(r["document_id"], r["state"], tuple((r["lacks"] or "").split())) for r in rows}
+    documents_by_type = {}
+    for row in await tx.rows("documents.latest", registration_id=registration_id):
+        deficiencies = tuple((row["lacks"] or "").split())
+        documents_by_type[row["document"]] = Document(row["document_id"], row["state"], deficiencies)
+    return documents_by_type
 
 
 async def listed(tx: Transaction, registration_id: str) -> Sequence[Row]:
-    """Return all documents of a registration, oldest first."""
+    """Return a row for each document of a registration, with its type, file details and state, oldest first."""
     return await tx.rows("documents.listed", registration_id=registration_id)

@@ -1,4 +1,9 @@
-"""Store registrations, their states and decisions."""
+"""Store registrations (applications for an account), their states, and the decisions about them.
+
+The form is the applicant's answers (``Applicant``), stored as JSON. ``run_with`` fills a statement's parameters from
+its keywords, and the rest from the attributes of the objects that it is given. ``seq`` is the inbox number of a
+message.
+"""
 
 from __future__ import annotations
 
@@ -21,7 +26,7 @@ _LONGEST_WAITING_FIRST: Key = MappingProxyType({"after_since": ("state_since", "
 
 @dataclass(frozen=True, slots=True)
 class Registration:
-    """One registration. ``revision`` counts its changes."""
+    """One registration."""
 
     registration_id: str
     email: str
@@ -29,37 +34,42 @@ class Registration:
     state: str
     state_since: datetime
     revision: int
+    """The number of changes so far, for optimistic locking."""
     applicant: Applicant
     password_hash: str
     verification_hash: str
+    """The hash of the secret in the link that verifies the email address."""
     verification_ends_at: datetime | None
+    """When that link expires."""
     verified_at: datetime | None = None
     authorised_at: datetime | None = None
+    """When the program manager authorized it, for roles that require that."""
     authorised_by: str | None = None
     hides_accounts: bool = False
+    """Whether the applicant must not learn of other accounts until the address is verified (rule 127)."""
 
     @property
     def is_unproven(self) -> bool:
-        """Return whether the applicant must learn nothing about other people yet (rule 127)."""
+        """Whether the address is still unverified, so the applicant must learn nothing about other people (rule 127)."""
         return self.hides_accounts and self.verified_at is None
 
     @property
     def name(self) -> str:
-        """Return the applicant's name, as e-mails address them."""
+        """Return the applicant's name, as emails address them."""
         return whole_name(self.applicant.first_name, self.applicant.last_name)
 
     @property
     def verified_name(self) -> str | None:
         """Return the name if the address is verified, else None.
 
-        Before that, an e-mail may reach a stranger, and should not contain text that someone else wrote.
+        Before that, an email may reach a stranger, and should not contain text that someone else wrote.
         """
         return self.name if self.verified_at is not None else None
 
 
 @dataclass(frozen=True, slots=True)
 class WaitingRegistration:
-    """A registration that waits for the programme (rule 11)."""
+    """A registration that waits for the program (rule 11)."""
 
     registration_id: str
     role: str
@@ -85,13 +95,26 @@ async def insert(
     seq: int,
 ) -> None:
     """Store a new registration with the accepted terms (rule 1). ``role`` is the name in the table of roles."""
-    form, consent = message.applicant, message.consent
+    form = message.applicant
+    consent = message.consent
     await run_with(
-        tx, "registrations.insert", message, form, consent, email_key=normalise_address(message.email), role=role, state=state,
-        applicant=form.model_dump_json(exclude_none=True), supervisors=" ".join(message.supervisors),
-        password_hash=password_hash, terms_agreed_at=consent.agreed_at, verification_hash=verification_hash,
-        verification_ends_at=verification_ends_at, submitted_at=now, seq=seq,
-    )  # fmt: skip
+        tx,
+        "registrations.insert",
+        message,
+        form,
+        consent,
+        email_key=normalise_address(message.email),
+        role=role,
+        state=state,
+        applicant=form.model_dump_json(exclude_none=True),
+        supervisors=" ".join(message.supervisors),
+        password_hash=password_hash,
+        terms_agreed_at=consent.agreed_at,
+        verification_hash=verification_hash,
+        verification_ends_at=verification_ends_at,
+        submitted_at=now,
+        seq=seq,
+    )
     if message.hides_accounts:
         await tx.run("registrations.hide_accounts", registration_id=message.registration_id)
 
@@ -114,8 +137,8 @@ async def get(tx: Transaction, registration_id: str) -> Registration | None:
 async def save(tx: Transaction, changed: Registration) -> bool:
     """Store the changes of a registration. Return False if it changed or was decided since it was read."""
     form = changed.applicant
-    written = form.model_dump_json(exclude_none=True)
-    return await run_with(tx, "registrations.save", changed, form, applicant=written) == 1
+    form_json = form.model_dump_json(exclude_none=True)
+    return await run_with(tx, "registrations.save", changed, form, applicant=form_json) == 1
 
 
 async def amend(tx: Transaction, changed: Registration) -> None:
@@ -125,7 +148,7 @@ async def amend(tx: Transaction, changed: Registration) -> None:
 
 
 async def deciders(tx: Transaction, registration_id: str) -> set[str]:
-    """Return the addresses of those who authorised and decided a registration."""
+    """Return the addresses of those who authorized and decided a registration."""
     rows = await tx.rows("registrations.deciders", registration_id=registration_id)
     return {address for row in rows for address in (row["decided_by"], row["authorised_by"]) if address}
 
@@ -141,7 +164,7 @@ async def decide(
 
 
 async def waiting_on_applicants(tx: Transaction, *, before: datetime, page: int = 500) -> AsyncIterator[Sequence[str]]:
-    """Yield the ids of registrations that wait for the applicant or a supervisor since before a moment (rule 12)."""
+    """Yield the IDs of registrations that wait for the applicant or a supervisor since before the given time (rule 12)."""
     async for rows in paged(
         tx, "registrations.waiting_on_applicants", page=page, after=_LONGEST_WAITING_FIRST, before=as_text(before)
     ):
@@ -149,13 +172,13 @@ async def waiting_on_applicants(tx: Transaction, *, before: datetime, page: int 
 
 
 async def waiting_on_programme(tx: Transaction, *, page: int = 500) -> AsyncIterator[Sequence[WaitingRegistration]]:
-    """Yield the registrations that wait for an administrator or the programme manager, oldest first (rule 11)."""
+    """Yield the registrations that wait for an administrator or the program manager, oldest first (rule 11)."""
     async for rows in paged(tx, "registrations.waiting_on_programme", page=page, after=_LONGEST_WAITING_FIRST):
         yield [read(WaitingRegistration, row, since=as_moment(row["state_since"])) for row in rows]
 
 
 async def pending_on_list(tx: Transaction, agency_key: str, *, page: int = 500) -> AsyncIterator[Sequence[str]]:
-    """Yield the ids of open registrations of people who are or were on an agency's list (rule 8)."""
+    """Yield the IDs of open registrations of people who are or were on an agency's list (rule 8)."""
     after = {"after_no": ("no", 0)}
     async for rows in paged(tx, "registrations.pending_on_list", page=page, after=after, agency_key=agency_key):
         yield [row["registration_id"] for row in rows]
@@ -179,5 +202,5 @@ async def answer(tx: Transaction, registration_id: str, text: str | None, *, now
 
 
 async def questions(tx: Transaction, registration_id: str) -> Sequence[Row]:
-    """Return the questions to an applicant with the answers, oldest first."""
+    """Return a row with ``question``, ``asked_at``, ``answer`` and ``answered_at`` for each question, oldest first."""
     return await tx.rows("registrations.questions", registration_id=registration_id)
