@@ -1,1 +1,1 @@
-"""SQLite and PostgreSQL behind the contract, and what a database must offer."""
+"""The SQLite and PostgreSQL implementations of ``store.contract``, and what they require of a database."""

@@ -1,4 +1,4 @@
-"""Compare the age of a store with that of this program. These queries work on the tables of every release."""
+"""Check that the database schema and this release are compatible. These queries work on the schema of every release."""
 
 from __future__ import annotations
 
@@ -36,14 +36,15 @@ async def refuse_newer_store(tx: Transaction) -> None:
     """
     if await tx.row("age.has_table", name="oldest_release") is None:
         return
-    row, ours = await tx.row("age.oldest_release"), metadata.version("pmp")
-    if row is not None and _numbers(ours) < _numbers(row["version"]):
+    row = await tx.row("age.oldest_release")  # the oldest release that may use this database
+    own_version = metadata.version("pmp")
+    if row is not None and _parse_version(own_version) < _parse_version(row["version"]):
         raise Misconfigured(
-            f"The database needs pmp {row['version']} or later, and this is {ours}. "
+            f"The database needs pmp {row['version']} or later, and this is {own_version}. "
             "Install that release, or restore the backup from before the upgrade."
         )
 
 
-def _numbers(version: str) -> list[int]:
+def _parse_version(version: str) -> list[int]:
     """Return major, minor and patch number, so that 0.10.0 sorts after 0.9.0."""
     return [int(number) for number in re.findall(r"\d+", version)[:3]]

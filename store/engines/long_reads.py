@@ -1,4 +1,4 @@
-"""Keep slow reads, such as those of sweeps, from delaying messages. On SQLite they have a connection of their own."""
+"""Keep slow reads, such as those of scheduled jobs, from delaying messages. On SQLite they get their own connection."""
 
 from __future__ import annotations
 
@@ -20,5 +20,5 @@ def long_reads(is_long: bool = True) -> Iterator[None]:
 
 
 def is_long_reader() -> bool:
-    """Tell whether the reads of this task may take long."""
+    """Return whether the reads of this task may take long."""
     return _reads_long.get()

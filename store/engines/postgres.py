@@ -1,7 +1,11 @@
 """The engine for large sites: PostgreSQL, with the driver asyncpg.
 
 Several workers write at the same time. Keys are unique in the database, and a transaction that loses a race runs again. Many rows
-are inserted with COPY. A statement with ON CONFLICT needs a staging table for that, and so the right TEMPORARY.
+are inserted with COPY. A statement with ON CONFLICT needs a staging table for that, and thus the TEMPORARY
+privilege (``may_stage``).
+
+A unit is an async function that runs in one transaction. Driver errors are translated into ours: ``StoreAway`` means that the
+database is temporarily unavailable, and ``Conflict`` that a constraint was violated. ``PMP_STORE`` is the database's address.
 """
 
 from __future__ import annotations
@@ -56,7 +60,7 @@ _SESSION_LIMITS = {
 }
 """Time limits of our sessions, so that a lost machine frees its locks. PMP_STORE can change them: ?lock_timeout=5s."""
 
-_LOCKS_END_FIRST = """
+_SHORTEN_LOCK_TIMEOUT = """
     SELECT set_config('lock_timeout', (most / 2)::text, false)
     FROM (SELECT least(nullif(setting::int, 0), $1) AS most FROM pg_settings WHERE name = 'statement_timeout') AS statement
     WHERE (SELECT setting::int FROM pg_settings WHERE name = 'lock_timeout') NOT BETWEEN 1 AND most - 1
@@ -70,21 +74,21 @@ _LONGEST_WRITER = """
     ORDER BY xact_start LIMIT 1
 """
 
-_REFUSED = (
+_LOGIN_ERRORS = (
     asyncpg.InvalidAuthorizationSpecificationError,  # also a wrong password
     asyncpg.InvalidCatalogNameError,  # no such database
     asyncpg.InsufficientPrivilegeError,
 )
 """The server refuses the login. At the start the settings are wrong. Later we wait, because the server may be in maintenance."""
 
-_AWAY = (
-    *_REFUSED,
+_UNAVAILABLE = (
+    *_LOGIN_ERRORS,
     OSError,
     TimeoutError,
     asyncpg.InterfaceError,
     asyncpg.PostgresConnectionError,
     asyncpg.InsufficientResourcesError,  # The disk is full, or there are too many connections.
-    asyncpg.OperatorInterventionError,  # The server starts or stops, or it cancelled the statement.
+    asyncpg.OperatorInterventionError,  # The server starts or stops, or it canceled the statement.
     asyncpg.TransactionRollbackError,  # A deadlock. A new attempt usually succeeds.
     asyncpg.ReadOnlySQLTransactionError,  # A standby took over and accepts no writes yet.
     asyncpg.ObjectNotInPrerequisiteStateError,  # A lock was not granted, or the database is closed to connections.
@@ -97,7 +101,7 @@ _LOGIN_REFUSED = "refuses the login in PMP_STORE: check user, password, database
 _TOO_SLOW = "ended a statement because it took too long"
 _ALLOW_UNVERIFIED = "PMP_UNVERIFIED_HOSTS allows a host without verified TLS."
 _REASONS = (
-    (_REFUSED, _LOGIN_REFUSED),
+    (_LOGIN_ERRORS, _LOGIN_REFUSED),
     (asyncpg.TooManyConnectionsError, "has no free connection"),
     (
         (asyncpg.AdminShutdownError, asyncpg.CrashShutdownError, asyncpg.CannotConnectNowError),
@@ -127,35 +131,43 @@ class PostgresTransaction(Transaction):
         self._may_stage = may_stage
         self._statements = statements("postgres")
         self._staging_tables: set[str] = set()
-        self.writes = 0
+        self.writes = 0  # the number of statements that have changed something
 
     async def rows(self, statement: str, **values: Value) -> Sequence[Row]:
         """Implement ``Transaction.rows``."""
-        found = self._statements[statement]
-        rows = await self._connection.fetch(found.sql, *found.ordered(values))
-        self.writes += bool(rows) and not found.is_query
+        compiled = self._statements[statement]
+        rows = await self._connection.fetch(compiled.sql, *compiled.ordered(values))
+        if rows and not compiled.is_query:
+            self.writes += 1
         return cast("Sequence[Row]", rows)
 
     async def run(self, statement: str, **values: Value) -> int:
         """Implement ``Transaction.run``."""
-        found = self._statements[statement]
-        changed = _changed_rows(await self._connection.execute(found.sql, *found.ordered(values)))
-        self.writes += changed > 0
+        compiled = self._statements[statement]
+        changed = _parse_row_count(await self._connection.execute(compiled.sql, *compiled.ordered(values)))
+        if changed > 0:
+            self.writes += 1
         return changed
 
     async def insert_all(self, statement: str, rows: Sequence[Sequence[Value]]) -> int:
         """Implement ``Transaction.insert_all``."""
-        found = self._statements[statement]
-        if found.table is None or len(rows) < _STAGING_ROWS_MIN or not (self._may_stage or INSERT.fullmatch(found.sql)):
+        compiled = self._statements[statement]
+        # Only an INSERT of plain parameters has a table. If INSERT matches all of it, it has no ON CONFLICT clause either.
+        if (
+            compiled.table is None
+            or len(rows) < _STAGING_ROWS_MIN
+            or not (self._may_stage or INSERT.fullmatch(compiled.sql))
+        ):
             inserted = 0
             for row in rows:
-                inserted += _changed_rows(await self._connection.execute(found.sql, *row))
-        elif INSERT.fullmatch(found.sql):
-            await self._connection.copy_records_to_table(found.table, records=rows, columns=list(found.columns))
+                inserted += _parse_row_count(await self._connection.execute(compiled.sql, *row))
+        elif INSERT.fullmatch(compiled.sql):
+            await self._connection.copy_records_to_table(compiled.table, records=rows, columns=list(compiled.columns))
             inserted = len(rows)
         else:
-            inserted = await self._insert_through_staging(found, found.table, rows)
-        self.writes += inserted > 0
+            inserted = await self._insert_through_staging(compiled, compiled.table, rows)
+        if inserted > 0:
+            self.writes += 1
         return inserted
 
     async def execute(self, sql: str, rows: Sequence[Sequence[Value]] = ((),)) -> None:
@@ -165,20 +177,21 @@ class PostgresTransaction(Transaction):
         except asyncpg.InsufficientPrivilegeError:
             raise StoreUnusable(JOURNAL_RIGHTS) from None
 
-    async def _insert_through_staging(self, found: Statement, table: str, rows: Sequence[Sequence[Value]]) -> int:
+    async def _insert_through_staging(self, compiled: Statement, table: str, rows: Sequence[Sequence[Value]]) -> int:
         staging = f"staging_{table}"
-        await self._connection.execute(
-            f"TRUNCATE {staging}"
-            if staging in self._staging_tables
-            else f"CREATE TEMPORARY TABLE {staging} ON COMMIT DROP AS "  # noqa: S608 - names of our own SQL files
-            f"SELECT {', '.join(found.columns)} FROM {table} WITH NO DATA"
-        )
+        if staging in self._staging_tables:
+            await self._connection.execute(f"TRUNCATE {staging}")
+        else:
+            await self._connection.execute(
+                f"CREATE TEMPORARY TABLE {staging} ON COMMIT DROP AS "  # noqa: S608 - names of our own SQL files
+                f"SELECT {', '.join(compiled.columns)} FROM {table} WITH NO DATA"
+            )
         self._staging_tables.add(staging)
-        await self._connection.copy_records_to_table(staging, records=rows, columns=list(found.columns))
-        return _changed_rows(await self._connection.execute(found.from_staging(staging)))
+        await self._connection.copy_records_to_table(staging, records=rows, columns=list(compiled.columns))
+        return _parse_row_count(await self._connection.execute(compiled.from_staging(staging)))
 
 
-def _changed_rows(status: str) -> int:
+def _parse_row_count(status: str) -> int:
     """Return the number of rows from a status such as ``INSERT 0 5``."""
     last = status.rpartition(" ")[2]
     return int(last) if last.isdigit() else 0
@@ -188,17 +201,19 @@ class PostgresStore:
     """A store in a PostgreSQL database. Create it with ``open_postgres``."""
 
     def __init__(self, pool: asyncpg.Pool[Any], server: str, *, may_stage: bool = True) -> None:
-        self._pool, self._server, self._may_stage = pool, server, may_stage
+        self._pool = pool
+        self._server = server
+        self._may_stage = may_stage
         self._reads: set[asyncio.Task[Any]] = set()
-        """The event loop alone would not keep a read whose caller has left."""
+        """Strong references to running reads. Without them, a read whose caller was canceled could be garbage collected."""
 
     async def write(self, unit: Callable[[Transaction], Awaitable[T]]) -> T:
         """Implement ``Store.write``."""
         return await _run_to_end(self._in_transaction(unit, readonly=False), self._server)
 
     async def read(self, unit: Callable[[Transaction], Awaitable[T]]) -> T:
-        """Implement ``Store.read``. A cancelled caller leaves at once, although the rollback needs an answer of the server."""
-        task = asyncio.create_task(_with_our_errors(self._in_transaction(unit, readonly=True), self._server))
+        """Implement ``Store.read``. A canceled caller leaves at once, although the rollback needs an answer of the server."""
+        task = asyncio.create_task(_translate_errors(self._in_transaction(unit, readonly=True), self._server))
         self._reads.add(task)
         task.add_done_callback(self._reads.discard)
         try:
@@ -209,12 +224,12 @@ class PostgresStore:
     async def _in_transaction(self, unit: Callable[[Transaction], Awaitable[T]], *, readonly: bool) -> T:
         isolation = "repeatable_read" if readonly else "read_committed"
         async with self._pool.acquire() as connection:
-            commit_limit = None
+            commit_timer = None
             try:
                 async with connection.transaction(isolation=isolation, readonly=readonly):
                     tx = PostgresTransaction(cast("asyncpg.Connection[Any]", connection), may_stage=self._may_stage)
-                    result = await self._in_time(unit(tx))
-                    commit_limit = asyncio.get_running_loop().call_later(_COMMIT_SECONDS, connection.terminate)
+                    result = await self._translate_timeout(unit(tx))
+                    commit_timer = asyncio.get_running_loop().call_later(_COMMIT_SECONDS, connection.terminate)
             except asyncpg.LockNotAvailableError:
                 writer = await connection.fetchrow(_LONGEST_WRITER)
                 raise StoreAway(f"{self._server} works, but {_describe_lock(writer)}") from None
@@ -225,11 +240,14 @@ class PostgresStore:
             else:
                 return result
             finally:
-                if commit_limit is not None:
-                    commit_limit.cancel()
+                if commit_timer is not None:
+                    commit_timer.cancel()
 
-    async def _in_time(self, work: Awaitable[T]) -> T:
-        """Name a time-out of a statement. If the server is away, the rollback fails next, and its error replaces this one."""
+    async def _translate_timeout(self, work: Awaitable[T]) -> T:
+        """Report a statement timeout as ``StoreTooSlow``.
+
+        If the server is actually unavailable, the rollback fails next, and its error replaces this one.
+        """
         try:
             return await work
         except (asyncpg.QueryCanceledError, TimeoutError) as error:
@@ -249,21 +267,21 @@ class PostgresStore:
                 await refuse_newer_store(PostgresTransaction(cast("asyncpg.Connection[Any]", connection)))
                 await connection.execute("CREATE TABLE IF NOT EXISTS migrations (name TEXT PRIMARY KEY)")
                 await connection.execute("SET LOCAL statement_timeout = 0; SET LOCAL lock_timeout TO DEFAULT")
-                known = {row["name"] for row in await connection.fetch("SELECT name FROM migrations")}
-                applied = [(name, script) for name, script in migrations("postgres") if name not in known]
-                for name, script in applied:
-                    for part in script_parts(script):
-                        await connection.execute(part, timeout=_MIGRATION_SECONDS)
+                already_applied = {row["name"] for row in await connection.fetch("SELECT name FROM migrations")}
+                pending = [(name, script) for name, script in migrations("postgres") if name not in already_applied]
+                for name, script in pending:
+                    for sql in script_parts(script):
+                        await connection.execute(sql, timeout=_MIGRATION_SECONDS)
                     await connection.execute("INSERT INTO migrations (name) VALUES ($1)", name)
         except (asyncpg.InsufficientPrivilegeError, asyncpg.InvalidSchemaNameError):
             raise Misconfigured(
                 "The PostgreSQL user in PMP_STORE has no right to create tables, or to change them as their owner."
             ) from None
-        return [name for name, _ in applied]
+        return [name for name, _ in pending]
 
     async def close(self) -> None:
         """Implement ``Store.close``."""
-        with suppress(*_AWAY):
+        with suppress(*_UNAVAILABLE):
             await asyncio.wait_for(self._pool.close(), timeout=10)
 
 
@@ -282,18 +300,18 @@ async def open_postgres(url: str, *, connections: int = 10, tls: ssl.SSLContext 
         pool = await asyncpg.create_pool(
             address.url,
             connect=_connect,
-            init=_let_locks_end_first,
+            init=_shorten_lock_timeout,
             reset=_keep_session,
             min_size=1,
             max_size=connections,
             **options,
         )
-    except _REFUSED as error:
+    except _LOGIN_ERRORS as error:
         raise Misconfigured(f"PostgreSQL {_LOGIN_REFUSED} ({type(error).__name__}).") from None
     except ConnectionError as error:
         if "rejected SSL" in str(error):
             raise Misconfigured(f"{server} offers no TLS (rule 63). {_ALLOW_UNVERIFIED}") from None
-        raise _store_away(error, server) from error
+        raise _build_unavailable_error(error, server) from error
     except ssl.SSLCertVerificationError as error:  # before ValueError, because it is a subclass
         raise Misconfigured(
             f"This machine does not trust the certificate of {server}: {why_untrusted(error)}. "
@@ -301,8 +319,8 @@ async def open_postgres(url: str, *, connections: int = 10, tls: ssl.SSLContext 
         ) from None
     except ValueError:  # asyncpg raises this for an invalid address
         raise Misconfigured("PMP_STORE is not a valid address of a PostgreSQL database.") from None
-    except _AWAY as error:
-        raise _store_away(error, server) from error
+    except _UNAVAILABLE as error:
+        raise _build_unavailable_error(error, server) from error
     return PostgresStore(pool, server, may_stage=may_stage)
 
 
@@ -319,9 +337,9 @@ async def _check_server(url: str, options: Mapping[str, Any], server: str) -> bo
         await connection.close(timeout=_HOST_SECONDS)
 
 
-async def _let_locks_end_first(connection: asyncpg.Connection[Any]) -> None:
-    """Wait less long for a lock than for a statement. Otherwise the lock of another session would look like slow work."""
-    await connection.execute(_LOCKS_END_FIRST, _COMMAND_SECONDS * 1000)
+async def _shorten_lock_timeout(connection: asyncpg.Connection[Any]) -> None:
+    """Make the lock timeout shorter than the statement timeout, so that another session's lock does not look like slow work."""
+    await connection.execute(_SHORTEN_LOCK_TIMEOUT, _COMMAND_SECONDS * 1000)
 
 
 async def _keep_session(_: asyncpg.Connection[Any]) -> None:
@@ -331,38 +349,40 @@ async def _keep_session(_: asyncpg.Connection[Any]) -> None:
 async def _connect(url: str, **options: Any) -> asyncpg.Connection[Any]:
     """Connect to the first host that fits. asyncpg alone would spend all its time on a silent host, and never ask the next."""
     parts = urlsplit(url)
-    login, at, hosts = parts.netloc.rpartition("@")
+    login, separator, hosts = parts.netloc.rpartition("@")
     if "," not in hosts:
-        return _noticing_loss(await asyncpg.connect(url, **options))
+        return _enable_keepalive(await asyncpg.connect(url, **options))
     error: Exception | None = None
     for host in hosts.split(","):
         try:
-            one = urlunsplit(parts._replace(netloc=f"{login}{at}{host}"))
-            return _noticing_loss(await asyncpg.connect(one, **{"timeout": _HOST_SECONDS} | options))
-        except _AWAY as found:
-            error = found
+            host_url = urlunsplit(parts._replace(netloc=f"{login}{separator}{host}"))
+            return _enable_keepalive(await asyncpg.connect(host_url, **{"timeout": _HOST_SECONDS} | options))
+        except _UNAVAILABLE as host_error:
+            error = host_error
     assert error is not None
     raise error
 
 
-def _noticing_loss(connection: asyncpg.Connection[Any]) -> asyncpg.Connection[Any]:
+def _enable_keepalive(connection: asyncpg.Connection[Any]) -> asyncpg.Connection[Any]:
     """Let the system end this connection when its server is silent. Otherwise a statement waits for its whole time limit."""
     # asyncpg has no public way to its socket, so pyproject.toml allows only the versions that we have tried.
-    line = connection._transport.get_extra_info("socket")
-    if line.family != socket.AF_UNIX:
-        line.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
-        line.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPIDLE, _SILENT_SECONDS // 2)
-        line.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPINTVL, _SILENT_SECONDS // 4)
-        line.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, _SILENT_SECONDS * 1000)
+    tcp_socket = connection._transport.get_extra_info("socket")
+    if tcp_socket.family != socket.AF_UNIX:
+        tcp_socket.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
+        tcp_socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPIDLE, _SILENT_SECONDS // 2)
+        tcp_socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPINTVL, _SILENT_SECONDS // 4)
+        tcp_socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, _SILENT_SECONDS * 1000)
     return connection
 
 
 def _session_settings(url: str) -> dict[str, str]:
     """Return our settings, except for those that the address sets itself."""
-    given = parse_qs(urlsplit(url).query)
+    url_parameters = parse_qs(urlsplit(url).query)
     # Many index searches look expensive to the server. With jit it would compile them, which takes longer than they do.
-    ours = {"application_name": f"pmp on {socket.gethostname()}", "jit": "off"} | _SESSION_LIMITS
-    return {name: value for name, value in ours.items() if name not in given} | {"synchronous_commit": "on"}
+    defaults = {"application_name": f"pmp on {socket.gethostname()}", "jit": "off"} | _SESSION_LIMITS
+    settings = {name: value for name, value in defaults.items() if name not in url_parameters}
+    settings["synchronous_commit"] = "on"  # The address cannot turn this off.
+    return settings
 
 
 def _describe_lock(writer: Mapping[str, Any] | None) -> str:
@@ -375,8 +395,8 @@ def _describe_lock(writer: Mapping[str, Any] | None) -> str:
 
 
 async def _run_to_end(work: Awaitable[T], server: str) -> T:
-    """Run the work to its end, even if the caller is cancelled. Replace the driver's errors by ours."""
-    task = asyncio.ensure_future(_with_our_errors(work, server))
+    """Run the work to its end, even if the caller is canceled. Replace the driver's errors by ours."""
+    task = asyncio.ensure_future(_translate_errors(work, server))
     try:
         return await asyncio.shield(task)
     except asyncio.CancelledError:
@@ -385,31 +405,33 @@ async def _run_to_end(work: Awaitable[T], server: str) -> T:
         raise
 
 
-async def _with_our_errors(work: Awaitable[T], server: str) -> T:
+async def _translate_errors(work: Awaitable[T], server: str) -> T:
     try:
         return await work
     except asyncpg.IntegrityConstraintViolationError as error:
         # The text of the driver's error contains values.
         raise Conflict(f"PostgreSQL refused a key: {error.constraint_name}.") from None
-    except _AWAY as error:
+    except _UNAVAILABLE as error:
         if isinstance(error, OSError) and not _is_from_driver(error):
             raise
-        raise _store_away(error, server) from None
+        raise _build_unavailable_error(error, server) from None
 
 
 def _is_from_driver(error: Exception) -> bool:
-    """Tell whether the error came through asyncpg. A handler can raise an OSError or a TimeoutError, too."""
+    """Return whether the error came through asyncpg. A handler can raise an OSError or a TimeoutError, too."""
     return any(frame.f_globals.get("__package__") == "asyncpg" for frame, _ in walk_tb(error.__traceback__))
 
 
-def _store_away(error: Exception, server: str) -> StoreAway:
-    reasons = (reason for kinds, reason in _REASONS if isinstance(error, kinds))
-    ours = StoreFull if isinstance(error, asyncpg.DiskFullError) else StoreAway
-    return ours(f"{server} {next(reasons, 'cannot work now')} ({why_untrusted(error) or type(error).__name__}).")
+def _build_unavailable_error(error: Exception, server: str) -> StoreAway:
+    matching_reasons = (reason for error_types, reason in _REASONS if isinstance(error, error_types))
+    reason = next(matching_reasons, "cannot work now")
+    detail = why_untrusted(error) or type(error).__name__
+    error_class = StoreFull if isinstance(error, asyncpg.DiskFullError) else StoreAway
+    return error_class(f"{server} {reason} ({detail}).")
 
 
 def _server_name(url: str) -> str:
     """Return ``PostgreSQL at db:5432``. Leave the server out if a part of the password could be mistaken for it."""
     authority = urlsplit(url).netloc
-    at = authority.rpartition("@")[2]
-    return f"PostgreSQL at {at}" if at and authority.count("@") == url.count("@") else "PostgreSQL"
+    hosts = authority.rpartition("@")[2]
+    return f"PostgreSQL at {hosts}" if hosts and authority.count("@") == url.count("@") else "PostgreSQL"

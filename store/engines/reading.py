@@ -1,4 +1,4 @@
-"""Read for a long time without an open transaction."""
+"""Let a long-running job read without holding a transaction open."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from typing import Final
 from store.contract import Row, Store, Transaction, Value
 from store.statements import statements
 
-_LOCKS: Final = re.compile(r"\bFOR (NO KEY |KEY )?(UPDATE|SHARE)\b|pg_\w*advisory")
+_LOCKING_SQL: Final = re.compile(r"\bFOR (NO KEY |KEY )?(UPDATE|SHARE)\b|pg_\w*advisory")
 
 
 class NeedsWriter(Exception):
@@ -30,7 +30,7 @@ class Reading(Transaction):
 
     async def rows(self, statement: str, **values: Value) -> Sequence[Row]:
         """Implement ``Transaction.rows``."""
-        if statement in _writing():
+        if statement in _list_writing_statements():
             raise NeedsWriter(statement)
         return await self.store.read(lambda tx: tx.rows(statement, **values))
 
@@ -44,7 +44,9 @@ class Reading(Transaction):
 
 
 @cache
-def _writing() -> frozenset[str]:
+def _list_writing_statements() -> frozenset[str]:
     """Return the statements that need a writer on either engine, so that both behave alike."""
-    known = [*statements("sqlite").items(), *statements("postgres").items()]
-    return frozenset(name for name, one in known if not one.is_query or _LOCKS.search(one.sql))
+    all_statements = [*statements("sqlite").items(), *statements("postgres").items()]
+    return frozenset(
+        name for name, statement in all_statements if not statement.is_query or _LOCKING_SQL.search(statement.sql)
+    )

@@ -1,4 +1,7 @@
-"""What a database must offer. A process that starts without it ends with the cause, before it takes a message."""
+"""Check that a database meets our requirements. Otherwise a process exits with the reason, before it takes any message.
+
+``PMP_STORE`` is the setting with the database's address. Operators write it for libpq, but our driver is asyncpg.
+"""
 
 from __future__ import annotations
 
@@ -27,7 +30,7 @@ JOURNAL_RIGHTS = (
     "to restore their rows. Make it the owner of the tables and of the functions journal_*, with CREATE on their schema."
 )
 
-_DRIVER_LACKS: Mapping[str, tuple[str, ...]] = {
+_UNSUPPORTED_PARAMETERS: Mapping[str, tuple[str, ...]] = {
     "channel_binding": ("disable", "prefer"),
     "client_encoding": ("utf8", "utf-8", "auto"),
     "gssdelegation": ("0",),
@@ -44,16 +47,22 @@ _DRIVER_LACKS: Mapping[str, tuple[str, ...]] = {
     "sslsni": ("1",),
 }
 """Parameters of libpq that asyncpg does not have, each with the values that allow what asyncpg does anyway."""
-_WE_SET = frozenset(
+_OVERRIDDEN_PARAMETERS = frozenset(
     {"fallback_application_name", "keepalives", "keepalives_count", "keepalives_idle", "keepalives_interval"}
 )
+"""Parameters of libpq that are dropped, because we set the application name and keepalives ourselves."""
+# SQLSTATE codes
+_PROTOCOL_VIOLATION = "08P01"
+_UNDEFINED_OBJECT = "42704"
+_BAD_PARAMETER = frozenset({_UNDEFINED_OBJECT, "42602", "42601", "22023", "55P02"})
+"""The parameter is unknown, has an invalid name, syntax or value, or cannot be changed."""
 
-_OFFERED = """
+_SERVER_PROPERTIES = """
     SELECT current_setting('server_encoding') AS encoding,
            has_database_privilege(current_database(), 'TEMPORARY') AS has_temporary,
            (SELECT source IN ('client', 'session') FROM pg_settings WHERE name = 'synchronous_commit') AS has_our_settings
 """
-_CLOSED_TABLES = """
+_INACCESSIBLE_TABLES = """
     SELECT name FROM unnest($1::text[]) AS name
     WHERE NOT (has_table_privilege(to_regclass(name), 'SELECT') AND has_table_privilege(to_regclass(name), 'INSERT'))
     ORDER BY name
@@ -63,9 +72,10 @@ _CLOSED_TABLES = """
 def refuse_old_sqlite() -> None:
     """Refuse the SQLite library of this Python if it cannot run our statements."""
     if sqlite3.sqlite_version_info < _SQLITE_OLDEST:
-        found, oldest = (".".join(map(str, one)) for one in (sqlite3.sqlite_version_info, _SQLITE_OLDEST))
+        installed = ".".join(map(str, sqlite3.sqlite_version_info))
+        oldest = ".".join(map(str, _SQLITE_OLDEST))
         raise Misconfigured(
-            f"This Python has SQLite {found}, but PMP Workers needs {oldest} or newer. "
+            f"This Python has SQLite {installed}, but PMP Workers needs {oldest} or newer. "
             "Use a Python with a newer SQLite, or put a PostgreSQL database into PMP_STORE."
         )
 
@@ -86,25 +96,27 @@ def driver_address(url: str) -> DriverAddress:
         Misconfigured: a parameter demands something that asyncpg cannot do.
     """
     base, _, query = url.partition("?")
-    kept: list[str] = []
+    kept_parameters: list[str] = []
     options: dict[str, Any] = {}
     for pair in filter(None, query.split("&")):
         name, _, value = map(unquote_plus, pair.partition("="))
         if name == "connect_timeout":
             if not re.fullmatch(r"-?[0-9]{1,9}", value):
                 raise Misconfigured("connect_timeout in PMP_STORE must be a whole number of seconds.")
-            options |= {"timeout": int(value)} if int(value) > 0 else {}
-        elif name in _DRIVER_LACKS:
-            _refuse_demand(name, value)
-        elif name not in _WE_SET:
-            kept.append(pair)
-    if "," in urlsplit(url).netloc.rpartition("@")[2] and "target_session_attrs=" not in query:
-        kept.append("target_session_attrs=read-write")  # The first host may be the standby.
-    return DriverAddress(f"{base}?{'&'.join(kept)}" if kept else base, options)
+            if int(value) > 0:
+                options["timeout"] = int(value)
+        elif name in _UNSUPPORTED_PARAMETERS:
+            _refuse_unsupported_value(name, value)
+        elif name not in _OVERRIDDEN_PARAMETERS:
+            kept_parameters.append(pair)
+    _login, _, hosts = urlsplit(url).netloc.rpartition("@")
+    if "," in hosts and "target_session_attrs=" not in query:
+        kept_parameters.append("target_session_attrs=read-write")  # The first host may be the standby.
+    return DriverAddress(f"{base}?{'&'.join(kept_parameters)}" if kept_parameters else base, options)
 
 
-def _refuse_demand(name: str, value: str) -> None:
-    allowed = _DRIVER_LACKS[name]
+def _refuse_unsupported_value(name: str, value: str) -> None:
+    allowed = _UNSUPPORTED_PARAMETERS[name]
     if value.lower() not in allowed:
         otherwise = f", or set it to {' or '.join(allowed)}" if allowed else ""
         raise Misconfigured(
@@ -115,15 +127,16 @@ def _refuse_demand(name: str, value: str) -> None:
 
 def refuse_rejected_settings(error: asyncpg.PostgresError, server: str) -> None:
     """Name the cause if the server ended a new connection because of its settings. Return after any other error."""
-    text, state = str(error), getattr(error, "sqlstate", None) or ""
-    if state == "08P01" and "unsupported startup parameter" in text:
+    text = str(error)
+    sqlstate = getattr(error, "sqlstate", None) or ""
+    if sqlstate == _PROTOCOL_VIOLATION and "unsupported startup parameter" in text:
         raise Misconfigured(f"{server} {_POOLER}") from None
-    if state == "42704" and "tcp_user_timeout" in text:
+    if sqlstate == _UNDEFINED_OBJECT and "tcp_user_timeout" in text:
         raise Misconfigured(f"{server} {_TOO_OLD}") from None
-    if state in {"42704", "42602", "42601", "22023", "55P02"}:  # unknown, bad name, bad syntax, bad value, fixed
-        named = re.search(r'parameter "([\w.]+)"', text)  # The rest of the text may have a value.
-        what = f"the parameter {named[1]}" if named else "a parameter"
-        raise Misconfigured(f"{server} does not accept {what} in PMP_STORE. Check its name and value.") from None
+    if sqlstate in _BAD_PARAMETER:
+        match = re.search(r'parameter "([\w.]+)"', text)  # The rest of the text may have a value.
+        parameter = f"the parameter {match[1]}" if match else "a parameter"
+        raise Misconfigured(f"{server} does not accept {parameter} in PMP_STORE. Check its name and value.") from None
 
 
 async def check_postgres(connection: asyncpg.Connection[Any], server: str) -> bool:
@@ -134,15 +147,15 @@ async def check_postgres(connection: asyncpg.Connection[Any], server: str) -> bo
     """
     if connection.get_server_version().major < _POSTGRES_OLDEST:
         raise Misconfigured(f"{server} {_TOO_OLD}")
-    (offered,) = await connection.fetch(_OFFERED)
-    if not offered["has_our_settings"]:
+    (properties,) = await connection.fetch(_SERVER_PROPERTIES)
+    if not properties["has_our_settings"]:
         raise Misconfigured(f"{server} {_POOLER}")
-    if offered["encoding"] != "UTF8":
+    if properties["encoding"] != "UTF8":
         raise Misconfigured(
-            f"The database in PMP_STORE has the encoding {offered['encoding']}, but names need UTF8. Create one with "
+            f"The database in PMP_STORE has the encoding {properties['encoding']}, but names need UTF8. Create one with "
             "`createdb --template=template0 --encoding=UTF8`, and move any data there with pg_dump."
         )
-    return bool(offered["has_temporary"])
+    return bool(properties["has_temporary"])
 
 
 async def refuse_unwritable(connection: asyncpg.Connection[Any], server: str) -> None:
@@ -152,9 +165,11 @@ async def refuse_unwritable(connection: asyncpg.Connection[Any], server: str) ->
             f"{server} accepts no writes: it is a standby, or default_transaction_read_only is on. Name the primary in "
             "PMP_STORE. If the address moves in a failover, add target_session_attrs=read-write."
         )
+    # Each of our tables has a statement named "count.TABLE".
     tables = [name.removeprefix("count.") for name in statements("postgres") if name.startswith("count.")]
-    if closed := [row["name"] for row in await connection.fetch(_CLOSED_TABLES, tables)]:
-        more = f" and {len(closed) - 1} more" if len(closed) > 1 else ""
+    inaccessible = [row["name"] for row in await connection.fetch(_INACCESSIBLE_TABLES, tables)]
+    if inaccessible:
+        more = f" and {len(inaccessible) - 1} more" if len(inaccessible) > 1 else ""
         raise Misconfigured(
-            f"The PostgreSQL user in PMP_STORE may not read and write the table {closed[0]}{more}. Make it their owner."
+            f"The PostgreSQL user in PMP_STORE may not read and write the table {inaccessible[0]}{more}. Make it their owner."
         )

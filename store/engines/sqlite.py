@@ -1,8 +1,11 @@
 """The engine for small sites: one SQLite file, one thread that writes, one that reads, and one for the long reads of jobs.
 
 A transaction awaits nothing but the store, and the store's methods never pause here. So the writer thread can run the whole
-transaction in one piece. This needs one change of threads for each transaction instead of one for each statement. A cancelled
+transaction in one piece. This needs one change of threads for each transaction instead of one for each statement. A canceled
 task can never leave a transaction open.
+
+A unit is an async function that runs in one transaction. SQLite's errors are translated into ours: ``StoreAway`` means that the
+database is temporarily unavailable, and ``Conflict`` that a constraint was violated.
 """
 
 from __future__ import annotations
@@ -31,20 +34,34 @@ T = TypeVar("T")
 WRITER_THREAD = "sqlite-writer"
 _BUSY_SECONDS = 5.0  # After this wait for the lock of another process, the caller gets StoreAway.
 _RETRY_SECONDS = 0.001  # A transaction holds the lock for a few milliseconds.
-_HELD_SECONDS_MAX, _FREE_SECONDS = 0.05, 3 * _RETRY_SECONDS
-"""SQLite has no queue for its lock. A writer that has had it for so long leaves it free, so that other processes get it."""
+_HELD_SECONDS_MAX = 0.05
+_FREE_SECONDS = 3 * _RETRY_SECONDS
+"""SQLite has no queue for its write lock.
+
+So a writer that has held it almost continuously for ``_HELD_SECONDS_MAX`` leaves it free for this long, which gives
+other processes a chance.
+"""
 _DAMAGED = frozenset({sqlite3.SQLITE_CORRUPT, sqlite3.SQLITE_NOTADB, sqlite3.SQLITE_FORMAT})
-_AWAY = frozenset(
+_UNAVAILABLE = frozenset(
     {
-        sqlite3.SQLITE_BUSY, sqlite3.SQLITE_LOCKED, sqlite3.SQLITE_PROTOCOL,
-        sqlite3.SQLITE_FULL, sqlite3.SQLITE_IOERR, sqlite3.SQLITE_CANTOPEN, sqlite3.SQLITE_READONLY, sqlite3.SQLITE_PERM,
-        sqlite3.SQLITE_NOMEM, sqlite3.SQLITE_INTERRUPT, sqlite3.SQLITE_SCHEMA,
+        sqlite3.SQLITE_BUSY,
+        sqlite3.SQLITE_LOCKED,
+        sqlite3.SQLITE_PROTOCOL,
+        sqlite3.SQLITE_FULL,
+        sqlite3.SQLITE_IOERR,
+        sqlite3.SQLITE_CANTOPEN,
+        sqlite3.SQLITE_READONLY,
+        sqlite3.SQLITE_PERM,
+        sqlite3.SQLITE_NOMEM,
+        sqlite3.SQLITE_INTERRUPT,
+        sqlite3.SQLITE_SCHEMA,
     }
-)  # fmt: skip
+)
 """Errors that end by themselves or when a person acts. Any other error is a bug."""
 _CLOSED = frozenset({"Connection closed", "no active connection", "Cannot operate on a closed database."})
 """The texts for a closed connection. aiosqlite and sqlite3 have no error code for it."""
 _CACHE_KIB = 8 * 1024  # A larger cache is not faster, because the kernel caches the file, too.
+_PRIMARY_CODE_MASK = 0xFF  # The low byte of an extended result code is its primary code.
 
 
 class SqliteTransaction(Transaction):
@@ -55,21 +72,23 @@ class SqliteTransaction(Transaction):
     def __init__(self, connection: sqlite3.Connection) -> None:
         self._connection = connection
         self._statements = statements("sqlite")
-        self.writes = 0
+        self.writes = 0  # the number of statements that have changed something
 
     async def rows(self, statement: str, **values: Value) -> Sequence[Row]:
         """Implement ``Transaction.rows``."""
-        found = self._statements[statement]
+        compiled = self._statements[statement]
         before = self._connection.total_changes
-        rows = self._connection.execute(found.sql, found.ordered(values)).fetchall()
-        self.writes += self._connection.total_changes != before
+        rows = self._connection.execute(compiled.sql, compiled.ordered(values)).fetchall()
+        if self._connection.total_changes != before:
+            self.writes += 1
         return cast("Sequence[Row]", rows)
 
     async def run(self, statement: str, **values: Value) -> int:
         """Implement ``Transaction.run``."""
-        found = self._statements[statement]
-        changed = self._connection.execute(found.sql, found.ordered(values)).rowcount
-        self.writes += changed > 0
+        compiled = self._statements[statement]
+        changed = self._connection.execute(compiled.sql, compiled.ordered(values)).rowcount
+        if changed > 0:
+            self.writes += 1
         return max(changed, 0)
 
     async def insert_all(self, statement: str, rows: Sequence[Sequence[Value]]) -> int:
@@ -77,7 +96,8 @@ class SqliteTransaction(Transaction):
         if not rows:
             return 0
         inserted = self._connection.executemany(self._statements[statement].sql, rows).rowcount
-        self.writes += inserted > 0
+        if inserted > 0:
+            self.writes += 1
         return inserted
 
     async def execute(self, sql: str, rows: Sequence[Sequence[Value]] = ((),)) -> None:
@@ -110,7 +130,8 @@ class SqliteStore:
         self._writer = writer
         self._reader = reader
         self._long_reader = long_reader or reader
-        self._held_since = self._freed_at = 0.0
+        self._held_since = 0.0  # when the current run of back-to-back write transactions began
+        self._freed_at = 0.0  # when the last write transaction ended
         self.path = path
 
     async def write(self, unit: Callable[[Transaction], Awaitable[T]]) -> T:
@@ -122,7 +143,8 @@ class SqliteStore:
             time.sleep(max(self._freed_at + _FREE_SECONDS - time.monotonic(), 0))
         try:
             with _transaction(connection):
-                if (now := time.monotonic()) >= self._freed_at + _FREE_SECONDS:
+                now = time.monotonic()
+                if now >= self._freed_at + _FREE_SECONDS:  # Other processes had their chance, so a new run begins.
                     self._held_since = now
                 return _run_unit(unit, connection)
         finally:
@@ -167,7 +189,8 @@ async def open_sqlite(path: Path) -> SqliteStore:
     async with AsyncExitStack() as on_failure:
         on_failure.push_async_callback(writer.close)
         await _in_thread(writer, _prepare_writer)
-        reader, long_reader = await _open_reader(path, on_failure), await _open_reader(path, on_failure)
+        reader = await _open_reader(path, on_failure)
+        long_reader = await _open_reader(path, on_failure)
         on_failure.pop_all()
     return SqliteStore(writer, reader, path, long_reader)
 
@@ -203,7 +226,7 @@ async def _connect(path: Path) -> aiosqlite.Connection:
 
 
 async def _in_thread(connection: aiosqlite.Connection, work: Callable[[sqlite3.Connection], T]) -> T:
-    """Run the work in the thread of the connection. It runs to its end, even if the caller is cancelled."""
+    """Run the work in the thread of the connection. It runs to its end, even if the caller is canceled."""
     # The public methods of aiosqlite change threads for each statement. Measured: this takes twice as long.
     task = asyncio.ensure_future(connection._execute(lambda: work(connection._conn)))  # type: ignore[no-untyped-call]
     try:
@@ -216,23 +239,24 @@ async def _in_thread(connection: aiosqlite.Connection, work: Callable[[sqlite3.C
     except sqlite3.IntegrityError as error:
         raise Conflict(f"SQLite refused a key: {error.sqlite_errorname}.") from None
     except (sqlite3.DatabaseError, ValueError) as error:
-        ours = _as_our_error(error)
-        if ours is None:
+        translated = _translate_error(error)
+        if translated is None:
             raise
-        raise ours from error
+        raise translated from error
 
 
-def _as_our_error(error: sqlite3.DatabaseError | ValueError) -> PmpError | None:
+def _translate_error(error: sqlite3.DatabaseError | ValueError) -> PmpError | None:
     """Return our error for an error of SQLite. Return None if it is a bug."""
     if str(error) in _CLOSED:
         return StoreAway("SQLite cannot work now: it is closed.")
-    name, kind = getattr(error, "sqlite_errorname", ""), getattr(error, "sqlite_errorcode", sqlite3.SQLITE_ERROR) & 0xFF
-    if kind in _DAMAGED:
+    name = getattr(error, "sqlite_errorname", "")
+    primary_code = getattr(error, "sqlite_errorcode", sqlite3.SQLITE_ERROR) & _PRIMARY_CODE_MASK
+    if primary_code in _DAMAGED:
         return StoreUnusable(f"The database file is damaged ({name}). Restore it from a backup (see PMP_STORE).")
     if name in ("SQLITE_FULL", "SQLITE_IOERR_SHMSIZE"):  # The latter: opening the file needs space for its -shm file.
         return StoreFull(f"SQLite has no space left on its disk ({name}).")
-    if kind in _AWAY:
-        reason = " (another process has locked the file)" if kind == sqlite3.SQLITE_BUSY else ""
+    if primary_code in _UNAVAILABLE:
+        reason = " (another process has locked the file)" if primary_code == sqlite3.SQLITE_BUSY else ""
         return StoreAway(f"SQLite cannot work now: {name}{reason}.")
     return None
 
@@ -259,12 +283,12 @@ def _execute_when_free(connection: sqlite3.Connection, sql: str) -> None:
     SQLite can wait itself, but it tries only every 0.1 s. Of two busy workers, one would then hardly get the lock. SQLite also
     does not wait if two processes open the same new file.
     """
-    until = time.monotonic() + _BUSY_SECONDS
+    deadline = time.monotonic() + _BUSY_SECONDS
     while True:
         try:
             connection.execute(sql)
         except sqlite3.OperationalError as error:
-            if error.sqlite_errorcode & 0xFF != sqlite3.SQLITE_BUSY or time.monotonic() > until:
+            if error.sqlite_errorcode & _PRIMARY_CODE_MASK != sqlite3.SQLITE_BUSY or time.monotonic() > deadline:
                 raise
             time.sleep(_RETRY_SECONDS)
         else:
@@ -277,21 +301,21 @@ def _prepare_reader(connection: sqlite3.Connection) -> None:
 
 
 def _copy(connection: sqlite3.Connection, file: Path) -> None:
-    """Write all rows of one moment into a new file. It gets its name when it is complete and safe on the disk."""
+    """Write a consistent snapshot to a new file. The file gets its final name only when it is complete and synced to disk."""
     if file.exists():
         raise FileExistsError("The file exists already.")
-    part = file.with_name(f"{file.name}.part")
-    part.unlink(missing_ok=True)
-    _make_private(part)
+    partial_file = file.with_name(f"{file.name}.part")
+    partial_file.unlink(missing_ok=True)
+    _make_private(partial_file)
     connection.execute("PRAGMA query_only=OFF")  # SQLite counts the copy as a change
     try:
-        connection.execute("VACUUM INTO ?", (str(part),))
-        with part.open("rb") as written:
-            os.fsync(written.fileno())  # SQLite does not do this here
-        part.rename(file)
+        connection.execute("VACUUM INTO ?", (str(partial_file),))
+        with partial_file.open("rb") as copy:
+            os.fsync(copy.fileno())  # SQLite does not do this here
+        partial_file.rename(file)
     finally:
         connection.execute("PRAGMA query_only=ON")
-        part.unlink(missing_ok=True)
+        partial_file.unlink(missing_ok=True)
 
 
 @contextmanager
@@ -320,10 +344,10 @@ def _migrate(connection: sqlite3.Connection) -> Sequence[str]:
     with _transaction(connection):
         _run_unit(refuse_newer_store, connection)
         connection.execute("CREATE TABLE IF NOT EXISTS migrations (name TEXT PRIMARY KEY)")
-        known = {row["name"] for row in connection.execute("SELECT name FROM migrations")}
-        applied = [(name, script) for name, script in migrations("sqlite") if name not in known]
-        for name, script in applied:
-            for part in script_parts(script):
-                connection.execute(part)
+        already_applied = {row["name"] for row in connection.execute("SELECT name FROM migrations")}
+        pending = [(name, script) for name, script in migrations("sqlite") if name not in already_applied]
+        for name, script in pending:
+            for sql in script_parts(script):
+                connection.execute(sql)
             connection.execute("INSERT INTO migrations (name) VALUES (?)", (name,))
-    return [name for name, _ in applied]
+    return [name for name, _ in pending]

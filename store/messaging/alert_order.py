@@ -1,7 +1,8 @@
-"""Keep back e-mails to the operators on call that are no longer true.
+"""Withhold emails to the operators on call that are out of date.
 
-Of the e-mails about one need to one person, only the newest is sent. "Solved" is sent only if the last one that left
-was an alert.
+An operator alert causes one email when it fires (``now``) and one when it is resolved (``over``). The outbox key of
+such an email is ``administrators.need:ALERT:STATE:…``. Of the emails about one alert to one person, only the newest is
+sent. The "resolved" email is sent only if the last email that went out said that the alert fired.
 """
 
 from __future__ import annotations
@@ -13,30 +14,36 @@ from datetime import datetime, timedelta
 from store.contract import Transaction
 from store.messaging.outbox import LeasedMessage, SendingOutcome
 
-_KEY = re.compile(r"(?P<need>administrators\.need:\w+:)(?P<state>now|over):")
-_ON_ITS_WAY = frozenset({"claimed", "handed_over", "unknown"})
+_ALERT_EMAIL_KEY = re.compile(r"(?P<alert_prefix>administrators\.need:\w+:)(?P<state>now|over):")
+_IN_FLIGHT_STATES = frozenset({"claimed", "handed_over", "unknown"})
 _WAIT = timedelta(seconds=10)
 
 
 async def untrue_alerts(tx: Transaction, leased: Sequence[LeasedMessage], now: datetime) -> list[SendingOutcome]:
-    """Return the results for the leased alerts that are not sent now: discarded, or due later."""
-    numbers = {one.no for one in leased}
-    outcomes = [
-        await _outcome(tx, one, key, numbers, now) for one in leased if (key := _KEY.match(one.key or "")) is not None
-    ]
-    return [one for one in outcomes if one is not None]
+    """Return an outcome for each leased alert email that must not be sent now: it is discarded or delayed."""
+    leased_numbers = {mail.no for mail in leased}
+    outcomes = []
+    for mail in leased:
+        key = _ALERT_EMAIL_KEY.match(mail.key or "")
+        if key is None:
+            continue
+        outcome = await _decide_withholding(tx, mail, key, leased_numbers, now)
+        if outcome is not None:
+            outcomes.append(outcome)
+    return outcomes
 
 
-async def _outcome(
-    tx: Transaction, mail: LeasedMessage, key: re.Match[str], leased: Collection[int], now: datetime
+async def _decide_withholding(
+    tx: Transaction, mail: LeasedMessage, key: re.Match[str], leased_numbers: Collection[int], now: datetime
 ) -> SendingOutcome | None:
-    rows = await tx.rows("outbox.alerts_to", destination=mail.destination, pattern=f"{key['need']}%")
+    """Return None if the email may be sent. Compare it with the others about its alert to its recipient, newest first."""
+    rows = await tx.rows("outbox.alerts_to", destination=mail.destination, pattern=f"{key['alert_prefix']}%")
     if any(row["no"] > mail.no for row in rows):
         return SendingOutcome(mail.no, "discarded", mail.attempts, now, "not sent: it is no longer true")
-    last = next((row for row in rows if row["no"] not in leased), None)
-    if last is not None and last["state"] in _ON_ITS_WAY:
+    previous = next((row for row in rows if row["no"] not in leased_numbers), None)
+    if previous is not None and previous["state"] in _IN_FLIGHT_STATES:
         return SendingOutcome(mail.no, "due", mail.attempts, now + _WAIT, "delayed: the e-mail before it is on its way")
-    told = next((row["key"] for row in rows if row["state"] in ("sent", "held")), "")
-    if key["state"] == "over" and not told.startswith(f"{key['need']}now:"):
+    last_sent_key = next((row["key"] for row in rows if row["state"] in ("sent", "held")), "")
+    if key["state"] == "over" and not last_sent_key.startswith(f"{key['alert_prefix']}now:"):
         return SendingOutcome(mail.no, "discarded", mail.attempts, now, "not sent: its alert was not sent")
     return None

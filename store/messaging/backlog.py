@@ -1,6 +1,8 @@
-"""Store messages that wait for their sender's turn. They are received, but neither decoded nor accepted.
+"""Store the backlog: received messages that are queued fairly by sender, and are not decoded or accepted yet.
 
-They get their number in the inbox only when they are processed, because a reader of that order never goes back.
+A worker leases a turn, which is a batch of one sender's oldest messages. Meanwhile nobody takes that sender's later
+ones. A message gets its inbox number only when it is processed, because readers of the inbox never go back to lower
+numbers. Bodies are stored in compressed chunks (the column ``part``).
 """
 
 from __future__ import annotations
@@ -22,9 +24,9 @@ from store.fields import read
 from store.operations import attempt_log
 
 TURN_BYTES: Final = 1024 * 1024
-"""A turn has one message, or as many as fit into so many unpacked bytes."""
-_PART_BYTES = 256 * 1024  # Stored bodies depend on this size: see ``_unpacked``.
-_LEASE_BELIEVED = timedelta(minutes=10)  # A longer lease comes from a clock that was wrong.
+"""A turn has one message, or as many as fit into this many uncompressed bytes."""
+_CHUNK_BYTES = 256 * 1024  # Stored bodies depend on this size: see ``_decompress_chunk``.
+_LEASE_MAX = timedelta(minutes=10)  # A longer lease comes from a clock that was wrong.
 
 
 class Arrival(NamedTuple):
@@ -35,7 +37,7 @@ class Arrival(NamedTuple):
 
 
 class Leased(NamedTuple):
-    """A message of a turn, and its row."""
+    """One message of a turn. ``no`` is its row number in the backlog."""
 
     no: int
     envelope: Envelope
@@ -47,6 +49,7 @@ class Turn:
     """The first messages of one sender, leased to this process. Nobody takes that sender's later ones meanwhile."""
 
     lease: str
+    """A random ID of this lease. A row can be changed only while it still has this ID."""
     messages: Mapping[Key, Leased]
     attempts: int
     """How many attempts the first message had, with this one. The earlier ones ended with their process."""
@@ -55,7 +58,7 @@ class Turn:
 
 @dataclass(frozen=True, slots=True)
 class Head:
-    """The first message of a sender."""
+    """The oldest waiting message of a sender."""
 
     sender: str
     unpacked_bytes: int
@@ -63,7 +66,7 @@ class Head:
     leased_until: datetime | None
 
     def is_free(self, now: datetime) -> bool:
-        """Tell whether no process works on it."""
+        """Return whether no process has a valid lease on it."""
         return _is_free(self.leased_until, now)
 
 
@@ -75,11 +78,12 @@ async def put_all(
     now: datetime | None = None,
     arrived_at: Mapping[Key, datetime] | None = None,
 ) -> None:
-    """Store messages behind those of their senders. A redelivery keeps its first place and time.
+    """Append messages to their senders' backlogs. A redelivery keeps its original position and time.
 
-    ``arrived_at`` says when messages that waited in the broker count as received for the order of records (rule 49).
+    For messages that waited in the broker, ``arrived_at`` gives the time that counts for the order of records (rule
+    49).
     """
-    await tx.rows("backlog.compress_quickly")
+    await tx.rows("backlog.compress_quickly")  # Tunes PostgreSQL's own compression. It does nothing on SQLite.
     for envelope, received_at in arrivals:
         row = await tx.row(
             "backlog.put",
@@ -94,26 +98,33 @@ async def put_all(
             unpacked_bytes=unpacked_size(envelope.body, envelope.content_encoding),
             received_at=as_text(received_at),
         )
-        if row is not None:
-            arrived = as_text((arrived_at or {}).get(envelope.key, received_at))
-            await tx.run("receipts.place", no=row["no"], taken_at=as_text(now or received_at), arrived_at=arrived)
-            for part, start in enumerate(range(0, len(envelope.body) or 1, _PART_BYTES)):
-                body = _packed(envelope.body[start : start + _PART_BYTES])
-                await tx.run("backlog.put_body", no=row["no"], part=part, body=body)
-    await tx.run("backlog.shut_out_earlier_releases")
+        if row is None:  # It is already in the backlog.
+            continue
+        reached_broker_at = (arrived_at or {}).get(envelope.key, received_at)
+        taken_at = now or received_at
+        await tx.run("receipts.place", no=row["no"], taken_at=as_text(taken_at), arrived_at=as_text(reached_broker_at))
+        await _insert_body(tx, row["no"], envelope.body)
+    await tx.run("backlog.shut_out_earlier_releases")  # Releases before 0.4.0 would never process the backlog.
 
 
-def _packed(part: bytes) -> bytes:
-    """Compress a part, unless that saves nothing. Reports shrink to a quarter, in much less time than the disk needs for them."""
-    packed: bytes = lz4.block.compress(part)
-    return min(part, packed, key=len)
+async def _insert_body(tx: Transaction, row_number: int, body: bytes) -> None:
+    """Store a body in chunks. Even an empty body gets one."""
+    for index, start in enumerate(range(0, len(body) or 1, _CHUNK_BYTES)):
+        chunk = _compress_chunk(body[start : start + _CHUNK_BYTES])
+        await tx.run("backlog.put_body", no=row_number, part=index, body=chunk)
 
 
-def _unpacked(stored: Row) -> bytes:
-    """Return a part as it was sent. It is compressed if it is shorter than its share of the body."""
-    body: bytes = stored["body"]
-    is_packed = len(body) < min(_PART_BYTES, stored["body_bytes"] - stored["part"] * _PART_BYTES)
-    return cast("bytes", lz4.block.decompress(body)) if is_packed else body
+def _compress_chunk(chunk: bytes) -> bytes:
+    """Compress a chunk, unless that saves nothing. Submissions shrink to a quarter, much faster than the disk writes them."""
+    compressed: bytes = lz4.block.compress(chunk)
+    return min(chunk, compressed, key=len)
+
+
+def _decompress_chunk(row: Row) -> bytes:
+    """Return a chunk as it was sent. It is compressed if it is shorter than its share of the body."""
+    chunk: bytes = row["body"]
+    original_size = min(_CHUNK_BYTES, row["body_bytes"] - row["part"] * _CHUNK_BYTES)
+    return cast("bytes", lz4.block.decompress(chunk)) if len(chunk) < original_size else chunk
 
 
 async def heads(tx: Transaction, queue: str) -> list[Head]:
@@ -131,46 +142,61 @@ async def lease(
     most: int,
     day_of: Callable[[datetime], date],
 ) -> Turn | None:
-    """Reserve the sender's first messages. Return None if there are none, or if another process has them."""
-    line = {"queue": queue, "sender": sender}
-    await tx.run("backlog.serve", **line)
-    rows = await tx.rows("backlog.line", **line, most=most)
-    if not rows or not _is_free(moment_or_none(rows[0]["leased_until"]), now):
+    """Lease the sender's oldest messages. Return None if there are none, or if another process has leased them.
+
+    ``day_of`` converts a time to the program's local date.
+    """
+    await tx.run("backlog.serve", queue=queue, sender=sender)  # Moves the sender to the end of the rotation.
+    waiting_rows = await tx.rows("backlog.line", queue=queue, sender=sender, most=most)
+    if not waiting_rows or not _is_free(moment_or_none(waiting_rows[0]["leased_until"]), now):
         return None
-    rows, name = _of_one_turn(rows, day_of), secrets.token_hex(8)
-    span = {"first": rows[0]["no"], "last": rows[-1]["no"], "lease": name}
-    await tx.run("backlog.lease", **line, **span, leased_until=as_text(leased_until))
-    parts = sorted(await tx.rows("backlog.bodies", **span), key=itemgetter("no", "part"))
-    bodies = {no: b"".join(map(_unpacked, of_one)) for no, of_one in groupby(parts, itemgetter("no"))}
-    messages = [_leased(row, bodies[row["no"]]) for row in rows if row["no"] in bodies]
-    if not messages:  # The process whose lease had run out has just finished them.
+    rows = _select_turn(waiting_rows, day_of)
+    lease_id = secrets.token_hex(8)
+    leased_range = {"first": rows[0]["no"], "last": rows[-1]["no"], "lease": lease_id}
+    await tx.run("backlog.lease", queue=queue, sender=sender, **leased_range, leased_until=as_text(leased_until))
+    bodies = _join_chunks(await tx.rows("backlog.bodies", **leased_range))
+    messages = [_read_leased(row, bodies[row["no"]]) for row in rows if row["no"] in bodies]
+    if not messages:  # The process whose lease had expired has just finished them.
         return None
-    for one in messages:
-        await attempt_log.begin(tx, one.envelope.key, now)
-    size = sum(row["unpacked_bytes"] for row in rows)
-    return Turn(name, {one.envelope.key: one for one in messages}, rows[0]["attempts"] + 1, size)
+    for message in messages:
+        await attempt_log.begin(tx, message.envelope.key, now)
+    return Turn(
+        lease=lease_id,
+        messages={message.envelope.key: message for message in messages},
+        attempts=rows[0]["attempts"] + 1,
+        unpacked_bytes=sum(row["unpacked_bytes"] for row in rows),
+    )
+
+
+def _join_chunks(chunk_rows: Sequence[Row]) -> dict[int, bytes]:
+    """Return the body of each message by its row number."""
+    ordered = sorted(chunk_rows, key=itemgetter("no", "part"))
+    return {number: b"".join(map(_decompress_chunk, chunks)) for number, chunks in groupby(ordered, itemgetter("no"))}
 
 
 def _is_free(leased_until: datetime | None, now: datetime) -> bool:
-    return leased_until is None or not now < leased_until <= now + _LEASE_BELIEVED
+    return leased_until is None or not now < leased_until <= now + _LEASE_MAX
 
 
-def _of_one_turn(rows: Sequence[Row], day_of: Callable[[datetime], date]) -> Sequence[Row]:
+def _select_turn(rows: Sequence[Row], day_of: Callable[[datetime], date]) -> Sequence[Row]:
     """Return the first rows that can share a transaction.
 
     A message whose attempt was lost runs alone, because it may have ended the process. Handlers judge a batch by one day's rules.
     """
-    day, size, ids = day_of(as_moment(rows[0]["received_at"])), 0, set[str]()
-    for place, row in enumerate(rows):
-        size += row["unpacked_bytes"]
-        is_apart = rows[0]["attempts"] or row["attempts"] or day_of(as_moment(row["received_at"])) != day
-        if place and (is_apart or size > TURN_BYTES or row["message_id"] in ids):
-            return rows[:place]
-        ids.add(row["message_id"])
+    first_day = day_of(as_moment(rows[0]["received_at"]))
+    total_bytes = 0
+    message_ids: set[str] = set()
+    for index, row in enumerate(rows):
+        total_bytes += row["unpacked_bytes"]
+        has_lost_attempt = rows[0]["attempts"] or row["attempts"]
+        must_run_apart = has_lost_attempt or day_of(as_moment(row["received_at"])) != first_day
+        if index > 0 and (must_run_apart or total_bytes > TURN_BYTES or row["message_id"] in message_ids):
+            return rows[:index]
+        message_ids.add(row["message_id"])
     return rows
 
 
-def _leased(row: Row, body: bytes) -> Leased:
+def _read_leased(row: Row, body: bytes) -> Leased:
     envelope = Envelope.from_properties(
         message_id=row["message_id"], kind=row["kind"], sender=row["sender"], properties=row["properties"], body=body
     )
@@ -179,28 +205,29 @@ def _leased(row: Row, body: bytes) -> Leased:
 
 async def renew(tx: Transaction, turn: Turn, leased_until: datetime) -> None:
     """Keep the unfinished messages of a turn for longer."""
-    for one in turn.messages.values():
-        await tx.run("backlog.renew", no=one.no, lease=turn.lease, leased_until=as_text(leased_until))
+    for message in turn.messages.values():
+        await tx.run("backlog.renew", no=message.no, lease=turn.lease, leased_until=as_text(leased_until))
 
 
 async def give_back(tx: Transaction, turn: Turn) -> None:
     """Free the unfinished messages of a turn. Their attempt does not count."""
-    for one in turn.messages.values():
-        if await tx.run("backlog.give_back", no=one.no, lease=turn.lease):
-            await attempt_log.end(tx, one.envelope.key)
+    for message in turn.messages.values():
+        if await tx.run("backlog.give_back", no=message.no, lease=turn.lease):
+            await attempt_log.end(tx, message.envelope.key)
 
 
 async def hand_over(tx: Transaction, turn: Turn, keys: Iterable[Key], claimed: Mapping[Key, int]) -> None:
-    """Delete messages whose outcome this transaction stores, and give the inbox their time of receipt.
+    """Remove the messages whose outcomes this transaction stores, and copy their times of receipt to the inbox.
 
-    If another process has taken the lease, the rows stay, and it finds duplicates.
+    ``claimed`` has the inbox number of each message that is not a duplicate. If another process has taken over the
+    lease, the rows stay, and that process will find them to be duplicates.
     """
     for key in keys:
-        one = turn.messages[key]
+        message = turn.messages[key]
         if key in claimed:
-            await tx.run("receipts.hand_over", seq=claimed[key], no=one.no)
-            await tx.run("backlog.date_back", seq=claimed[key], received_at=as_text(one.received_at))
+            await tx.run("receipts.hand_over", seq=claimed[key], no=message.no)
+            await tx.run("backlog.date_back", seq=claimed[key], received_at=as_text(message.received_at))
         else:  # A duplicate has no outcome that would end its attempt.
             await attempt_log.end(tx, key)
-        if await tx.run("backlog.remove", no=one.no, lease=turn.lease):
-            await tx.run("backlog.remove_body", no=one.no)
+        if await tx.run("backlog.remove", no=message.no, lease=turn.lease):
+            await tx.run("backlog.remove_body", no=message.no)

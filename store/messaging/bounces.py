@@ -1,4 +1,9 @@
-"""Store which e-mail addresses accept no e-mail, and all bounces."""
+"""Store bounced emails, and which addresses are suppressed because of them.
+
+A suppressed address (also called marked or stopped) gets only urgent emails until it is restored. A wave is a period in
+which many recipients bounce with the same status. It is charged to the site (this installation), and suppresses no
+address.
+"""
 
 from __future__ import annotations
 
@@ -16,18 +21,21 @@ from store.operations.audit import Operator, record_act
 
 @dataclass(frozen=True, slots=True)
 class Bounce:
-    """One event of an address. ``at`` is the time of the bounce, or of the decision to restore the address.
-
-    ``seq`` is the message that said so, or 0 for an operator's decision.
-    """
+    """One event in the history of an address: a bounce or a restoration."""
 
     address: str
     act: Literal["permanent", "transient", "restored", "site"]
+    """The type of event. ``site`` records that a bounce was part of a wave."""
     at: datetime
+    """When the email bounced, or when the decision was made."""
     seq: int
+    """The inbox number of the message that reported it, or 0 for an operator's decision."""
     status: str | None = None
+    """The RFC 3463 status code, such as ``5.1.1``."""
     actor: str | None = None
+    """Who restored the address."""
     text: str | None = None
+    """Their reason."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -41,7 +49,7 @@ class Wave:
 
 @dataclass(frozen=True, slots=True)
 class StoppedAddress:
-    """An address that gets only urgent e-mails, with the bounce that stopped it."""
+    """An address that gets only urgent emails, with the bounce that stopped it."""
 
     no: int
     address: str
@@ -50,40 +58,40 @@ class StoppedAddress:
 
 
 async def record(tx: Transaction, bounce: Bounce) -> None:
-    """Store an event. It is kept for ever."""
+    """Store an event. It is kept forever."""
     key = normalise_address(bounce.address)
     await run_with(tx, "bounces.record", bounce, address_key=key, acted_at=bounce.at)
 
 
 async def mark(tx: Transaction, bounce: Bounce) -> bool:
-    """Stop all e-mail to an address. Return False if a later event already decided about it."""
+    """Suppress an address. Return False if a later event has already decided about it."""
     key = normalise_address(bounce.address)
     return await run_with(tx, "bounces.mark", bounce, address_key=key, bounced_at=bounce.at) > 0
 
 
 async def restore(tx: Transaction, address: str, now: datetime) -> bool:
-    """Allow e-mail to an address again. Return False if it was not stopped."""
+    """Allow email to an address again. Return False if it was not suppressed."""
     return bool(await tx.run("bounces.restore", address_key=normalise_address(address), restored_at=as_text(now)))
 
 
 async def count_transient(tx: Transaction, address: str, since: datetime) -> int:
-    """Return how many temporary bounces an address had since a moment."""
+    """Return how many temporary bounces an address had since the given time."""
     return await count_with(tx, "bounces.transients", address_key=normalise_address(address), since=since)
 
 
 async def marked_among(tx: Transaction, keys: Collection[str]) -> frozenset[str]:
-    """Return which of these addresses accept no e-mail. ``normalise_address`` must have written them."""
+    """Return which of these normalized addresses are suppressed."""
     rows = await tx.rows("bounces.marked_among", keys=json.dumps(sorted(keys)))
     return frozenset(row["address_key"] for row in rows)
 
 
 async def count_marked(tx: Transaction) -> int:
-    """Return how many addresses accept no e-mail."""
+    """Return how many addresses are suppressed."""
     return await count_with(tx, "bounces.marked_count")
 
 
 async def transient_since(tx: Transaction, address: str, since: datetime) -> list[tuple[str | None, datetime]]:
-    """Return status and time of an address's temporary bounces since a moment, or since its later restoration."""
+    """Return status and time of an address's temporary bounces since the given time, or since its later restoration."""
     rows = await tx.rows("bounces.since_restored", address_key=normalise_address(address), since=as_text(since))
     return [(row["status"], as_moment(row["acted_at"])) for row in rows]
 
@@ -95,34 +103,34 @@ async def count_recipients(tx: Transaction, wave: Wave, *, limit: int) -> int:
 
 
 async def charge_to_site(tx: Transaction, bounce: Bounce, wave: Wave, now: datetime) -> None:
-    """Store that a recorded bounce is part of a wave, and free the addresses that the wave's first bounces have stopped."""
+    """Store that a recorded bounce is part of a wave, and restore the addresses that the wave has already suppressed."""
     await record(tx, replace(bounce, act="site", at=now))
     await run_with(tx, "bounces.acquit", wave)
 
 
 async def charged_to_site(tx: Transaction, since: datetime) -> dict[str, datetime]:
-    """Return the statuses that were charged to the site since a moment, each with the time of its newest such bounce."""
+    """Return the statuses that were charged to the site since the given time, each with the time of its newest such bounce."""
     rows = await tx.rows("bounces.of_site", since=as_text(since))
     return {row["status"]: as_moment(row["bounced_at"]) for row in rows}
 
 
 async def stopped(tx: Transaction) -> list[StoppedAddress]:
-    """Return all stopped addresses, the newest first."""
+    """Return all suppressed addresses, the newest first."""
     return [read(StoppedAddress, row) for row in await tx.rows("bounces.stopped")]
 
 
 async def stopped_with_accounts(tx: Transaction) -> list[tuple[str | None, str]]:
-    """Return for each stopped address the open account that has it, and the time of its bounce. The newest comes first."""
+    """Return, for each suppressed address, the ID of its open account (or None) and the time of its bounce, newest first."""
     return [(row["account_id"], row["bounced_at"]) for row in await tx.rows("bounces.stopped_with_accounts")]
 
 
 async def get(tx: Transaction, no: int) -> Row | None:
-    """Return an address that is or was stopped."""
+    """Return the ``address`` and ``state`` of the current or former suppression with this row number, or None."""
     return await tx.row("bounces.get", no=no)
 
 
 async def restore_for_operator(tx: Transaction, no: int, *, operator: Operator, why: str, now: datetime) -> bool:
-    """Allow e-mail to an address again, and store who decided it. Return False if it was not stopped."""
+    """Allow email to an address again, and store who decided it. Return False if it was not suppressed."""
     row = await get(tx, no)
     if row is None or not await restore(tx, row["address"], now):
         return False

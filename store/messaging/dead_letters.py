@@ -1,4 +1,8 @@
-"""Store messages that failed for good, with the reason. An operator replays or discards them."""
+"""Store dead letters: messages that have failed permanently, with the reason. An operator replays or discards them.
+
+Each dead letter has its own row number (the column ``no``), and the inbox number of its message (``seq``). Its cause is
+a short hash that is the same for all messages that failed for the same reason.
+"""
 
 from __future__ import annotations
 
@@ -18,16 +22,21 @@ from store.messaging.deferred import put as put_deferred
 from store.operations.audit import Operator, record_act
 
 Origin = Literal["process", "broker", "unrouted"]
+"""Who gave up on the message: one of our processes, the broker, or an exchange that had no queue for it."""
 
 
 @dataclass(frozen=True, slots=True)
 class Reason:
-    """Why a message failed: a fixed code, the field at fault, and a sentence without values."""
+    """Why a message failed."""
 
     code: str
+    """A stable error code."""
     text: str
+    """An explanation that contains no values from the message."""
     field: str | None = None
+    """The invalid field, if there is one."""
     faults: tuple[FieldFault, ...] = ()
+    """All validation errors."""
     is_senders_mistake: bool = False
     """Whether the message itself is wrong. Then its sender can correct it, but an operator cannot."""
     place: str = ""
@@ -55,9 +64,10 @@ async def put(
     now: datetime,
     state: Literal["open", "refused"] = "open",
 ) -> None:
-    """Store the message with its reason. The caller has sealed its body (``handlers.secrets.stored_bodies``).
+    """Store a failed message with its reason. The caller has already encrypted its body.
 
-    A message in the state ``open`` waits for an operator. One in the state ``refused`` is kept for a while, to help its sender.
+    A message in the state ``open`` waits for an operator. One in the state ``refused`` is kept for a while, to help its
+    sender.
     """
     values = values_of(
         "dead_letters.put",
@@ -66,7 +76,7 @@ async def put(
         seq=seq,
         properties=envelope.properties_json(),
         origin=origin,
-        faults=json.dumps([[f.field, f.code, f.text] for f in reason.faults]),
+        faults=json.dumps([[error.field, error.code, error.text] for error in reason.faults]),
         attempts=attempts,
         died_at=now,
         state=state,
@@ -76,7 +86,7 @@ async def put(
 
 
 async def listed(tx: Transaction, which: Filter, *, most: int = 200, after: int = 0) -> Sequence[Row]:
-    """Return dead letters without their bodies, oldest first."""
+    """Return the dead letters that match a filter and follow the row number ``after``, oldest first, without their bodies."""
     return await tx.rows("dead_letters.listed", **values_of("dead_letters.listed", which, most=most, after=after))
 
 
@@ -111,10 +121,11 @@ async def replay(
     gives_up_at: datetime,
     due_at: datetime | None = None,
 ) -> bool:
-    """Let the workers handle an open dead letter again. Return False if it is not open any more.
+    """Queue an open dead letter to be handled again. Return False if it is no longer open.
 
-    It is due at ``due_at``, or now. With ``due_at``, the caller can spread many replays over time. One transaction turns the dead
-    letter into a deferred message, so it is neither lost nor doubled.
+    It becomes a deferred message in the same transaction, so it is neither lost nor duplicated. That message is due
+    now, or at ``due_at``, which lets the caller spread many replays over time. It may wait for a prerequisite until
+    ``gives_up_at``.
     """
     row = await get(tx, no)
     if row is None or not await _resolve(tx, no, "replayed", operator=operator, why=why, now=now):
@@ -136,17 +147,18 @@ async def replay(
 
 
 async def discard(tx: Transaction, no: int, *, operator: Operator, why: str, now: datetime) -> bool:
-    """Close an open dead letter with the operator's reason. Return False if it is not open any more."""
+    """Close an open dead letter with the operator's reason. Return False if it is not open anymore."""
     row = await get(tx, no)
     if row is None or not await _resolve(tx, no, "discarded", operator=operator, why=why, now=now):
         return False
-    known = await inbox.find_known(tx, row["sender"], row["message_id"])
+    inbox_entry = await inbox.find_known(tx, row["sender"], row["message_id"])
     # A duplicate gets the same answer.
-    await inbox.settle(tx, row["seq"], "discarded", known.answer if known else None, now)
+    await inbox.settle(tx, row["seq"], "discarded", inbox_entry.answer if inbox_entry else None, now)
     return True
 
 
 async def _resolve(tx: Transaction, no: int, state: str, *, operator: Operator, why: str, now: datetime) -> bool:
+    """Close an open dead letter, and record the operator's action. Return False if it was not open."""
     resolved = await run_with(
         tx, "dead_letters.resolve", no=no, state=state, resolved_at=now, resolved_by=operator.name, resolved_why=why
     )
@@ -156,7 +168,7 @@ async def _resolve(tx: Transaction, no: int, state: str, *, operator: Operator, 
 
 
 async def unauthorised(tx: Transaction, *, since: datetime, least: int) -> dict[str, int]:
-    """Return how many messages each sender sent without permission since a moment (rule 61).
+    """Return how many messages each sender sent without permission since the given time (rule 61).
 
     Senders with fewer than ``least`` such messages are left out.
     """

@@ -1,4 +1,8 @@
-"""Store messages that wait for their next attempt or for a prerequisite. They never wait in the broker."""
+"""Store deferred messages: those that wait for a retry or for a prerequisite. They never wait in the broker.
+
+A prerequisite is something that another message must create first, such as an account. ``seq`` is a message's inbox
+number.
+"""
 
 from __future__ import annotations
 
@@ -20,24 +24,27 @@ CHECK_AGAIN = timedelta(minutes=5)
 
 @dataclass(frozen=True, slots=True)
 class Deferred:
-    """One waiting message that this process has leased.
-
-    ``attempts`` includes the attempt that begins now. ``lost_attempts`` counts attempts whose process ended before their outcome.
-    ``handed_in_at`` is the time when the message was first received. ``is_ordered`` means that earlier messages with the same
-    prerequisite run first.
-    """
+    """One deferred message that this process has leased."""
 
     seq: int
     envelope: Envelope
     code: str
+    """The error code that says why it was deferred."""
     text: str
+    """The same reason in words."""
     attempts: int
+    """The number of attempts, including the one that begins now."""
     lost_attempts: int
+    """The number of attempts whose process ended before it stored an outcome."""
     handed_in_at: datetime
+    """When the message was first received."""
     deferred_at: datetime
     gives_up_at: datetime
+    """When it becomes a dead letter."""
     waits_for: str | None = None
+    """The name of its prerequisite, if any."""
     is_ordered: bool = False
+    """Whether earlier messages with the same prerequisite must run first."""
 
 
 def cause_of(kind: str, code: str, field: str | None, place: str) -> str:
@@ -45,8 +52,8 @@ def cause_of(kind: str, code: str, field: str | None, place: str) -> str:
 
     A line number changes with each release, so only the file and the function count.
     """
-    where = re.sub(r":\d+ ", " ", place)
-    return hashlib.blake2b("\0".join((kind, code, field or "", where)).encode(), digest_size=4).hexdigest()
+    file_and_function = re.sub(r":\d+ ", " ", place)
+    return hashlib.blake2b("\0".join((kind, code, field or "", file_and_function)).encode(), digest_size=4).hexdigest()
 
 
 async def put(
@@ -90,6 +97,7 @@ async def put(
 
 async def lease(tx: Transaction, *, now: datetime, leased_until: datetime, most: int) -> list[Deferred]:
     """Reserve the messages that are due for this process. If it dies, they are free again at ``leased_until``."""
+    # First postpone the ordered messages that are due, but still wait behind an earlier one.
     await tx.run("deferred.postpone", now=as_text(now), later=as_text(now + CHECK_AGAIN))
     rows = await tx.rows("deferred.lease", now=as_text(now), leased_until=as_text(leased_until), most=most)
     for row in rows:
@@ -121,14 +129,14 @@ async def remove(tx: Transaction, waiting: Deferred) -> bool:
 
 
 async def reason_to_wait(tx: Transaction, seq: int) -> Row | None:
-    """Return why a message waits, and until when."""
+    """Return a row with a deferred message's ``code``, ``text``, ``attempts`` and times, or None if it is not deferred."""
     return await tx.row("deferred.of_message", seq=seq)
 
 
 async def first_waiting(tx: Transaction, prerequisites: Collection[str], *, lock: bool = False) -> dict[str, int]:
-    """Return the first message that waits for each prerequisite, if its messages must keep their order.
+    """Return the inbox number of the first ordered message that waits for each of these prerequisites.
 
-    A transaction that may put a message behind it needs ``lock``.
+    A transaction that may put another message behind it must pass ``lock``.
     """
     if not prerequisites:
         return {}

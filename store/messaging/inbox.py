@@ -1,4 +1,9 @@
-"""Store every received message once, and its outcome."""
+"""Store the inbox: one row forevery received message, with its outcome. It makes processing idempotent.
+
+A message is identified by its ``Key``: sender and message ID. To claim a message is to insert its row, which gives it a
+sequence number (``seq``). To settle it is to store its outcome. The answer is the reply to the sender, as JSON. A
+duplicate gets the same reply.
+"""
 
 from __future__ import annotations
 
@@ -28,6 +33,7 @@ class KnownMessage:
 
     seq: int
     digest: str
+    """A hash of its content, which shows whether a message with the same key is really a duplicate."""
     state: State
     answer: str | None
 
@@ -41,7 +47,10 @@ class Claimed(dict[Key, int]):
 
 async def claim_all(tx: Transaction, envelopes: Sequence[Envelope], now: datetime) -> Claimed:
     """Store all messages that are new, numbered in the given order. Messages that are not in the result are duplicates."""
-    messages = [[e.sender, e.message_id, e.kind, e.digest(), e.size] for e in envelopes]
+    messages = [
+        [envelope.sender, envelope.message_id, envelope.kind, envelope.digest(), envelope.size]
+        for envelope in envelopes
+    ]
     rows = await tx.rows("inbox.claim", messages=json.dumps(messages), received_at=as_text(now))
     claimed = Claimed({(row["sender"], row["message_id"]): row["seq"] for row in rows})
     claimed.anyone_waits = bool(rows and rows[0]["anyone_waits"])
@@ -55,8 +64,8 @@ async def find_known(tx: Transaction, sender: str, message_id: str) -> KnownMess
 
 
 async def unknown(tx: Transaction, envelopes: Sequence[Envelope]) -> list[Envelope]:
-    """Return the messages that were never received."""
-    return [one for one in envelopes if await find_known(tx, *one.key) is None]
+    """Return those of the messages that are not in the inbox."""
+    return [envelope for envelope in envelopes if await find_known(tx, *envelope.key) is None]
 
 
 async def settle_all(tx: Transaction, outcomes: Sequence[InboxOutcome], now: datetime) -> None:

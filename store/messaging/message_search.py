@@ -2,6 +2,8 @@
 
 The index holds the messages of each group (kind, state and sender) in the order of their time. A search steps from group to
 group and merges their newest messages. So its work grows with the number of groups, and not with the number of messages.
+
+The inbox has the processed messages, each with a sequence number (``seq``). The backlog has those that are not processed yet.
 """
 
 from __future__ import annotations
@@ -29,7 +31,10 @@ GROUPS_MAX: Final = 20_000
 """Enough for some thousand senders, and searched in well under a second."""
 
 _END_OF_TIME = "9999-12-31T23:59:59.999999Z"
+_AFTER_ALL_ROWS = 1 << 62
+
 _Group = tuple[str, str, str]
+"""A kind, a state and a sender."""
 
 
 class WrongFilter(PmpError):
@@ -74,7 +79,7 @@ class Found:
     is_cut_short: bool
     """Whether some groups were not searched. Then messages may be missing, also from an empty page."""
     in_backlog: int = 0
-    """How many more messages match that wait in the backlog. The state ``received`` lists them."""
+    """How manymore messages match that wait in the backlog. The state ``received`` lists them."""
 
 
 async def find(tx: Transaction, search: Search, *, before: int | None = None, limit: int) -> Found:
@@ -83,62 +88,76 @@ async def find(tx: Transaction, search: Search, *, before: int | None = None, li
     Raises:
         WrongFilter: there is no message with the number ``before``.
     """
+    # Each query asks for one more row than the limit, to learn whether there is a next page.
     if search.state == RECEIVED:
-        rows = await _in_backlog(tx, search, before=before, limit=limit + 1)
+        rows = await _search_backlog(tx, search, before=before, limit=limit + 1)
         messages = [read(ListedMessage, row, seq=None, state=RECEIVED) for row in rows[:limit]]
-        return Found(messages, rows[limit - 1]["no"] if len(rows) > limit else None, is_cut_short=False)
-    found = await _in_inbox(tx, search, before=before, limit=limit)
-    rows = await _in_backlog(tx, search, before=None, limit=1) if search.state in ("", "waiting") else ()
-    return replace(found, in_backlog=rows[0]["number"]) if rows else found
+        next_before = rows[limit - 1]["no"] if len(rows) > limit else None
+        return Found(messages, next_before, is_cut_short=False)
+    page = await _search_inbox(tx, search, before=before, limit=limit)
+    if search.state in ("", "waiting"):
+        backlog_rows = await _search_backlog(tx, search, before=None, limit=1)
+        if backlog_rows:
+            return replace(page, in_backlog=backlog_rows[0]["number"])
+    return page
 
 
-async def _in_backlog(tx: Transaction, search: Search, *, before: int | None, limit: int) -> Sequence[Row]:
-    is_unknown = search.kind == UNKNOWN_KIND
+async def _search_backlog(tx: Transaction, search: Search, *, before: int | None, limit: int) -> Sequence[Row]:
+    """Return the newest matches in the backlog. The column ``number`` of each row is the count of all matches."""
+    if search.kind == UNKNOWN_KIND:
+        kind = ""
+        excluded_kinds = list(kinds())
+    else:
+        kind = search.kind
+        excluded_kinds = []
     return await tx.rows(
         "message_search.backlog",
-        kind="" if is_unknown else search.kind,
-        other_than=json.dumps(list(kinds()) if is_unknown else []),
+        kind=kind,
+        other_than=json.dumps(excluded_kinds),
         sender=search.sender,
         since=as_text(search.since) if search.since else "",
         until=as_text(search.until) if search.until else _END_OF_TIME,
-        before=before or 1 << 62,
+        before=before or _AFTER_ALL_ROWS,
         most=limit,
     )
 
 
-async def _in_inbox(tx: Transaction, search: Search, *, before: int | None, limit: int) -> Found:
-    if search == Search():
-        rows = await message_history.newest(tx, before=before or 1 << 62, most=limit + 1)
-        return _page(rows, limit, is_cut_short=False)
+async def _search_inbox(tx: Transaction, search: Search, *, before: int | None, limit: int) -> Found:
+    if search == Search():  # no filter
+        rows = await message_history.newest(tx, before=before or _AFTER_ALL_ROWS, most=limit + 1)
+        return _build_page(rows, limit, is_cut_short=False)
+    # The page ends before this time of receipt and sequence number.
     end = (as_text(search.until) if search.until else _END_OF_TIME, 0)
     if before is not None:
-        last = await message_history.get(tx, before)
-        if last is None:
+        last_shown = await message_history.get(tx, before)
+        if last_shown is None:
             raise WrongFilter("before", "There is no message with this number. Start again from the first page.")
-        end = min(end, (last["received_at"], before))
+        end = min(end, (last_shown["received_at"], before))
 
-    async def newest(groups: Sequence[_Group], *, each: int) -> Sequence[Row]:
+    before_at, before_seq = end
+
+    async def load_newest(groups: Sequence[_Group], *, per_group: int) -> Sequence[Row]:
         return await tx.rows(
             "message_search.newest",
             groups=json.dumps(groups),
             since=as_text(search.since) if search.since else "",
-            before_at=end[0],
-            before_seq=end[1],
-            each=each,
+            before_at=before_at,
+            before_seq=before_seq,
+            each=per_group,
             most=limit + 1,
         )
 
-    groups, is_cut_short = await _groups(tx, search)
+    groups, is_cut_short = await _list_groups(tx, search)
     # A group can reach the page only if its newest message does.
-    leading = [(row["kind"], row["state"], row["sender"]) for row in await newest(groups, each=1)]
-    return _page(await newest(leading, each=limit + 1), limit, is_cut_short=is_cut_short)
+    leading_groups = [(row["kind"], row["state"], row["sender"]) for row in await load_newest(groups, per_group=1)]
+    return _build_page(await load_newest(leading_groups, per_group=limit + 1), limit, is_cut_short=is_cut_short)
 
 
 async def is_sender(tx: Transaction, name: str) -> bool:
     """Return whether the inbox or the backlog has a message from this sender."""
     if await senders(tx, first=name, limit=1) == [name]:
         return True
-    return bool(await _in_backlog(tx, Search(sender=name), before=None, limit=1))
+    return bool(await _search_backlog(tx, Search(sender=name), before=None, limit=1))
 
 
 async def senders(tx: Transaction, *, first: str = "", limit: int) -> list[str]:
@@ -146,27 +165,30 @@ async def senders(tx: Transaction, *, first: str = "", limit: int) -> list[str]:
     return [row["sender"] for row in await tx.rows("message_search.senders", first=first, most=limit)]
 
 
-async def _groups(tx: Transaction, search: Search) -> tuple[list[_Group], bool]:
+async def _list_groups(tx: Transaction, search: Search) -> tuple[list[_Group], bool]:
     """Return the groups to search, and whether there are more."""
-    names, has_more_kinds = await _kinds(tx, search.kind)
-    pairs = [(kind, state) for kind in names for state in ([search.state] if search.state else get_args(State))]
+    names, has_more_kinds = await _list_kinds(tx, search.kind)
+    states = [search.state] if search.state else get_args(State)
+    pairs = [(kind, state) for kind in names for state in states]
     if search.sender:
         return [(kind, state, search.sender) for kind, state in pairs], has_more_kinds
     rows = await tx.rows("message_search.groups", pairs=json.dumps(pairs), most=GROUPS_MAX + 1)
     return [(row["kind"], row["state"], row["sender"]) for row in rows], has_more_kinds or len(rows) > GROUPS_MAX
 
 
-async def _kinds(tx: Transaction, kind: str) -> tuple[list[str], bool]:
-    """Return the kinds to search, and whether there are more. Made-up kinds never push out ours."""
+async def _list_kinds(tx: Transaction, kind: str) -> tuple[list[str], bool]:
+    """Return the kinds to search, and whether there are more. Kinds that senders made up never displace our own."""
     if kind not in ("", UNKNOWN_KIND):
         return [kind], False
     stored = {row["kind"] for row in await tx.rows("message_search.kinds", most=KINDS_MAX + 1)}
     has_more = len(stored) > KINDS_MAX
     if kind == UNKNOWN_KIND:
         return sorted(stored - kinds().keys()), has_more
-    return sorted(stored | kinds().keys() if has_more else stored), has_more
+    if has_more:
+        stored |= kinds().keys()
+    return sorted(stored), has_more
 
 
-def _page(rows: Sequence[Row], limit: int, *, is_cut_short: bool) -> Found:
+def _build_page(rows: Sequence[Row], limit: int, *, is_cut_short: bool) -> Found:
     messages = [read(ListedMessage, row) for row in rows[:limit]]
     return Found(messages, messages[-1].seq if len(rows) > limit else None, is_cut_short)

@@ -1,15 +1,18 @@
-"""Store outgoing messages: e-mails, events and answers. They are stored with their cause in one transaction and sent later.
+"""Store outgoing messages: emails, events and answers. They are stored with their cause in one transaction and sent later.
 
 States of an outgoing message:
 
 * ``due``: A relay can take it with ``lease``.
 * ``claimed``: A relay works on it. If its lease ends, the message is due again.
-* ``handed_over``: The mail server may already have the e-mail. If the lease ends, the state is unknown.
+* ``handed_over``: The mail server may already have the email. If the lease ends, the state is unknown.
 * ``sent``: The server accepted it.
-* ``refused``: The server refused the address for good, or the address is impossible.
-* ``unknown``: Nobody knows whether the e-mail was sent. ``judge`` sends it once more or holds it.
+* ``refused``: The server refused the address permanently, or the address is impossible.
+* ``unknown``: Nobody knows whether the email was sent. A relay sends it once more or holds it.
 * ``held``: An operator must decide about it.
 * ``discarded``: It is never sent. An operator decided so, or it is no longer true.
+
+A relay is the process that sends these messages. An answer is a reply to a sender. A message's ``facts`` are its payload: for
+an email, the template variables. The column ``no`` is the row number in the outbox.
 """
 
 from __future__ import annotations
@@ -30,42 +33,55 @@ from store.operations.audit import Operator, record_act
 Channel = Literal["mail", "event", "answer"]
 State = Literal["due", "sent", "refused", "unknown", "held", "discarded"]
 RELEASABLE = frozenset({"held", "unknown", "refused"})
+"""The states from which an operator can send a message again."""
 DISCARDABLE = RELEASABLE | {"due"}
 FOR_THE_SITE = " (the same for other recipients)"
-"""Ends the stored reply if the mail server refuses the whole site."""
+"""The suffix of the stored SMTP reply if the mail server refuses all our emails, whatever the recipient."""
+_AFTER_ALL_ROWS = 1 << 62
 
 
 @dataclass(frozen=True, slots=True)
 class OutgoingMessage:
-    """An e-mail, event or answer before it is stored.
-
-    ``key`` names the notice and its occasion. A message with the same key is stored only once, ever. Without a key, it is stored
-    each time. ``seq`` is the number of the received message that caused it. ``due_at`` is when it is sent, if not at once.
-    """
+    """An email, event or reply before it is stored."""
 
     channel: Channel
     name: str
+    """The type of the notification, event or reply."""
     destination: str
+    """An email address, routing key or reply queue."""
     facts: Mapping[str, JsonValue]
     key: str | None = None
+    """The deduplication key. A message with the same key is stored only once, ever. Without a key, it is always stored."""
     seq: int | None = None
+    """The inbox number of the received message that caused this one."""
     correlation_id: str | None = None
     facts_json: str = ""
     """The facts as JSON, if the caller has them already."""
     due_at: datetime | None = None
+    """When it is to be sent, if not at once."""
 
     def as_row(self, now: str) -> tuple[Value, ...]:
         """Return the values in the order of the parameters of ``outbox.stage``."""
         facts = self.facts_json or to_json(self.facts).decode()
         due_at = now if self.due_at is None else max(now, as_text(self.due_at))
         return (
-            self.channel, self.name, self.destination, self.key, facts, self.seq, self.correlation_id, "due", 0, now, due_at,
-        )  # fmt: skip
+            self.channel,
+            self.name,
+            self.destination,
+            self.key,
+            facts,
+            self.seq,
+            self.correlation_id,
+            "due",  # state
+            0,  # attempts
+            now,
+            due_at,
+        )
 
 
 @dataclass(frozen=True, slots=True)
 class LeasedMessage:
-    """An outgoing message that this relay may send until its lease ends."""
+    """An outgoing message that this relay may send until its lease ends. See ``OutgoingMessage`` for the shared fields."""
 
     no: int
     channel: Channel
@@ -99,7 +115,9 @@ class SendingOutcome:
     state: State
     attempts: int
     due_at: datetime
+    """The time of the next attempt, if the state is ``due``."""
     reply: str
+    """What the server replied, or why the message was not sent."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -120,12 +138,12 @@ class SeriesEntry:
 
 async def stage_all(tx: Transaction, staged: Sequence[OutgoingMessage], now: datetime) -> int:
     """Store outgoing messages. Return how many were new."""
-    at = as_text(now)
-    return await tx.insert_all("outbox.stage", [one.as_row(at) for one in staged])
+    now_text = as_text(now)
+    return await tx.insert_all("outbox.stage", [message.as_row(now_text) for message in staged])
 
 
 async def hold_mails(tx: Transaction) -> int:
-    """Hold every e-mail that was not sent, as far as this restored database knows. Return how many."""
+    """After a restore, hold every email that this database shows as unsent, because it may have been sent. Return how many."""
     return await tx.run("outbox.hold_mails")
 
 
@@ -139,7 +157,7 @@ async def lease(
     most: int,
     resting: Collection[str] = (),
 ) -> list[LeasedMessage]:
-    """Reserve the messages of a channel that are due for this relay, oldest first. Destinations in ``resting`` are left out."""
+    """Lease the due messages of a channel to this relay, oldest first. The destinations in ``resting`` are skipped."""
     rows = await tx.rows(
         "outbox.lease",
         channel=channel,
@@ -149,13 +167,13 @@ async def lease(
         most=most,
         resting=json.dumps(list(resting)),
     )
-    return _leased(rows)
+    return _read_leased(rows)
 
 
 async def lease_named(
     tx: Transaction, names: Collection[str], *, now: datetime, leased_until: datetime, leased_by: str, most: int
 ) -> list[LeasedMessage]:
-    """Reserve the due e-mails that have one of these names, oldest first."""
+    """Reserve the due emails that have one of these names, oldest first."""
     if not names:
         return []
     rows = await tx.rows(
@@ -166,26 +184,28 @@ async def lease_named(
         leased_by=leased_by,
         most=most,
     )
-    return _leased(rows)
+    return _read_leased(rows)
 
 
 async def is_any_due(tx: Transaction, names: Collection[str], now: datetime) -> bool:
-    """Return whether an e-mail with one of these names is due."""
+    """Return whether an email with one of these names is due."""
     return await tx.row("outbox.due_named", names=json.dumps(sorted(names)), now=as_text(now)) is not None
 
 
-def _leased(rows: Sequence[Row]) -> list[LeasedMessage]:
-    return [
-        read(
+def _read_leased(rows: Sequence[Row]) -> list[LeasedMessage]:
+    messages = []
+    for row in sorted(rows, key=lambda row: int(row["no"])):
+        last_reply = row["reply"] or ""
+        message = read(
             LeasedMessage,
             row,
             facts_json=row["facts"],
             sender=row["sender"] or "",
-            is_released=row["reply"] == "released by an operator",
-            reply=row["reply"] or "",
+            is_released=last_reply == "released by an operator",
+            reply=last_reply,
         )
-        for row in sorted(rows, key=lambda row: int(row["no"]))
-    ]
+        messages.append(message)
+    return messages
 
 
 async def load_series(tx: Transaction, keys: Sequence[str]) -> list[SeriesEntry]:
@@ -201,31 +221,31 @@ async def replace_facts(tx: Transaction, leased: LeasedMessage, leased_by: str) 
 
 
 async def expire_leases(tx: Transaction, now: datetime) -> int:
-    """Free the messages of relays that died. E-mails that they had handed over become ``unknown``."""
+    """Free the messages of relays that died. Emails that they had handed over become ``unknown``."""
     return await tx.run("outbox.expire_leases", now=as_text(now))
 
 
 async def renew_all(tx: Transaction, numbers: Sequence[int], leased_by: str, leased_until: datetime) -> None:
-    """Extend the leases of e-mails that this relay still works on."""
+    """Extend the leases of emails that this relay still works on."""
     if numbers:
-        at = as_text(leased_until)
-        await tx.run("outbox.renew", numbers=json.dumps(numbers), leased_by=leased_by, leased_until=at)
+        until_text = as_text(leased_until)
+        await tx.run("outbox.renew", numbers=json.dumps(numbers), leased_by=leased_by, leased_until=until_text)
 
 
 async def hand_over_all(tx: Transaction, numbers: Sequence[int], leased_by: str, leased_until: datetime) -> set[int]:
-    """Mark e-mails as handed over and extend their leases. Return those that this relay still had.
+    """Mark emails as handed over and extend their leases. Return those that this relay still had.
 
-    Call this before the end of the e-mail is sent, because after it the server may have the e-mail.
+    Call this before the end of the email is sent, because after it the server may have the email.
     """
     if not numbers:
         return set()
-    at = as_text(leased_until)
-    rows = await tx.rows("outbox.hand_over", numbers=json.dumps(numbers), leased_by=leased_by, leased_until=at)
+    until_text = as_text(leased_until)
+    rows = await tx.rows("outbox.hand_over", numbers=json.dumps(numbers), leased_by=leased_by, leased_until=until_text)
     return {row["no"] for row in rows}
 
 
 async def release_all(tx: Transaction, numbers: Sequence[int], leased_by: str) -> None:
-    """Make e-mails due again that were certainly not sent."""
+    """Make emails due again that were certainly not sent."""
     if numbers:
         await tx.run("outbox.release", numbers=json.dumps(numbers), leased_by=leased_by)
 
@@ -234,52 +254,66 @@ async def settle_all(tx: Transaction, settled: Sequence[SendingOutcome], leased_
     """Store the results of sending."""
     if not settled:
         return
-    at = as_text(now)
-    ended = [
+    now_text = as_text(now)
+    rows = [
         [
             result.no,
             result.state,
             result.attempts,
             as_text(result.due_at),
             result.reply,
-            None if result.state == "due" else at,
+            None if result.state == "due" else now_text,  # settled_at
         ]
         for result in settled
     ]
-    await tx.run("outbox.settle", ended=json.dumps(ended), leased_by=leased_by)
+    await tx.run("outbox.settle", ended=json.dumps(rows), leased_by=leased_by)
 
 
 async def acquit_all(tx: Transaction, outcomes: Sequence[SendingOutcome]) -> None:
-    """Take back the last attempt of e-mails, and make them due again. The mail server's refusal was not about them."""
-    for one in outcomes:
-        await tx.run("outbox.acquit", no=one.no, attempts=one.attempts, due_at=as_text(one.due_at), reply=one.reply)
+    """Take back the last attempt of emails, and make them due again. The mail server's refusal was not about them."""
+    for outcome in outcomes:
+        await tx.run(
+            "outbox.acquit",
+            no=outcome.no,
+            attempts=outcome.attempts,
+            due_at=as_text(outcome.due_at),
+            reply=outcome.reply,
+        )
 
 
 async def awaiting_attempt(tx: Transaction, now: datetime) -> list[int]:
-    """Return the numbers of the e-mails that wait for their next attempt."""
+    """Return the numbers of the emails that wait for their next attempt."""
     return [row["no"] for row in await tx.rows("outbox.awaiting_attempt", now=as_text(now))]
 
 
 async def hurry_these(tx: Transaction, numbers: Sequence[int], *, operator: Operator, why: str, now: datetime) -> int:
-    """Make these e-mails due now, if they still wait for their next attempt. Return how many."""
-    number = sum([await tx.run("outbox.hurry_one", no=no, now=as_text(now)) for no in numbers])
-    if number:
-        await record_act(tx, "outbox hurried", f"e-mails: {number}", operator=operator, why=why, now=now)
-    return number
+    """Make these emails due now, if they still wait for their next attempt. Return how many."""
+    count = 0
+    for row_number in numbers:
+        count += await tx.run("outbox.hurry_one", no=row_number, now=as_text(now))
+    if count:
+        await record_act(tx, "outbox hurried", f"e-mails: {count}", operator=operator, why=why, now=now)
+    return count
 
 
 async def unknown(tx: Transaction, *, most: int) -> Sequence[Row]:
-    """Return e-mails of which nobody knows whether they were sent."""
+    """Return the emails in the state ``unknown``. The column ``unknowns`` counts how often that has happened to each."""
     return await tx.rows("outbox.unknown", most=most)
 
 
 async def judge(tx: Transaction, no: int, state: Literal["due", "held"], now: datetime) -> None:
-    """Send an e-mail once more, or hold it for an operator. Its state was unknown."""
+    """Decide about an email in the state ``unknown``: send it once more, or hold it for an operator."""
     await tx.run("outbox.judge", no=no, state=state, due_at=as_text(now))
 
 
 async def listed(
-    tx: Transaction, *, channel: str = "", name: str = "", state: str = "", before: int = 1 << 62, most: int = 100
+    tx: Transaction,
+    *,
+    channel: str = "",
+    name: str = "",
+    state: str = "",
+    before: int = _AFTER_ALL_ROWS,
+    most: int = 100,
 ) -> Sequence[Row]:
     """Return outgoing messages without their facts, newest first."""
     return await tx.rows("outbox.listed", channel=channel, name=name, state=state, before=before, most=most)
@@ -294,17 +328,17 @@ async def matching(
     tx: Transaction, states: Collection[str], *, channel: str = "", name: str = "", page: int = 500
 ) -> list[int]:
     """Return the numbers of all outgoing messages in these states, oldest first."""
-    found: list[int] = []
+    numbers: list[int] = []
     for state in states:
-        before = 1 << 62
+        before = _AFTER_ALL_ROWS
         while rows := await listed(tx, channel=channel, name=name, state=state, before=before, most=page):
             before = rows[-1]["no"]
-            found += [row["no"] for row in rows]
-    return sorted(found)
+            numbers += [row["no"] for row in rows]
+    return sorted(numbers)
 
 
 async def release(tx: Transaction, no: int, *, operator: Operator, why: str, now: datetime) -> bool:
-    """Send the message again with the same Message-ID. Return False if it is not held, unknown or refused any more.
+    """Send the message again with the same Message-ID. Return False if it is not held, unknown or refused anymore.
 
     Its attempts are counted from 0 again, because an operator has checked what happened.
     """
@@ -333,7 +367,7 @@ async def undecided(tx: Transaction, *, name: str, state: str, most: int) -> Seq
 
 
 async def count_undecided(tx: Transaction) -> Sequence[Row]:
-    """Return how many messages of each name and state an operator must decide about."""
+    """Return a row with ``name``, ``state`` and ``number`` for each group of messages that await an operator's decision."""
     return await tx.rows("outbox.count_undecided")
 
 

@@ -1,4 +1,7 @@
-"""Keep the order in which reports were received. Their numbers in the inbox only give the order of processing (rule 49)."""
+"""Record the order in which submissions were received (rule 49).
+
+Inbox numbers (``seq``) give only the order of processing, which differs when a submission waits in the backlog.
+"""
 
 from __future__ import annotations
 
@@ -15,21 +18,25 @@ class Receipt:
     """How a message reached us."""
 
     place: tuple[int, int]
-    """The order in which workers took messages from the broker. No clock has a part in it."""
+    """A sort key for the order in which workers took messages from the broker. It does not depend on any clock.
+
+    For a message that waited in the backlog, it is the last inbox number at its receipt and its backlog row number. For
+    any other message, it is its own inbox number and 0.
+    """
     taken_at: datetime
     """Our clock when the message got its place."""
     arrived_at: datetime
     """When it reached the broker, as far as we know."""
     made_at: datetime | None = None
-    """The time that it names, if that was later than our clock."""
+    """The creation time in the submission's header, if that was later than our clock."""
 
 
 async def among(tx: Transaction, seqs: Collection[int]) -> dict[int, Receipt]:
     """Return the receipts of those messages that the inbox still has."""
-    return {row["seq"]: _receipt(row) for row in await tx.rows("receipts.among", seqs=json.dumps(sorted(seqs)))}
+    return {row["seq"]: _read_receipt(row) for row in await tx.rows("receipts.among", seqs=json.dumps(sorted(seqs)))}
 
 
-def _receipt(row: Row) -> Receipt:
+def _read_receipt(row: Row) -> Receipt:
     return Receipt(
         place=(row["seq"], 0) if row["after_seq"] is None else (row["after_seq"], row["line_no"]),
         taken_at=as_moment(row["taken_at"]),
@@ -39,6 +46,9 @@ def _receipt(row: Row) -> Receipt:
 
 
 async def keep_header(tx: Transaction, seq: int, made_at: datetime | None, *, received_at: datetime) -> None:
-    """Store the time that a message names, if its records get an earlier one. It may be our own clock that is wrong."""
+    """Store the creation time in a submission's header if it is later than the time of receipt.
+
+    Its records then get the earlier time, but it may be our own clock that is wrong.
+    """
     if made_at is not None and made_at > received_at:
         await tx.run("receipts.keep_header", seq=seq, made_at=as_text(made_at))

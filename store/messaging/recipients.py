@@ -1,7 +1,10 @@
-"""Decide which e-mails may be sent now.
+"""Decide which emails in the outbox may be sent now.
 
-An address that is marked gets no e-mail. No recipient gets more e-mails in an hour than the limit. E-mails over the limit are
-sent later, in their order. Urgent notices are always sent, and before all others.
+An address that is suppressed because of bounces gets no email. No recipient gets more emails of one type in an hour
+than the limit. Emails over the limit are sent later, in order. Urgent notifications are always sent, and before all
+others.
+
+An email's ``name`` is its type of notification, and ``no`` is its row number in the outbox.
 """
 
 from __future__ import annotations
@@ -20,12 +23,12 @@ from store.messaging.outbox import LeasedMessage, SendingOutcome
 
 _HOUR = timedelta(hours=1)
 _LEASES_MAX = 10
-"""If no e-mail of a lease may be sent, we lease more at once. So many e-mails to one recipient do not delay the others."""
+"""If a whole batch is withheld, another is leased at once, so that a flood to one recipient does not delay the others."""
 
 
 @dataclass(frozen=True, slots=True)
 class RecipientRules:
-    """The limit of e-mails to one recipient in an hour, and the notices that are too urgent for any limit."""
+    """The limit of emails to one recipient in an hour, and the notifications that are too urgent for any limit."""
 
     per_hour: int = 30
     urgent: frozenset[str] = frozenset()
@@ -33,7 +36,7 @@ class RecipientRules:
 
 @dataclass(frozen=True, slots=True)
 class _Recent:
-    """The e-mails of one notice that a recipient got in the last hour."""
+    """The emails of one notification that a recipient got in the last hour."""
 
     number: int
     oldest_at: datetime
@@ -49,54 +52,61 @@ async def lease_mails(
     most: int,
     first: Collection[str] = (),
 ) -> list[LeasedMessage]:
-    """Reserve the e-mails that are due and may be sent. The same transaction refuses or delays the others.
+    """Reserve the emails that are due and may be sent. The same transaction refuses or delays the others.
 
-    Urgent notices, and those named in ``first``, are reserved before all others.
+    Urgent notifications, and those named in ``first``, are reserved before all others.
     """
-    names = rules.urgent.union(first)
+    priority_names = rules.urgent.union(first)
     for _ in range(_LEASES_MAX):
-        leased = await outbox.lease_named(tx, names, now=now, leased_until=leased_until, leased_by=leased_by, most=most)
-        if room := most - len(leased):
+        leased = await outbox.lease_named(
+            tx, priority_names, now=now, leased_until=leased_until, leased_by=leased_by, most=most
+        )
+        room = most - len(leased)
+        if room:
             leased += await outbox.lease(tx, "mail", now=now, leased_until=leased_until, leased_by=leased_by, most=room)
-        by_number = {one.no: one for one in await _kept_back(tx, rules, leased, now)}
-        by_number |= {one.no: one for one in await untrue_alerts(tx, leased, now)}
-        kept_back = list(by_number.values())
-        await outbox.settle_all(tx, kept_back, leased_by, now)
-        if len(kept_back) < len(leased) or not leased:
-            return sorted((one for one in leased if one.no not in by_number), key=lambda one: one.no)
+        outcomes = await _withhold_by_recipient(tx, rules, leased, now)
+        outcomes += await untrue_alerts(tx, leased, now)
+        withheld = {
+            outcome.no: outcome for outcome in outcomes
+        }  # If both withhold an email, the second outcome counts.
+        await outbox.settle_all(tx, list(withheld.values()), leased_by, now)
+        sendable = [mail for mail in leased if mail.no not in withheld]
+        if sendable or not leased:
+            return sorted(sendable, key=lambda mail: mail.no)
     return []
 
 
-async def _kept_back(
+async def _withhold_by_recipient(
     tx: Transaction, rules: RecipientRules, leased: Sequence[LeasedMessage], now: datetime
 ) -> list[SendingOutcome]:
-    """Return the results for e-mails that may not be sent now: refused, or due later."""
-    limited = [(normalise_address(mail.destination), mail) for mail in leased if mail.name not in rules.urgent]
-    if not limited:
+    """Return the results for emails that may not be sent now: refused, or due later."""
+    non_urgent = [(normalise_address(mail.destination), mail) for mail in leased if mail.name not in rules.urgent]
+    if not non_urgent:
         return []
-    recipients = {recipient for recipient, _ in limited}
-    marked = await bounces.marked_among(tx, recipients)
-    recent = await _recent_mails(tx, recipients - marked, now)
-    numbers = Counter({key: one.number for key, one in recent.items()})
-    # These numbers include the leased e-mails. The loop counts them one by one.
-    numbers.subtract((normalise_address(mail.destination), mail.name) for mail in leased)
-    kept_back: list[SendingOutcome] = []
-    for recipient, mail in limited:
-        if recipient in marked:
+    recipients = {recipient for recipient, _ in non_urgent}
+    suppressed = await bounces.marked_among(tx, recipients)
+    recent = await _count_recent_mails(tx, recipients - suppressed, now)
+    counts = Counter({key: mails.number for key, mails in recent.items()})
+    # The stored counts include the leased emails. Subtract them, because the loop adds them back one by one.
+    counts.subtract((normalise_address(mail.destination), mail.name) for mail in leased)
+    outcomes: list[SendingOutcome] = []
+    for recipient, mail in non_urgent:
+        if recipient in suppressed:
             reason = "not sent: earlier e-mails to this address came back"
-            kept_back.append(SendingOutcome(mail.no, "refused", mail.attempts, now, reason))
+            outcomes.append(SendingOutcome(mail.no, "refused", mail.attempts, now, reason))
             continue
         key = recipient, mail.name
-        hours = numbers[key] // rules.per_hour
-        numbers[key] += 1
-        if hours:
+        delay_hours = counts[key] // rules.per_hour
+        counts[key] += 1
+        if delay_hours:
             reason = f"delayed: {rules.per_hour} e-mails of one notice an hour to one recipient"
-            due_at = recent[key].oldest_at + hours * _HOUR
-            kept_back.append(SendingOutcome(mail.no, "due", mail.attempts, due_at, reason))
-    return kept_back
+            due_at = recent[key].oldest_at + delay_hours * _HOUR
+            outcomes.append(SendingOutcome(mail.no, "due", mail.attempts, due_at, reason))
+    return outcomes
 
 
-async def _recent_mails(tx: Transaction, recipients: set[str], now: datetime) -> dict[tuple[str, str], _Recent]:
+async def _count_recent_mails(tx: Transaction, recipients: set[str], now: datetime) -> dict[tuple[str, str], _Recent]:
+    """Count the emails that are leased or were sent in the last hour, by recipient and type of notification."""
     rows = await tx.rows("outbox.sent_lately", keys=json.dumps(sorted(recipients)), since=as_text(now - _HOUR))
     return {
         (row["recipient"], row["name"]): _Recent(

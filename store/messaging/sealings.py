@@ -1,4 +1,8 @@
-"""Remember how the HTTP API first sealed the secrets of a request. Nothing here depends on the secrets."""
+"""Remember with which key and timestamp the HTTP API first encrypted (sealed) the secrets in a request.
+
+A repeated request is sealed the same way, so the inbox recognizes it as a duplicate. Nothing stored here depends on the
+secrets.
+"""
 
 from __future__ import annotations
 
@@ -25,5 +29,5 @@ async def first(tx: Transaction, sender: str, message_id: str, new: Sealing) -> 
 
 
 async def forget(tx: Transaction, before: datetime, *, page: int) -> int:
-    """Delete the next old sealings. Return how many."""
+    """Delete up to ``page`` sealings from before this time. Return how many."""
     return await tx.run("sealings.forget", before=as_text(before), most=page)

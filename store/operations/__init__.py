@@ -1,1 +1,1 @@
-"""The audit trail, the overview for operators, failures, and runs of sweeps."""
+"""The audit trail, the overview for operators, component failures, and the runs of scheduled jobs."""

@@ -1,7 +1,7 @@
-"""Record the attempts of a message that left it unfinished. Its last outcome is in the inbox, and its failures are dead letters.
+"""Log the attempts that left a message unfinished. Its final outcome is in the inbox, and permanent failures are dead letters.
 
-An attempt that runs alone is noted before it begins, and its outcome deletes the note. So a note that stays is an attempt that
-was lost with its process.
+An attempt that runs alone is logged before it begins, and its outcome deletes the entry. So an entry that remains shows
+an attempt that was lost with its process.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ Noted = Literal["begun", "redelivered", "failed", "waiting"]
 async def add(
     tx: Transaction, key: Key, outcome: Noted, now: datetime, *, code: str = "", text: str = "", place: str = ""
 ) -> None:
-    """Note one attempt. ``text`` is a sentence without values, and ``place`` is the line of our code that failed."""
+    """Log one attempt, with its error code, an explanation without values, and the line of our code that failed."""
     sender, message_id = key
     await tx.run(
         "attempt_log.add",
@@ -35,12 +35,12 @@ async def add(
 
 
 async def begin(tx: Transaction, key: Key, now: datetime) -> None:
-    """Note that an attempt begins. Commit this before the attempt."""
+    """Log that an attempt begins. Commit this before the attempt."""
     await add(tx, key, "begun", now)
 
 
 async def end(tx: Transaction, key: Key) -> None:
-    """Delete the note of the running attempt, because this transaction stores its outcome."""
+    """Delete the entry of the running attempt, because this transaction stores its outcome."""
     sender, message_id = key
     await tx.run("attempt_log.end", sender=sender, message_id=message_id)
 

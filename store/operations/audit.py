@@ -1,16 +1,17 @@
-"""The audit trail (rule 60): who did what to which record, when, and for whom.
+"""The audit trail (rule 60): who did what to which record, when, and on whose behalf.
 
-The entries are stored in the same transaction as their effects. Each row has a hash of itself and of the hash before it. The key
-for it is not in the database. So nobody can change, remove or move a row unnoticed.
+Entries are stored in the same transaction as their effects. The trail consists of several hash chains, so that writers
+need not wait for each other. A row's ``place`` is its position in its chain, from 1. Each row has a keyed hash of
+itself and of the previous hash. The key is not in the database, so nobody can change, remove or move a row unnoticed.
 
-Rows that are cut off at the end leave no trace in the chain. So the administrators' daily e-mail contains the end of each chain
-(its head), and ``verify`` compares them.
+Rows that are cut off at the end leave no trace in the chain. So the administrators' daily email contains the end of
+each chain (its head), and ``verify`` compares them.
 
-A site can change the key. A special row then begins the part of the new key in every chain. People who know only the old key
-cannot forge that part.
+A site can rotate the key. A special row then starts the new key's section in every chain. People who know only the old
+key cannot forge that section.
 
-The trail has no values of fields, but keyed hashes. They show which fields a message changed, and whether a value is the same as
-before. The earlier value is in the previous entry of the record.
+The trail stores keyed hashes of field values, never the values. They show which fields a message changed, and whether a
+value is the same as before. The earlier value's hash is in the record's previous entry.
 """
 
 from __future__ import annotations
@@ -43,18 +44,18 @@ Change = tuple[str, Mapping[str, str | None]]
 
 @dataclass(frozen=True, slots=True)
 class Keys:
-    """The keys of the audit trail by their ids. The first one is in use, the others only verify older rows.
+    """The keys of the audit trail by their IDs. The first one is in use, the others only verify older rows.
 
-    Each chain began with the key whose id is empty.
+    Each chain began with the key whose ID is empty.
     """
 
     by_id: Mapping[str, bytes] = field(default_factory=lambda: {"": b""}, repr=False)
     lost: frozenset[str] = frozenset()
-    """The ids of earlier keys that the site has given up. The hashes of their rows are not checked."""
+    """The IDs of earlier keys that the site has given up. The hashes of their rows are not checked."""
 
     @property
     def first_id(self) -> str:
-        """Return the id of the key in use."""
+        """Return the ID of the key in use."""
         return next(iter(self.by_id))
 
     @property
@@ -64,17 +65,18 @@ class Keys:
 
 
 class Entry(NamedTuple):
-    """One act. ``actor`` is a broker user, ``operator:…`` or ``sweep:…``.
-
-    ``on_behalf`` is the person whom the message names. For an operator it is the user id of the operating system.
-    """
+    """One action in the audit trail."""
 
     actor: str
+    """A broker user, ``operator:NAME`` or ``sweep:NAME``."""
     act: str
+    """The kind of the message, or what the operator or scheduled job did."""
     outcome: str
     on_behalf: str = ""
+    """The person whom the message names. For an operator, it is the operating system's user ID."""
     message_id: str = ""
     record: str = ""
+    """What was acted on, such as an account or a ticket."""
     changes: Sequence[Change] = ()
 
 
@@ -85,12 +87,12 @@ class Operator:
     name: str
     audit_keys: Keys = Keys()
     system_user: str = ""
-    """The user id of the operating system. People can choose their name, but not this id."""
+    """The user ID of the operating system. People can choose their name, but not this ID."""
 
 
 @dataclass(frozen=True, slots=True)
 class Head:
-    """The end of a chain: its number of rows, and the last hash or the beginning of it."""
+    """The end of a chain: its number of rows (``place``), and its last hash or a prefix of that hash."""
 
     chain: int
     place: int
@@ -99,7 +101,7 @@ class Head:
 
 @dataclass(frozen=True, slots=True)
 class ChainBreak:
-    """A place where a chain is broken, with the explanation."""
+    """A position at which a chain is broken. ``what`` explains how."""
 
     chain: int
     place: int
@@ -131,10 +133,11 @@ async def append(tx: Transaction, entries: Sequence[Entry], *, now: datetime, ke
         StoreAway: This process does not have the key in use, or the table of heads is empty.
     """
     if entries:
+        # Lock a chain that no other transaction is extending, or else wait for one.
         head = await tx.row("audit.take_head") or await tx.row("audit.wait_for_head")
         if head is None:
             raise StoreAway("The audit trail cannot continue: the table audit_heads is empty. See `pmp audit verify`.")
-        await _extend(tx, head, entries, head["key_id"], now=now, keys=keys)
+        await _extend_chain(tx, head, entries, head["key_id"], now=now, keys=keys)
 
 
 async def begin_key(tx: Transaction, *, now: datetime, keys: Keys) -> None:
@@ -144,28 +147,31 @@ async def begin_key(tx: Transaction, *, now: datetime, keys: Keys) -> None:
     """
     key_id = keys.first_id
     is_in_use = any(head["key_id"] == key_id for head in await tx.rows("audit.heads"))
-    if not key_id or is_in_use or await tx.row("audit.key", act=_KEY_BEGINS, record=_named(key_id)):
+    if not key_id or is_in_use or await tx.row("audit.key", act=_KEY_BEGINS, record=_format_key_record(key_id)):
         return
     for head in await tx.rows("audit.lock_heads"):
         if head["place"]:
-            await _extend(tx, head, (), key_id, now=now, keys=keys)
+            await _extend_chain(tx, head, (), key_id, now=now, keys=keys)
         else:  # the chain is empty: its first entry will begin the key
             await tx.run("audit.move_head", chain=head["chain"], place=0, hash="", key_id=key_id)
 
 
-def _named(key_id: str) -> str:
+def _format_key_record(key_id: str) -> str:
     return f"audit key {key_id}"
 
 
-async def _extend(
+async def _extend_chain(
     tx: Transaction, head: Row, entries: Sequence[Entry], key_id: str, *, now: datetime, keys: Keys
 ) -> None:
+    """Append entries to a locked chain, hashed with the key ``key_id``, and move its head."""
     if key_id not in keys.by_id:
         raise AuditKeyMissing(f"The audit trail uses the key {key_id!r}. Add it to PMP_AUDIT_KEYS on this machine.")
-    hasher = _hasher(keys.by_id[key_id])
-    chain, place, last = head["chain"], head["place"], head["hash"]
-    if key_id and (key_id != head["key_id"] or not place):
-        entries = [Entry("pmp", _KEY_BEGINS, "done", record=_named(key_id)), *entries]
+    hasher = _build_hasher(keys.by_id[key_id])
+    chain = head["chain"]
+    place = head["place"]
+    last_hash = head["hash"]
+    if key_id and (key_id != head["key_id"] or not place):  # This is the key's first row in this chain.
+        entries = [Entry("pmp", _KEY_BEGINS, "done", record=_format_key_record(key_id)), *entries]
     rows: list[tuple[Value, ...]] = []
     acted_at = as_text(now)
     for entry in entries:
@@ -173,28 +179,31 @@ async def _extend(
         actor, act, outcome, on_behalf, message_id, record, changed = entry
         changes = json.dumps(changed, separators=(",", ":")) if changed else ""
         fields = (acted_at, actor, on_behalf, act, outcome, message_id, record, changes)
-        last = _chain_hash(last, chain, place, fields, hasher)
-        rows.append((chain, place, *fields, last))
+        last_hash = _chain_hash(last_hash, chain, place, fields, hasher)
+        rows.append((chain, place, *fields, last_hash))
     await tx.insert_all("audit.insert", rows)
-    await tx.run("audit.move_head", chain=chain, place=place, hash=last, key_id=key_id)
+    await tx.run("audit.move_head", chain=chain, place=place, hash=last_hash, key_id=key_id)
 
 
-def _hasher(key: bytes) -> hashlib.blake2b:
+def _build_hasher(key: bytes) -> hashlib.blake2b:
     """Return a hasher that knows the key. Each row uses a copy of it, because this is faster."""
     return hashlib.blake2b(key=key, digest_size=32)
 
 
-def _chain_hash(last: str, chain: int, place: int, fields: Sequence[str], hasher: hashlib.blake2b) -> str:
+def _chain_hash(last_hash: str, chain: int, place: int, fields: Sequence[str], hasher: hashlib.blake2b) -> str:
     # Each field has its length in front, so different rows never give the same text. No loop, because every message needs this.
-    n, c, p = len, str(chain), str(place)
-    at, actor, behalf, act, outcome, message, record, changes = fields
-    plain = (
-        f"{n(last)}:{last}{n(c)}:{c}{n(p)}:{p}{n(at)}:{at}{n(actor)}:{actor}{n(behalf)}:{behalf}{n(act)}:{act}"
-        f"{n(outcome)}:{outcome}{n(message)}:{message}{n(record)}:{record}{n(changes)}:{changes}"
+    # Each field has its length in front, so different rows never give the same text. No loop, because every message needs this.
+    chain_text = str(chain)
+    place_text = str(place)
+    acted_at, actor, on_behalf, act, outcome, message_id, record, changes = fields
+    text = (
+        f"{len(last_hash)}:{last_hash}{len(chain_text)}:{chain_text}{len(place_text)}:{place_text}{len(acted_at)}:{acted_at}"
+        f"{len(actor)}:{actor}{len(on_behalf)}:{on_behalf}{len(act)}:{act}{len(outcome)}:{outcome}"
+        f"{len(message_id)}:{message_id}{len(record)}:{record}{len(changes)}:{changes}"
     )
-    row = hasher.copy()
-    row.update(plain.encode("utf-8", "surrogatepass"))
-    return row.hexdigest()
+    row_hasher = hasher.copy()
+    row_hasher.update(text.encode("utf-8", "surrogatepass"))
+    return row_hasher.hexdigest()
 
 
 async def heads(tx: Transaction) -> list[Head]:
@@ -205,27 +214,32 @@ async def heads(tx: Transaction) -> list[Head]:
 async def key_starts(tx: Transaction) -> list[KeyStart]:
     """Return where each key begins in each chain, oldest first."""
     rows = sorted(await tx.rows("key_uses.audit"), key=lambda row: row["no"])
-    return [KeyStart(row["record"].removeprefix(_named("")), row["no"], row["chain"], row["place"]) for row in rows]
+    return [
+        KeyStart(row["record"].removeprefix(_format_key_record("")), row["no"], row["chain"], row["place"])
+        for row in rows
+    ]
 
 
 async def keys_in_use(tx: Transaction) -> dict[str, list[Head]]:
-    """Return the id of each key that the next entry may need, with the ends of its chains that have rows."""
-    found: dict[str, list[Head]] = {}
+    """Return the ID of each key that the next entry may need, with the ends of its chains that have rows."""
+    heads_by_key: dict[str, list[Head]] = {}
     for row in await tx.rows("audit.heads"):
-        ends = found.setdefault(row["key_id"], [])
+        key_heads = heads_by_key.setdefault(row["key_id"], [])
         if row["place"]:
-            ends.append(Head(row["chain"], row["place"], row["hash"]))
-    return found
+            key_heads.append(Head(row["chain"], row["place"], row["hash"]))
+    return heads_by_key
 
 
 async def is_key_of(tx: Transaction, key: bytes, first: KeyStart | Head, *, rows: int) -> bool:
-    """Return whether the key verifies any of so many rows, from this one on."""
-    last, hasher = "", _hasher(key)
+    """Return whether the key verifies at least one of ``rows`` rows, beginning at ``first``."""
+    last_hash = ""
+    hasher = _build_hasher(key)
+    # Start one row early, because each row's hash depends on the previous one.
     for row in await tx.rows("audit.page", chain=first.chain, after=first.place - 2, most=rows + 1):
         fields = [row[name] for name in _HASHED_FIELDS]
-        if row["hash"] == _chain_hash(last, first.chain, row["place"], fields, hasher):
+        if row["hash"] == _chain_hash(last_hash, first.chain, row["place"], fields, hasher):
             return True
-        last = row["hash"]
+        last_hash = row["hash"]
     return False
 
 
@@ -250,76 +264,82 @@ async def verify(tx: Transaction, *, keys: Keys, expected: Sequence[Head] = ()) 
         keys: The keys of the trail.
         expected: Heads that were stored elsewhere. The chains must still contain them.
     """
-    found = Verified()
-    ends = {row["chain"]: row for row in await tx.rows("audit.heads")}
-    stored = {row["chain"] for row in await tx.rows("audit.chains")}
-    for number in sorted({*_CHAINS, *ends, *stored, *(head.chain for head in expected)}):
-        kept = {head.place: head.hash for head in expected if head.chain == number}
-        chain = _Chain(number, keys, kept, found.breaks)
+    result = Verified()
+    stored_heads = {row["chain"]: row for row in await tx.rows("audit.heads")}
+    chains_with_rows = {row["chain"] for row in await tx.rows("audit.chains")}
+    for number in sorted({*_CHAINS, *stored_heads, *chains_with_rows, *(head.chain for head in expected)}):
+        expected_hashes = {head.place: head.hash for head in expected if head.chain == number}
+        verifier = _ChainVerifier(number, keys, expected_hashes, result.breaks)
         async for page in paged(tx, "audit.page", page=_PAGE, after={"after": ("place", 0)}, chain=number):
             for row in page:
-                chain.check(row)
-            found.rows += len(page)
-            yield found
-        chain.end(ends.get(number))
-    yield found
+                verifier.check(row)
+            result.rows += len(page)
+            yield result
+        verifier.end(stored_heads.get(number))
+    yield result
 
 
 @dataclass(slots=True)
-class _Chain:
-    """One chain, read from its first row to its last."""
+class _ChainVerifier:
+    """Verifies one chain, from its first row to its last."""
 
     number: int
     keys: Keys
     expected: dict[int, str]
+    """The hash prefixes that the chain must have, by position. Each is removed when it has been checked."""
     breaks: list[ChainBreak]
     place: int = 0
+    """The position of the last checked row."""
     last: str = ""
+    """The hash of that row."""
     key_ids: list[str] = field(default_factory=lambda: [""])
-    """The ids of the keys so far."""
+    """The IDs of the keys so far."""
 
     def check(self, row: Row) -> None:
         """Compare the next row with the row before it, with its key and with the expected head."""
-        here = row["place"]
+        position = row["place"]
         if (row["act"], row["outcome"]) == (_KEY_BEGINS, "done"):  # a message may have such a kind, but is never done
-            self._begin(here, row["record"])
-        if here != self.place + 1:
-            self._break(self.place + 1, f"{here - self.place - 1} rows are missing before place {here}")
-        elif self.key_ids[-1] not in self.keys.lost and row["hash"] != self._hash(row):
-            self._break(here, "the row was changed, or the row before it was replaced")
-        if not row["hash"].startswith(self.expected.pop(here, "")):
-            self._break(here, "the row does not match the expected head")
-        self.place, self.last = here, row["hash"]
+            self._switch_key(position, row["record"])
+        if position != self.place + 1:
+            self._report_break(self.place + 1, f"{position - self.place - 1} rows are missing before place {position}")
+        elif self.key_ids[-1] not in self.keys.lost and row["hash"] != self._compute_hash(row):
+            self._report_break(position, "the row was changed, or the row before it was replaced")
+        if not row["hash"].startswith(self.expected.pop(position, "")):
+            self._report_break(position, "the row does not match the expected head")
+        self.place = position
+        self.last = row["hash"]
 
     def end(self, head: Row | None) -> None:
         """Compare the last row with the head of the chain and with the key in use."""
         if head is None:
-            self._break(self.place, "the head of the chain is missing from the database")
+            self._report_break(self.place, "the head of the chain is missing from the database")
         elif (head["place"], head["hash"]) != (self.place, self.last):
-            self._break(self.place, "the chain does not end at its head: rows were cut off or added")
+            self._report_break(self.place, "the chain does not end at its head: rows were cut off or added")
         if self.place and self.key_ids[-1] != self.keys.first_id:
             text = f"the chain does not end with the key in use ({self.keys.first_id!r}): rows were cut off"
-            self._break(self.place, f"{text}, or no worker has started since the key was changed")
+            self._report_break(self.place, f"{text}, or no worker has started since the key was changed")
         for missing in sorted(self.expected):
-            self._break(missing, "the row of an expected head is missing")
+            self._report_break(missing, "the row of an expected head is missing")
 
-    def _begin(self, place: int, record: str) -> None:
-        key_id = next(
-            (known for known in (*self.keys.by_id, *self.keys.lost) if known and _named(known) == record), None
-        )
+    def _switch_key(self, place: int, record: str) -> None:
+        configured_ids = (*self.keys.by_id, *self.keys.lost)
+        ids_by_record = {_format_key_record(key_id): key_id for key_id in configured_ids if key_id}
+        key_id = ids_by_record.get(record)
         if key_id is None:
-            self._break(place, f"the {record} is not in PMP_AUDIT_KEYS: the rows from here on cannot be verified")
+            self._report_break(
+                place, f"the {record} is not in PMP_AUDIT_KEYS: the rows from here on cannot be verified"
+            )
         elif key_id in self.key_ids:
-            self._break(place, f"the {record} begins a second time")
+            self._report_break(place, f"the {record} begins a second time")
         else:
             self.key_ids.append(key_id)
 
-    def _hash(self, row: Row) -> str:
-        hasher = _hasher(self.keys.by_id[self.key_ids[-1]])
+    def _compute_hash(self, row: Row) -> str:
+        hasher = _build_hasher(self.keys.by_id[self.key_ids[-1]])
         return _chain_hash(self.last, self.number, row["place"], [row[name] for name in _HASHED_FIELDS], hasher)
 
-    def _break(self, place: int, what: str) -> None:
-        self.breaks.append(ChainBreak(self.number, place, what))
+    def _report_break(self, place: int, explanation: str) -> None:
+        self.breaks.append(ChainBreak(self.number, place, explanation))
 
 
 async def of_record(
@@ -330,12 +350,12 @@ async def of_record(
 
 
 async def of_actor(tx: Transaction, actor: str, *, since: str = "", most: int = 1000) -> Sequence[Row]:
-    """Return the last acts of an actor, also those through a portal, oldest first."""
+    """Return the last acts of an actor, including those through a portal, oldest first."""
     return (await tx.rows("audit.of_actor", actor=actor, since=since, most=most))[::-1]
 
 
 async def since(tx: Transaction, moment: str, *, most: int = 1000) -> Sequence[Row]:
-    """Return the last acts since a moment, oldest first."""
+    """Return the last acts since the given time, oldest first."""
     return (await tx.rows("audit.since", since=moment, most=most))[::-1]
 
 

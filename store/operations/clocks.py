@@ -1,4 +1,8 @@
-"""Find and correct the times that a wrong clock has left in the store."""
+"""Find and correct the future timestamps that a wrong clock has left in the database.
+
+A clock that was ahead can postpone outgoing and deferred messages, and can make daily scheduled jobs (sweeps) run for
+dates that have not come yet. In the queries, ``believed_to`` is the latest time that is still plausible.
+"""
 
 from __future__ import annotations
 
@@ -14,7 +18,7 @@ _PAUSE_MAX: Final = timedelta(days=1)  # No retry waits so long.
 
 
 def is_from_future(moment: datetime, now: datetime) -> bool:
-    """Tell whether a stored time cannot be believed."""
+    """Return whether a stored time is too far ahead to be plausible."""
     return moment > now + CLOCKS_DIFFER
 
 
@@ -39,11 +43,14 @@ async def forget_future_runs(tx: Transaction, today: date) -> int:
 
 @dataclass(frozen=True, slots=True)
 class StuckWork:
-    """Outgoing and waiting messages that would rest until a time from a wrong clock."""
+    """Messages that would wait until a time that came from a wrong clock."""
 
     due: list[int]
+    """The row numbers of outgoing messages that are due too far in the future."""
     leased: list[int]
+    """The row numbers of outgoing messages whose lease ends too far in the future."""
     waiting: list[int]
+    """The inbox numbers of deferred messages with either problem."""
 
     def __len__(self) -> int:
         return len(self.due) + len(self.leased) + len(self.waiting)
@@ -51,21 +58,21 @@ class StuckWork:
 
 async def stuck_work(tx: Transaction, now: datetime, lease: timedelta) -> StuckWork:
     """Return some of the stuck work. ``lease`` is how long relays reserve a message."""
-    due = {"believed_to": as_text(now + CLOCKS_DIFFER), "pause_to": as_text(now + _PAUSE_MAX)}
+    due_limits = {"believed_to": as_text(now + CLOCKS_DIFFER), "pause_to": as_text(now + _PAUSE_MAX)}
     lease_to = as_text(now + lease + CLOCKS_DIFFER)
     return StuckWork(
-        due=[row["no"] for row in await tx.rows("clocks.outgoing_ahead", **due)],
+        due=[row["no"] for row in await tx.rows("clocks.outgoing_ahead", **due_limits)],
         leased=[row["no"] for row in await tx.rows("clocks.leases_ahead", lease_to=lease_to)],
-        waiting=[row["seq"] for row in await tx.rows("clocks.waiting_ahead", **due, lease_to=lease_to)],
+        waiting=[row["seq"] for row in await tx.rows("clocks.waiting_ahead", **due_limits, lease_to=lease_to)],
     )
 
 
 async def release(tx: Transaction, work: StuckWork, now: datetime, lease: timedelta) -> None:
     """Make the work due now. A lease begins again, because its holder may be alive."""
     leased_until = as_text(now + lease)
-    for no in work.due:
-        await tx.run("clocks.hurry_outgoing", no=no, now=as_text(now))
-    for no in work.leased:
-        await tx.run("clocks.shorten_lease", no=no, leased_until=leased_until)
+    for row_number in work.due:
+        await tx.run("clocks.hurry_outgoing", no=row_number, now=as_text(now))
+    for row_number in work.leased:
+        await tx.run("clocks.shorten_lease", no=row_number, leased_until=leased_until)
     for seq in work.waiting:
         await tx.run("clocks.hurry_waiting", seq=seq, now=as_text(now), leased_until=leased_until)

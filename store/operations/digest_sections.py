@@ -1,4 +1,7 @@
-"""Keep what the slow sections of the administrators' digest found, so that a page can show it without the long read."""
+"""Cache the results of the slow sections of the administrators' daily digest, so that a page can show them quickly.
+
+A section is identified by its position in the digest.
+"""
 
 from __future__ import annotations
 

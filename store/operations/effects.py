@@ -1,8 +1,11 @@
-"""Compare the tables with the audit trail: every row that an entry added must still exist.
+"""Compare the tables with the audit trail: every row that an audit entry added must still exist.
 
-An entry names all statements of its message or sweep, with a keyed hash of each value. If a statement added a row, this module
-computes the same hashes from the table. It compares only columns that no statement ever changes. SQLite's own parser finds these
-columns, so new tables need no code here.
+An entry names all SQL statements that its message or scheduled job ran, with a keyed hash of each parameter. If a
+statement added a row, this module computes the same hashes from the table. Together they form the row's signature. Only
+columns that no statement ever updates are compared. SQLite's own parser finds these columns, so new tables need no code
+here.
+
+Every table has the generated statements ``count.TABLE`` and ``every.TABLE``.
 """
 
 from __future__ import annotations
@@ -20,13 +23,13 @@ from typing import NamedTuple
 from pydantic_core import from_json
 
 from store.contract import Row, Transaction
-from store.operations.audit import ADDED, Keys, key_starts, keyed_hash
+from store.operations.audit import ADDED, Keys, KeyStart, key_starts, keyed_hash
 from store.paging import paged
-from store.statements import INSERT, migrations, script_parts, statements
+from store.statements import INSERT, Statement, migrations, script_parts, statements
 
 _PAGE = 2000
 _UPSERT = re.compile(r"ON CONFLICT \(([^)]*)\).* DO UPDATE", re.IGNORECASE | re.DOTALL)
-_MAILS = "outbox"
+_OUTBOX_TABLE = "outbox"
 """The only table with deletions that is checked. Rows with a key are never deleted (rule 62), and only their keys are noted."""
 
 
@@ -46,6 +49,7 @@ class Missing(NamedTuple):
 
     table: str
     number: int
+    """How many rows are missing."""
     entry: Row | None
     """The entry that names the row. None if only the number of rows is known."""
 
@@ -65,7 +69,7 @@ class UnknownWrite(NamedTuple):
 
 
 @dataclass(slots=True)
-class _Named:
+class _ExpectedRows:
     """The rows that were added, as the audit trail says."""
 
     rows: dict[tuple[str, tuple[str, ...]], dict[int, int]] = field(default_factory=lambda: defaultdict(dict))
@@ -78,52 +82,69 @@ class _Named:
 
 async def missing(tx: Transaction, keys: Keys) -> AsyncIterator[Missing | UnknownWrite]:
     """Yield the statements whose rows cannot be checked, and the missing rows of each table."""
-    named = await _named(tx, keys.lost)
-    for name, number in named.unknown.items():
-        yield UnknownWrite(name, number)
-    for table, number in named.numbers.items():
-        (counted,) = await tx.rows(f"count.{table}")
-        if counted["number"] < number:
-            yield Missing(table, number - counted["number"], None)
-    for (table, columns), signatures in named.rows.items():
+    expected = await _read_expected_rows(tx, keys.lost)
+    for name, count in expected.unknown.items():
+        yield UnknownWrite(name, count)
+    for table, count in expected.numbers.items():
+        (actual,) = await tx.rows(f"count.{table}")
+        if actual["number"] < count:
+            yield Missing(table, count - actual["number"], None)
+    for (table, columns), signatures in expected.rows.items():
+        # Cross off each row that exists. It may have been hashed with any of the audit keys.
         for key in keys.by_id.values():
             if not signatures:
                 break
-            async for page in _every_row(tx, table):
+            async for page in _read_table(tx, table):
                 for row in page:
-                    signatures.pop(_signature(keyed_hash(row[column], key) for column in columns), None)
-        for no in signatures.values():
-            yield Missing(table, 1, await tx.row("audit.entry", no=no))
+                    signature = _signature(keyed_hash(row[column], key) for column in columns)
+                    signatures.pop(signature, None)
+        for entry_number in signatures.values():
+            yield Missing(table, 1, await tx.row("audit.entry", no=entry_number))
 
 
-async def _named(tx: Transaction, lost_keys: Collection[str]) -> _Named:
-    named, known = _Named(), statements("sqlite")
+async def _read_expected_rows(tx: Transaction, lost_keys: Collection[str]) -> _ExpectedRows:
+    expected = _ExpectedRows()
+    own_statements = statements("sqlite")
     starts = await key_starts(tx) if lost_keys else []
-
-    def is_key_lost(no: int) -> bool:
-        return next((start.key_id for start in reversed(starts) if start.no <= no), "") in lost_keys
-
     async for page in paged(tx, "audit.changes", page=_PAGE, after={"after": ("no", 0)}):
         for entry in page:
-            for statement, fields in from_json(entry["changes"]):
-                if statement not in known:
-                    named.unknown[statement] += 1
-                if (insert := lasting_inserts().get(statement)) is None:
+            is_key_lost = bool(lost_keys) and _find_key_id(starts, entry["no"]) in lost_keys
+            for statement, hashes in from_json(entry["changes"]):
+                if statement not in own_statements:
+                    expected.unknown[statement] += 1
+                insert = lasting_inserts().get(statement)
+                if insert is None:
                     continue
-                if ADDED in fields and not insert.is_upsert:
-                    named.numbers[insert.table] += int(fields[ADDED])
-                noted = {column: name for column, name in insert.columns.items() if name in fields}
-                if noted and not (lost_keys and is_key_lost(entry["no"])):
-                    signature = _signature(fields[name] for name in noted.values())
-                    named.rows[insert.table, tuple(noted)][signature] = entry["no"]
-    return named
+                if ADDED in hashes and not insert.is_upsert:  # A bulk insert records only its number of rows.
+                    expected.numbers[insert.table] += int(hashes[ADDED])
+                if not is_key_lost:
+                    _expect_row(expected, insert, hashes, entry["no"])
+    return expected
+
+
+def _find_key_id(starts: Sequence[KeyStart], entry_number: int) -> str:
+    """Return the ID of the audit key that was in use for an entry. The original key has the empty ID."""
+    for start in reversed(starts):
+        if start.no <= entry_number:
+            return start.key_id
+    return ""
+
+
+def _expect_row(expected: _ExpectedRows, insert: Insert, hashes: Mapping[str, str | None], entry_number: int) -> None:
+    """Add the signature of the row that a statement inserted. ``hashes`` has the hash of each of its parameters."""
+    hashes_by_column = {
+        column: hashes[parameter] for column, parameter in insert.columns.items() if parameter in hashes
+    }
+    if hashes_by_column:
+        signature = _signature(hashes_by_column.values())
+        expected.rows[insert.table, tuple(hashes_by_column)][signature] = entry_number
 
 
 def _signature(hashes: Iterable[str | None]) -> int:
     return hash(tuple(hashes))
 
 
-async def _every_row(tx: Transaction, table: str) -> AsyncIterator[Sequence[Row]]:
+async def _read_table(tx: Transaction, table: str) -> AsyncIterator[Sequence[Row]]:
     name = f"every.{table}"
     if statements("sqlite")[name].parameters:
         async for page in paged(tx, name, page=_PAGE, after={"after": ("no", 0)}):
@@ -135,33 +156,55 @@ async def _every_row(tx: Transaction, table: str) -> AsyncIterator[Sequence[Row]
 @cache
 def lasting_inserts() -> Mapping[str, Insert]:
     """Return all statements that add rows which are never deleted, with the columns that never change."""
-    changed: dict[str, set[str]] = defaultdict(set)
-    emptied: set[str] = set()
+    writing = {name: statement for name, statement in statements("sqlite").items() if not statement.is_query}
+    updated_columns, tables_with_deletes = _find_updates_and_deletes(writing.values())
+    inserts = {}
+    for name, statement in writing.items():
+        match = INSERT.search(statement.sql)
+        if match is None:
+            continue
+        table, column_list, value_list = match.groups()
+        if table in tables_with_deletes and table != _OUTBOX_TABLE:
+            continue
+        parameters = _map_columns_to_parameters(statement, column_list, value_list)
+        stable_columns = parameters.keys() - updated_columns[table]
+        upsert = _UPSERT.search(statement.sql)
+        if upsert:
+            stable_columns &= {column.strip() for column in upsert[1].split(",")}
+        columns = {column: parameter for column, parameter in parameters.items() if column in stable_columns}
+        inserts[name] = Insert(table, columns, is_upsert=upsert is not None)
+    return MappingProxyType(inserts)
 
-    def note(action: int, table: str | None, column: str | None, *_: str | None) -> int:
+
+def _find_updates_and_deletes(writing: Iterable[Statement]) -> tuple[defaultdict[str, set[str]], set[str]]:
+    """Return the columns of each table that a migration or statement updates, and the tables from which one deletes.
+
+    SQLite reports each such access to the authorizer while it compiles a statement.
+    """
+    updated_columns: defaultdict[str, set[str]] = defaultdict(set)
+    tables_with_deletes: set[str] = set()
+
+    def record_access(action: int, table: str | None, column: str | None, *_: str | None) -> int:
         if action == sqlite3.SQLITE_UPDATE:
-            changed[table or ""].add(column or "")
+            updated_columns[table or ""].add(column or "")
         if action == sqlite3.SQLITE_DELETE:
-            emptied.add(table or "")
+            tables_with_deletes.add(table or "")
         return sqlite3.SQLITE_OK
 
-    writing = {name: one for name, one in statements("sqlite").items() if not one.is_query}
     with closing(sqlite3.connect(":memory:")) as connection:
-        connection.set_authorizer(note)
+        connection.set_authorizer(record_access)
         for _, script in migrations("sqlite"):
-            for part in script_parts(script):
-                connection.execute(part)
-        for one in writing.values():
-            connection.execute(f"EXPLAIN {one.sql}", [None] * len(one.parameters))
-    found = {}
-    for name, one in writing.items():
-        if (insert := INSERT.search(one.sql)) and (insert[1] not in emptied or insert[1] == _MAILS):
-            pairs = zip(insert[2].split(","), insert[3].split(","), strict=False)
-            filled = {column.strip(): value.strip()[1:] for column, value in pairs if value.strip().startswith("?")}
-            columns = {column: one.parameters[int(no) - 1] for column, no in filled.items() if no.isdecimal()}
-            lasting = {column: name for column, name in columns.items() if column not in changed[insert[1]]}
-            if upsert := _UPSERT.search(one.sql):
-                key = {column.strip() for column in upsert[1].split(",")}
-                lasting = {column: name for column, name in lasting.items() if column in key}
-            found[name] = Insert(insert[1], lasting, upsert is not None)
-    return MappingProxyType(found)
+            for sql in script_parts(script):
+                connection.execute(sql)
+        for statement in writing:
+            connection.execute(f"EXPLAIN {statement.sql}", [None] * len(statement.parameters))
+    return updated_columns, tables_with_deletes
+
+
+def _map_columns_to_parameters(statement: Statement, column_list: str, value_list: str) -> dict[str, str]:
+    """Return the parameter's name for each column of an INSERT whose value is a bare placeholder, such as ``?3``."""
+    parameters = {}
+    for column, value in zip(column_list.split(","), value_list.split(","), strict=False):
+        if placeholder := re.fullmatch(r"\?(\d+)", value.strip()):
+            parameters[column.strip()] = statement.parameters[int(placeholder[1]) - 1]
+    return parameters

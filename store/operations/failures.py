@@ -1,4 +1,7 @@
-"""Store which parts of the system do not work at the moment, for operators."""
+"""Store which components and health checks are currently failing. Operator alerts are derived from these rows.
+
+Each is identified by a text (``part``), which ``handlers.operations.alert_keys`` builds and parses.
+"""
 
 from __future__ import annotations
 
@@ -11,36 +14,41 @@ from store.contract import Transaction, as_text
 from store.fields import read
 
 SERVER_ENDED: Final = "server_fails ended:"
-"""Begins the part of a server that has ended. It can say so only once, so that counts until its next start."""
+"""The prefix of the failure that says why a server has exited. It is reported once, and counts until the next start."""
 
 
 @dataclass(frozen=True, slots=True)
 class Failure:
-    """A part that does not work. ``failures`` counts its failures in a row. ``error`` contains no values."""
+    """A run of consecutive failures of one component or health check."""
 
     part: str
+    """The text that identifies what fails."""
     error: str
+    """The last error message. It contains no values from messages."""
     failures: int
+    """The number of consecutive failures."""
     since_at: datetime
+    """The time of the first one."""
     last_at: datetime
+    """The time of the last one."""
 
 
 async def record(tx: Transaction, part: str, error: str, now: datetime) -> None:
-    """Store one more failure of a part."""
+    """Store one more failure of a component."""
     await tx.run("troubles.note", part=part, error=error, at=as_text(now))
 
 
 async def count(tx: Transaction, part: str) -> int:
-    """Return how often the part failed in a row."""
+    """Return the component's number of consecutive failures, or 0 if it works."""
     row = await tx.row("troubles.failures", part=part)
     return 0 if row is None else int(row["failures"])
 
 
 async def end(tx: Transaction, part: str, now: datetime) -> None:
-    """Store that the part works again."""
+    """Store that the component works again."""
     await tx.run("troubles.finish", part=part, at=as_text(now))
 
 
 async def current(tx: Transaction, *, after: datetime) -> Sequence[Failure]:
-    """Return the parts that do not work and failed after a moment. The one that failed first comes first."""
+    """Return the components that are still failing and last failed after this time, the longest failing first."""
     return [read(Failure, row) for row in await tx.rows("troubles.open", after=as_text(after))]

@@ -1,4 +1,4 @@
-"""Store what goes through the system, and which processes run. Each process writes both every 30 seconds."""
+"""Store the heartbeats of processes, and message counts in five-minute slots. Each process writes both every 30 seconds."""
 
 from __future__ import annotations
 
@@ -14,29 +14,33 @@ from store.fields import read, run_with
 
 SLOT: Final = timedelta(minutes=5)
 KEPT: Final = timedelta(days=8)
-"""A week, and a day to compare with."""
+"""How long both are retained: a week, and one more day to compare with."""
+_EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 
 Counts = Mapping[tuple[str, str], int]
-"""Numbers by kind and outcome. Of what leaves, the kind is the channel: mail, event or answer."""
+"""Message counts by kind and outcome. For outgoing messages, the kind is the channel: mail, event or answer."""
 
 
 @dataclass(frozen=True, slots=True)
 class Process:
-    """A process of ours. ``queues`` has for each queue when the process last consumed it; at first the time of its start."""
+    """The last heartbeat of one of our processes."""
 
     machine: str
+    """The name of the process, as ``HOST:PID``."""
     roles: tuple[str, ...]
     version: str
     started_at: datetime
     seen_at: datetime
+    """The time of the heartbeat."""
     queues: Mapping[str, datetime]
+    """When the process last consumed each of its queues, or else when it started."""
     is_stopped: bool = False
     """Whether it said that it stops. A process that was killed only falls silent."""
 
 
 @dataclass(frozen=True, slots=True)
 class Passed:
-    """How many messages of a kind had an outcome within five minutes."""
+    """How many messages of one kind had one outcome in the five minutes that begin at ``slot``."""
 
     slot: datetime
     kind: str
@@ -47,7 +51,8 @@ class Passed:
 async def beat(tx: Transaction, process: Process, counts: Counts) -> None:
     """Store that a process runs, and what it did since the last call. Delete what is too old."""
     now = process.seen_at
-    slot = as_text(now - (now - datetime(1970, 1, 1, tzinfo=UTC)) % SLOT)
+    time_into_slot = (now - _EPOCH) % SLOT
+    slot = as_text(now - time_into_slot)
     # In the order of the key, so that two processes on PostgreSQL never wait for each other.
     rows = [(slot, kind, outcome, number) for (kind, outcome), number in sorted(counts.items()) if number]
     await tx.insert_all("flow.add", rows)
@@ -59,7 +64,7 @@ async def beat(tx: Transaction, process: Process, counts: Counts) -> None:
 
 
 async def processes(tx: Transaction, *, since: datetime) -> Sequence[Process]:
-    """Return the processes that ran since a moment. The newest comes first."""
+    """Return the processes that ran since the given time. The newest comes first."""
     return [
         read(
             Process,
@@ -73,14 +78,14 @@ async def processes(tx: Transaction, *, since: datetime) -> Sequence[Process]:
 
 
 async def passed(tx: Transaction, *, since: datetime) -> Sequence[Passed]:
-    """Return what went through since a moment, oldest first."""
+    """Return the message counts of each slot since this time, oldest first."""
     return [read(Passed, row) for row in await tx.rows("flow.since", since=as_text(since))]
 
 
 def totals(rows: Sequence[Passed]) -> Mapping[str, int]:
     """Return how many received messages had each outcome. Kinds of messages have a dot, channels have none."""
-    found: Counter[str] = Counter()
+    counts: Counter[str] = Counter()
     for row in rows:
         if "." in row.kind or row.kind == "unknown":
-            found[row.outcome] += row.number
-    return dict(found)
+            counts[row.outcome] += row.number
+    return dict(counts)

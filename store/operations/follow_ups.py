@@ -1,4 +1,4 @@
-"""Store which tasks of the administrators' list are done, where no other record shows it."""
+"""Store which tasks on the administrators' list are done, for tasks such as phone calls that leave no other record."""
 
 from __future__ import annotations
 
@@ -8,12 +8,12 @@ from store.contract import Transaction, as_text
 
 
 async def record(tx: Transaction, section: str, task: str, newest: str, *, by: str, now: datetime) -> None:
-    """Store that a task is done, as far as its facts went."""
+    """Store that a task is done. ``newest`` is the time of the last event that it covers, so a later event reopens it."""
     await tx.run("follow_ups.record", section=section, task=task, newest=newest, done_by=by, done_at=as_text(now))
 
 
 async def done(tx: Transaction, section: str, *, since: datetime) -> dict[str, str]:
-    """Return the tasks of a section that were done since a moment, each with its newest fact then."""
+    """Return a section's tasks that were completed since this time, each with the time of the last event that it covered."""
     return {
         row["task"]: row["newest"] for row in await tx.rows("follow_ups.done", section=section, since=as_text(since))
     }

@@ -1,4 +1,8 @@
-"""Name the checks of the way in. Their results reach the list of needs as failures of these parts."""
+"""Name the health checks of message intake in the table of failures.
+
+These functions are part of the released API. ``handlers.operations.alert_keys.AlertKey`` builds and parses the same text
+as a value, so prefer it.
+"""
 
 from __future__ import annotations
 
@@ -10,11 +14,11 @@ _FIRST_WORD = "intake"
 
 
 def part_of(check: Check, machine: str) -> str:
-    """Return the name under which a process stores the result of a check."""
+    """Return the text under which a process stores the result of a check, such as ``intake broker on app1:42``."""
     return f"{_FIRST_WORD} {check} on {machine}"
 
 
 def check_of(part: str) -> str | None:
-    """Return the check that a part stands for, or None for any other part."""
+    """Return the intake check that the text of a stored failure names, or None if it names something else."""
     first, _, rest = part.partition(" ")
     return rest.partition(" ")[0] if first == _FIRST_WORD else None

@@ -1,4 +1,7 @@
-"""Find the messages, links and audit entries that need the site's keys."""
+"""Find the stored data that still depends on each encryption or audit key, so that no key is retired too early.
+
+Sealed means encrypted with one of the site's sealing keys.
+"""
 
 from __future__ import annotations
 
@@ -11,58 +14,72 @@ from store.operations import audit
 from store.paging import paged
 
 Kept = Literal["dead_letters", "waiting_messages"]
+"""The two tables that hold sealed message bodies: dead letters and deferred messages."""
 _QUERIES = {
     "dead_letters": ("key_uses.dead_letters", "key_uses.dead_letters_body"),
     "waiting_messages": ("key_uses.waiting_messages", "key_uses.waiting_messages_body"),
 }
+"""For each table, the statement that lists its messages and the one that reads a body."""
 _PAGE = 2000
 
 
 async def messages(
     tx: Transaction, kept: Kept, wants_body: Callable[[str], bool]
 ) -> AsyncIterator[tuple[str, str, bytes]]:
-    """Yield each message's kind and the id of the key that seals its body. The body is read only for the wanted kinds."""
-    listed, body = _QUERIES[kept]
-    async for page in paged(tx, listed, page=_PAGE, after={"after": ("no", 0)}):
+    """Yield the kind, sealing key ID and body of each message. The body is empty unless ``wants_body`` accepts the kind."""
+    list_statement, body_statement = _QUERIES[kept]
+    async for page in paged(tx, list_statement, page=_PAGE, after={"after": ("no", 0)}):
         for row in page:
-            found = await tx.row(body, no=row["no"]) if wants_body(row["kind"]) else None
-            yield row["kind"], _key_of(row), found["body"] if found else b""
+            body_row = await tx.row(body_statement, no=row["no"]) if wants_body(row["kind"]) else None
+            yield row["kind"], _read_key_id(row), body_row["body"] if body_row else b""
 
 
 async def sealed_bodies(tx: Transaction, kept: Kept, key_id: str, *, limit: int) -> list[bytes]:
     """Return the oldest bodies that a key seals."""
-    listed, body = _QUERIES[kept]
+    list_statement, body_statement = _QUERIES[kept]
     bodies: list[bytes] = []
-    async for page in paged(tx, listed, page=_PAGE, after={"after": ("no", 0)}):
+    async for page in paged(tx, list_statement, page=_PAGE, after={"after": ("no", 0)}):
         for row in page:
-            if _key_of(row) == key_id:
-                bodies += [found["body"] for found in await tx.rows(body, no=row["no"]) if found["body"]]
+            if _read_key_id(row) == key_id:
+                bodies += [
+                    body_row["body"] for body_row in await tx.rows(body_statement, no=row["no"]) if body_row["body"]
+                ]
             if len(bodies) == limit:
                 return bodies
     return bodies
 
 
-def _key_of(message: Row) -> str:
+def _read_key_id(message: Row) -> str:
     return str(json.loads(message["properties"]).get("sealed_with", ""))
 
 
 async def links(tx: Transaction) -> list[str]:
-    """Return the sealed secrets of the links in e-mails that may still be sent."""
-    facts = (fact for row in await tx.rows("key_uses.links") for fact in json.loads(row["facts"]).values())
-    return [str(fact["sealed"]) for fact in facts if isinstance(fact, dict) and "sealed" in fact]
+    """Return the sealed secrets of the links in emails that may still be sent."""
+    secrets = []
+    for row in await tx.rows("key_uses.links"):
+        template_variables = json.loads(row["facts"])
+        secrets += [
+            str(value["sealed"])
+            for value in template_variables.values()
+            if isinstance(value, dict) and "sealed" in value
+        ]
+    return secrets
 
 
 async def audit_keys(tx: Transaction) -> list[str]:
-    """Return the ids of the keys that the audit trail has used. ``PMP_AUDIT_KEY`` has the empty id."""
+    """Return the IDs of the keys that the audit trail has used. ``PMP_AUDIT_KEY`` has the empty ID."""
     return list(dict.fromkeys(start.key_id for start in await audit.key_starts(tx)))
 
 
 async def ids_in_use(tx: Transaction) -> set[tuple[str, str]]:
-    """Return the ids of the keys of reports, second factors and audit chains, each with its use. No table is scanned."""
-    found = {("audit", key_id) for key_id in await audit.keys_in_use(tx)}
+    """Return a (use, key ID) pair for each key of audit chains, stored patient reports and MFA factors.
+
+    No table is scanned: each query jumps to the next key ID in an index.
+    """
+    uses = {("audit", key_id) for key_id in await audit.keys_in_use(tx)}
     for statement in ("key_uses.next_of_reports", "key_uses.next_of_factors"):
         key_id = ""
         while row := await tx.row(statement, after=key_id):
             key_id = row["key_id"]
-            found.add((statement, key_id))
-    return found
+            uses.add((statement, key_id))
+    return uses

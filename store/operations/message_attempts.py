@@ -1,4 +1,8 @@
-"""List the attempts of a message, from the attempt log, its dead letters and its outcome in the inbox."""
+"""List the attempts to process a message, for operators.
+
+They come from three tables: the attempt log (attempts that left it unfinished), its dead letters (permanent failures),
+and its row in the inbox (the final outcome). In the inbox, ``settled_at`` is NULL if the outcome was stored on receipt.
+"""
 
 from __future__ import annotations
 
@@ -40,71 +44,86 @@ _CAUSES = {
 
 @dataclass(frozen=True, slots=True)
 class PastAttempt:
-    """One attempt, or what happened between two. ``outcome`` never changes, ``cause`` is for people.
-
-    ``at`` and ``number`` are None where they are unknown. What is no attempt, such as a replay, has no number either.
-    """
+    """One attempt, or an event between two attempts, such as a replay."""
 
     at: datetime | None
+    """When it happened, or None if that is unknown."""
     outcome: Outcome
+    """A stable code."""
     cause: str
+    """An explanation for people."""
     number: int | None = None
+    """The attempt's number, from 1. It is None if it is unknown, and for events between attempts."""
 
 
 async def attempts_of(tx: Transaction, message: Row, *, last_cause: str) -> tuple[PastAttempt, ...]:
-    """Return the attempts in order. ``last_cause`` is the reason that a finished message was answered with."""
-    logged = await tx.rows("attempt_log.of_message", sender=message["sender"], message_id=message["message_id"])
-    logged = [row for row in logged if not _is_of_duplicate(row, message)]
-    letters = await tx.rows("dead_letters.of_message", seq=message["seq"])
-    found = [*map(_logged, logged), *(one for letter in letters for one in _of_letter(letter))]
-    found.sort(key=lambda one: one.at or as_moment(message["received_at"]))
+    """Return the attempts of a message in order.
+
+    ``message`` is its inbox row. ``last_cause`` is the explanation to show for its final outcome.
+    """
+    log_rows = await tx.rows("attempt_log.of_message", sender=message["sender"], message_id=message["message_id"])
+    log_rows = [row for row in log_rows if not _is_duplicate_attempt(row, message)]
+    dead_letters = await tx.rows("dead_letters.of_message", seq=message["seq"])
+
+    attempts = [_read_logged_attempt(row) for row in log_rows]
+    for dead_letter in dead_letters:
+        attempts.extend(_read_dead_letter(dead_letter))
+    attempts.sort(key=lambda attempt: attempt.at or as_moment(message["received_at"]))
     if message["state"] in ("done", "refused"):
-        found.append(
-            PastAttempt(as_moment(message["settled_at"] or message["received_at"]), message["state"], last_cause)
-        )
-    for place, one in enumerate(found):
-        if one.outcome == "begun" and (place < len(found) - 1 or message["state"] != "waiting"):
-            found[place] = replace(one, outcome="lost", cause=_CAUSES["lost"])
-    if await tx.row("attempt_log.covers", seq=message["seq"]) is None or not (logged or _is_plain(message, letters)):
-        return (PastAttempt(None, "not_recorded", _CAUSES["not_recorded"]), *found)
-    return tuple(_numbered(found))
+        settled_at = as_moment(message["settled_at"] or message["received_at"])
+        attempts.append(PastAttempt(settled_at, message["state"], last_cause))
+    _mark_lost_attempts(attempts, is_waiting=message["state"] == "waiting")
+
+    is_older_than_log = await tx.row("attempt_log.covers", seq=message["seq"]) is None
+    is_missing_from_log = not log_rows and not _was_never_deferred(message, dead_letters)
+    if is_older_than_log or is_missing_from_log:
+        return (PastAttempt(None, "not_recorded", _CAUSES["not_recorded"]), *attempts)
+    return tuple(_number_attempts(attempts))
 
 
-def _is_of_duplicate(row: Row, message: Row) -> bool:
-    """Return whether an attempt began after the message had its outcome. A repeated file takes a turn like any other."""
+def _mark_lost_attempts(attempts: list[PastAttempt], *, is_waiting: bool) -> None:
+    """Mark each attempt without an outcome as lost. Only the last attempt of a waiting message can still be running."""
+    for index, attempt in enumerate(attempts):
+        may_be_running = is_waiting and index == len(attempts) - 1
+        if attempt.outcome == "begun" and not may_be_running:
+            attempts[index] = replace(attempt, outcome="lost", cause=_CAUSES["lost"])
+
+
+def _is_duplicate_attempt(row: Row, message: Row) -> bool:
+    """Return whether an attempt began after the message had its outcome. A resent file goes through the backlog again."""
     settled_at = message["settled_at"] or message["received_at"]
     return bool(row["outcome"] == "begun" and message["state"] != "waiting" and row["noted_at"] > settled_at)
 
 
-def _is_plain(message: Row, letters: Sequence[Row]) -> bool:
-    """Return whether no attempt left the message waiting. If one did and the log lacks it, an older process ran beside us."""
-    if letters:
-        return all(letter["attempts"] <= 1 for letter in letters)
+def _was_never_deferred(message: Row, dead_letters: Sequence[Row]) -> bool:
+    """Return whether no attempt left the message waiting. If one did and is not logged, an older release handled it."""
+    if dead_letters:
+        return all(dead_letter["attempts"] <= 1 for dead_letter in dead_letters)
     return bool(message["state"] != "waiting")
 
 
-def _logged(row: Row) -> PastAttempt:
-    return PastAttempt(as_moment(row["noted_at"]), row["outcome"], _CAUSES.get(row["outcome"]) or _cause(row))
+def _read_logged_attempt(row: Row) -> PastAttempt:
+    return PastAttempt(as_moment(row["noted_at"]), row["outcome"], _CAUSES.get(row["outcome"]) or _format_cause(row))
 
 
-def _of_letter(letter: Row) -> Iterator[PastAttempt]:
-    has_run = letter["origin"] == "process" and letter["code"] != "ends_the_process"
-    cause = f"{_cause(letter)} It became dead letter {letter['no']}."
-    yield PastAttempt(as_moment(letter["died_at"]), "failed" if has_run else "given_up", cause)
-    if letter["state"] == "replayed":
-        yield PastAttempt(as_moment(letter["resolved_at"]), "replayed", f"By {letter['resolved_by']}.")
+def _read_dead_letter(dead_letter: Row) -> Iterator[PastAttempt]:
+    has_run = dead_letter["origin"] == "process" and dead_letter["code"] != "ends_the_process"
+    cause = f"{_format_cause(dead_letter)} It became dead letter {dead_letter['no']}."
+    yield PastAttempt(as_moment(dead_letter["died_at"]), "failed" if has_run else "given_up", cause)
+    if dead_letter["state"] == "replayed":
+        yield PastAttempt(as_moment(dead_letter["resolved_at"]), "replayed", f"By {dead_letter['resolved_by']}.")
 
 
-def _cause(row: Row) -> str:
-    place = f" Place: {row['place']}." if row["place"] else ""
-    return f"{row['text']} ({row['code']}){place}"
+def _format_cause(row: Row) -> str:
+    code_location = f" Place: {row['place']}." if row["place"] else ""
+    return f"{row['text']} ({row['code']}){code_location}"
 
 
-def _numbered(attempts: Sequence[PastAttempt]) -> Iterator[PastAttempt]:
+def _number_attempts(attempts: Sequence[PastAttempt]) -> Iterator[PastAttempt]:
     number = 0
-    for one in attempts:
-        if one.outcome in _BETWEEN_ATTEMPTS:
-            yield one
+    for attempt in attempts:
+        if attempt.outcome in _BETWEEN_ATTEMPTS:
+            yield attempt
         else:
             number += 1
-            yield replace(one, number=number)
+            yield replace(attempt, number=number)

@@ -1,4 +1,8 @@
-"""Show operators what happened to a message."""
+"""Show operators what happened to a message.
+
+The history combines its row in the inbox, its dead letters (permanent failures), its wait for a retry, the outgoing
+messages that it caused, and what operators did about them. ``seq`` is a message's inbox number.
+"""
 
 from __future__ import annotations
 
@@ -12,14 +16,19 @@ from store.fields import read
 from store.operations import unprocessed
 from store.operations.message_attempts import PastAttempt, attempts_of
 
+_AFTER_ALL_ROWS = 1 << 62
+_EVENT_BY_CHANNEL = {"mail": "e-mail", "event": "event", "answer": "answered"}
+
 
 @dataclass(frozen=True, slots=True)
 class Event:
-    """One event of a message. ``what`` never changes, ``text`` is for people."""
+    """One event in the history of a message."""
 
     at: datetime
     what: str
+    """A stable code, such as ``received`` or ``dead``."""
     text: str
+    """A description for people."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -40,26 +49,36 @@ class MessageHistory:
 
 
 async def trace(tx: Transaction, reference: str, *, most: int = 20) -> tuple[MessageHistory, ...]:
-    """Return what happened to the messages with this id. Another sender or another content makes another message.
+    """Return what happened to the messages with this ID. Another sender or another content makes another message.
 
     If there is none, return the newest messages about this ticket, registration, account, transaction number or file.
     """
-    found = await tx.rows("overview.messages", message_id=reference)
-    found = found or await tx.rows("overview.messages_about", reference=reference, most=most)
-    return tuple([await story(tx, row) for row in found])
+    rows = await tx.rows("overview.messages", message_id=reference)
+    rows = rows or await tx.rows("overview.messages_about", reference=reference, most=most)
+    return tuple([await story(tx, row) for row in rows])
 
 
 async def in_backlog(tx: Transaction, message_id: str) -> tuple[MessageHistory, ...]:
-    """Return the messages with this id that wait for their sender's turn. They have no number yet, so ``seq`` is 0."""
-    found = []
-    for one in await unprocessed.with_id(tx, message_id):
+    """Return the messages with this ID that wait for their sender's turn. They have no number yet, so ``seq`` is 0."""
+    histories = []
+    for message in await unprocessed.with_id(tx, message_id):
         text = (
-            f"{one.kind}, {one.body_bytes} bytes, from {one.sender}. Not processed yet: it is in the backlog. "
-            f"Earlier messages of this sender: {one.ahead:,}. Attempts begun: {one.attempts}."
+            f"{message.kind}, {message.body_bytes} bytes, from {message.sender}. Not processed yet: it is in the backlog. "
+            f"Earlier messages of this sender: {message.ahead:,}. Attempts begun: {message.attempts}."
         )
-        events = (Event(one.received_at, "received", text),)
-        found.append(MessageHistory(0, one.sender, one.message_id, one.kind, "waiting", 0, events))
-    return tuple(found)
+        events = (Event(message.received_at, "received", text),)
+        histories.append(
+            MessageHistory(
+                seq=0,
+                sender=message.sender,
+                message_id=message.message_id,
+                kind=message.kind,
+                state="waiting",
+                lost_attempts=0,
+                events=events,
+            )
+        )
+    return tuple(histories)
 
 
 async def get(tx: Transaction, seq: int) -> Row | None:
@@ -67,69 +86,76 @@ async def get(tx: Transaction, seq: int) -> Row | None:
     return await tx.row("overview.message", seq=seq)
 
 
-async def newest(tx: Transaction, *, before: int = 1 << 62, most: int) -> Sequence[Row]:
+async def newest(tx: Transaction, *, before: int = _AFTER_ALL_ROWS, most: int) -> Sequence[Row]:
     """Return the newest messages before a number."""
     return await tx.rows("overview.newest", before=before, most=most)
 
 
 async def story(tx: Transaction, message: Row) -> MessageHistory:
-    """Return what happened to a message, in order."""
-    events = [
-        Event(
-            as_moment(message["received_at"]),
-            "received",
-            f"{message['kind']}, {message['body_bytes']} bytes, from {message['sender']}",
-        )
-    ]
-    lost = await tx.row("overview.lost_attempts", sender=message["sender"], message_id=message["message_id"])
-    for row in await tx.rows("dead_letters.of_message", seq=message["seq"]):
-        field = f", field {row['field']}" if row["field"] else ""
-        place = f" Place: {row['place']}." if row["place"] else ""
-        why = f"dead letter {row['no']}: {row['text']} ({row['code']}{field}) Attempts: {row['attempts']}.{place}"
-        events.append(Event(as_moment(row["died_at"]), "dead", why))
-        events += [_act(act) for act in await tx.rows("overview.acts", object=f"dead letter {row['no']}")]
-    # A replayed message is deferred at the same moment. The sort is stable, so the replay stays first.
-    for row in await tx.rows("deferred.of_message", seq=message["seq"]):
-        due_at, gives_up_at = (f"{row[name][:16].replace('T', ' ')} UTC" for name in ("due_at", "gives_up_at"))
-        waits = (
-            f"{row['text']} ({row['code']}) Attempts: {row['attempts']}. Next try: {due_at}. Last try: {gives_up_at}."
-        )
-        events.append(Event(as_moment(row["deferred_at"]), "deferred", waits))
+    """Return the history of the message with this inbox row, with its events in order."""
+    seq = message["seq"]
+    summary = f"{message['kind']}, {message['body_bytes']} bytes, from {message['sender']}"
+    events = [Event(as_moment(message["received_at"]), "received", summary)]
+    lost_attempts = await tx.row("overview.lost_attempts", sender=message["sender"], message_id=message["message_id"])
+    for row in await tx.rows("dead_letters.of_message", seq=seq):
+        events.append(_describe_dead_letter(row))
+        events += await _load_operator_actions(tx, f"dead letter {row['no']}")
+    # A replayed message is deferred at the same time. The sort is stable, so the replay stays first.
+    events += [_describe_deferral(row) for row in await tx.rows("deferred.of_message", seq=seq)]
+    explanation = _explain_outcome(message["answer"])
     if message["state"] in ("done", "refused"):
         settled_at = as_moment(message["settled_at"] or message["received_at"])
-        events.append(Event(settled_at, message["state"], _reason(message["answer"])))
-    for row in await tx.rows("outbox.of_message", seq=message["seq"]):
-        events += [_left(row), *[_act(act) for act in await tx.rows("overview.acts", object=f"outbox {row['no']}")]]
+        events.append(Event(settled_at, message["state"], explanation))
+    for row in await tx.rows("outbox.of_message", seq=seq):
+        events.append(_describe_outgoing(row))
+        events += await _load_operator_actions(tx, f"outbox {row['no']}")
     return read(
         MessageHistory,
         message,
-        lost_attempts=0 if lost is None else int(lost["count"]),
+        lost_attempts=0 if lost_attempts is None else int(lost_attempts["count"]),
         events=tuple(sorted(events, key=lambda event: event.at)),
-        attempts=await attempts_of(tx, message, last_cause=_reason(message["answer"])),
+        attempts=await attempts_of(tx, message, last_cause=explanation),
     )
 
 
-def _act(row: Row) -> Event:
-    what = row["act"].rpartition(" ")[2]
-    return Event(as_moment(row["acted_at"]), what, f"by {row['operator']}: {row['why']}")
+def _describe_dead_letter(row: Row) -> Event:
+    field = f", field {row['field']}" if row["field"] else ""
+    code_location = f" Place: {row['place']}." if row["place"] else ""
+    text = f"dead letter {row['no']}: {row['text']} ({row['code']}{field}) Attempts: {row['attempts']}.{code_location}"
+    return Event(as_moment(row["died_at"]), "dead", text)
 
 
-def _reason(answer: str | None) -> str:
-    """Return why, from the answer's code, sentence and fields at fault. Its result has values, so it is left out."""
-    said = json.loads(answer) if answer else {}
-    if not said.get("text"):
+def _describe_deferral(row: Row) -> Event:
+    due_at = f"{as_moment(row['due_at']):%Y-%m-%d %H:%M} UTC"
+    gives_up_at = f"{as_moment(row['gives_up_at']):%Y-%m-%d %H:%M} UTC"
+    text = f"{row['text']} ({row['code']}) Attempts: {row['attempts']}. Next try: {due_at}. Last try: {gives_up_at}."
+    return Event(as_moment(row["deferred_at"]), "deferred", text)
+
+
+async def _load_operator_actions(tx: Transaction, object_name: str) -> list[Event]:
+    events = []
+    for row in await tx.rows("overview.acts", object=object_name):
+        verb = row["act"].rpartition(" ")[2]  # "replayed" in "dead letter replayed"
+        events.append(Event(as_moment(row["acted_at"]), verb, f"by {row['operator']}: {row['why']}"))
+    return events
+
+
+def _explain_outcome(answer: str | None) -> str:
+    """Explain an outcome from the stored reply to the sender. The reply's result is left out, because it contains values."""
+    reply = json.loads(answer) if answer else {}
+    if not reply.get("text"):
         return "processed"
-    faults = said.get("faults", ())
-    details = "; ".join(f"{fault['field']}: {fault['text']}" for fault in faults) if len(faults) > 1 else ""
-    return f"{said['text']} ({said['code']}) {details}".rstrip()
+    errors = reply.get("faults", ())
+    details = "; ".join(f"{error['field']}: {error['text']}" for error in errors) if len(errors) > 1 else ""
+    return f"{reply['text']} ({reply['code']}) {details}".rstrip()
 
 
-def _left(row: Row) -> Event:
-    what = {"mail": "e-mail", "event": "event", "answer": "answered"}[row["channel"]]
+def _describe_outgoing(row: Row) -> Event:
+    event_code = _EVENT_BY_CHANNEL[row["channel"]]
     reply = f" ({row['reply']})" if row["reply"] else ""
     return Event(
         as_moment(row["settled_at"] or row["created_at"]),
-        what,
+        event_code,
         f"{row['name']} to {addressee(row['destination'])}: {row['state'].replace('_', ' ')}{reply}",
     )
 

@@ -1,4 +1,9 @@
-"""Show operators the state of the store, and check that no message is lost."""
+"""Show operators the state of the database, and check that no message is lost.
+
+Every received message has a row in the inbox. One that waits for a retry or a prerequisite is also deferred, and one
+that has failed permanently also has a dead letter. The backlog holds messages that are not processed yet, and the
+outbox holds outgoing emails, events and replies. A sweep is a scheduled job.
+"""
 
 from __future__ import annotations
 
@@ -7,6 +12,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from types import MappingProxyType
+from typing import NamedTuple
 
 from store.contract import Row, Transaction, as_moment, as_text
 from store.fields import read
@@ -38,7 +44,7 @@ class OutboxCount:
     count: int
     oldest_at: datetime | None
     newest_at: str = field(default="", compare=False)
-    """Of e-mails that did not leave: when that last happened."""
+    """Of emails that did not leave: when that last happened."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -46,10 +52,12 @@ class Cause:
     """Messages that failed, or that wait, for the same reason. Kind, text and place are those of the newest."""
 
     cause: str
+    """A short hash that identifies the reason."""
     kind: str
     code: str
     text: str
     place: str
+    """The line of our code that failed, if any."""
     count: int
     oldest_at: datetime
     newest_at: datetime
@@ -84,18 +92,23 @@ class Status:
 
     seen_at: datetime
     passed: tuple[Passed, ...]
-    """What went through in the last 24 hours."""
+    """The message counts of the last 24 hours, in five-minute slots."""
     outbox: tuple[OutboxCount, ...]
     last_reply: str
-    """What the mail server said to an e-mail that it did not accept yet. It may contain an address."""
+    """What the mail server said to an email that it did not accept yet. It may contain an address."""
     waiting: tuple[Cause, ...]
+    """The deferred messages, grouped by reason."""
     overdue_since: datetime | None
     """Since when a waiting message is due. Relays handle it within seconds."""
     causes: tuple[Cause, ...]
+    """The open dead letters, grouped by reason."""
     sweeps: tuple[LastRun, ...]
     troubles: tuple[Failure, ...]
+    """The components and health checks that are failing."""
     processes: tuple[Process, ...]
+    """The processes with a heartbeat in the last 24 hours, newest first."""
     proof: Proof | None
+    """The result of the last integrity check."""
     backlog: tuple[SenderBacklog, ...] = ()
     """What is received and waits for its sender's turn. The sender with the oldest message comes first."""
 
@@ -120,12 +133,14 @@ class Stock:
 
 @dataclass(frozen=True, slots=True)
 class Violation:
-    """A check that failed. ``places`` names the first rows, ``count`` is the number of all."""
+    """A consistency rule that is violated."""
 
     rule: str
     text: str
     count: int
+    """The number of offending rows."""
     places: tuple[str, ...]
+    """Descriptions of the first of them."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -133,6 +148,7 @@ class Reconciliation:
     """Whether every received message is in exactly one place."""
 
     inbox: Mapping[str, int]
+    """The number of messages in each state."""
     deferred: int
     open_dead_letters: int
     offences: tuple[Violation, ...]
@@ -161,24 +177,31 @@ class Reconciliation:
         return self.sums_agree and not self.offences
 
 
-_VIOLATIONS: Mapping[str, tuple[str, str]] = MappingProxyType(
+class _Rule(NamedTuple):
+    """The two halves of the sentence that reports a violation."""
+
+    subject: str
+    problem: str
+
+
+_VIOLATIONS: Mapping[str, _Rule] = MappingProxyType(
     {
-        "state_unknown": ("message", "has a state that does not exist"),
-        "waiting_not_deferred": ("message", "is waiting, but no retry is planned"),
-        "deferred_not_waiting": ("message", "has a planned retry, although it is finished"),
-        "deferred_orphan": ("waiting message", "is not in the inbox"),
-        "dead_without_letter": ("message", "failed, but has no open dead letter"),
-        "letter_not_dead": ("dead letter", "is open, although its message did not fail"),
-        "letter_twice": ("dead letter", "is a second open one for the same message"),
-        "letter_orphan": ("dead letter", "belongs to a message that is not in the inbox"),
-        "discarded_without_letter": ("message", "is discarded, but no dead letter says by whom and why"),
-        "outbox_orphan": ("outgoing message", "belongs to a message that is not in the inbox"),
-        "backlog_without_body": ("stored message", "waits for its turn, but its body is missing"),
-        "not_in_trail": ("message", "is finished, but the audit trail does not mention it"),
-        "only_in_trail": ("message", "is in the audit trail, but not in the database"),
-        "only_in_trail_refused": ("message", "was refused and is in the audit trail, but not in the database"),
-        "row_missing": ("table", "has lost or changed a row that the audit trail names"),
-        "write_unknown": (
+        "state_unknown": _Rule("message", "has a state that does not exist"),
+        "waiting_not_deferred": _Rule("message", "is waiting, but no retry is planned"),
+        "deferred_not_waiting": _Rule("message", "has a planned retry, although it is finished"),
+        "deferred_orphan": _Rule("waiting message", "is not in the inbox"),
+        "dead_without_letter": _Rule("message", "failed, but has no open dead letter"),
+        "letter_not_dead": _Rule("dead letter", "is open, although its message did not fail"),
+        "letter_twice": _Rule("dead letter", "is a second open one for the same message"),
+        "letter_orphan": _Rule("dead letter", "belongs to a message that is not in the inbox"),
+        "discarded_without_letter": _Rule("message", "is discarded, but no dead letter says by whom and why"),
+        "outbox_orphan": _Rule("outgoing message", "belongs to a message that is not in the inbox"),
+        "backlog_without_body": _Rule("stored message", "waits for its turn, but its body is missing"),
+        "not_in_trail": _Rule("message", "is finished, but the audit trail does not mention it"),
+        "only_in_trail": _Rule("message", "is in the audit trail, but not in the database"),
+        "only_in_trail_refused": _Rule("message", "was refused and is in the audit trail, but not in the database"),
+        "row_missing": _Rule("table", "has lost or changed a row that the audit trail names"),
+        "write_unknown": _Rule(
             "statement",
             "is in the audit trail, but this release does not know it and cannot check its rows",
         ),
@@ -192,56 +215,71 @@ async def is_ready(tx: Transaction) -> bool:
 
 
 async def status(tx: Transaction, now: datetime) -> Status:
-    """Return the state of the store."""
+    """Return the current state of the database. Rows that a wrong clock has dated in the future are left out."""
     overdue = await tx.row("deferred.overdue", now=as_text(now))
-    reply = await tx.row("overview.last_reply")
-    runs = [read(LastRun, row) for row in await tx.rows("sweeps.last_runs")]
-    if any(run.ran_at and is_from_future(run.ran_at, now) for run in runs):
-        believed = await tx.rows("clocks.believed_runs", believed_to=as_text(now + CLOCKS_DIFFER))
-        runs = [read(LastRun, row) for row in believed]
-    troubles, processes = await failures.current(tx, after=now - DAY), await flow.processes(tx, since=now - DAY)
+    smtp_reply = await tx.row("overview.last_reply")
+    last_runs = await _load_last_runs(tx, now)
+    component_failures = await failures.current(tx, after=now - DAY)
+    processes = await flow.processes(tx, since=now - DAY)
+    traffic = await flow.passed(tx, since=now - DAY)
+    outbox_counts = await _count_outbox(tx)
+    deferred_groups = await _group_deferred(tx, now)
     return Status(
         seen_at=now,
-        passed=tuple(row for row in await flow.passed(tx, since=now - DAY) if not is_from_future(row.slot, now)),
-        outbox=tuple(
-            read(OutboxCount, row, count=row["number"], newest_at="")
-            for row in await tx.rows("overview.outbox", most=COUNTED_MAX)
-        ),
-        last_reply="" if reply is None else reply["reply"],
-        waiting=tuple(
-            _cause(row, arrived_at=None) for row in await tx.rows("deferred.causes", recent=as_text(now - RECENT))
-        ),
+        passed=tuple(counts for counts in traffic if not is_from_future(counts.slot, now)),
+        outbox=outbox_counts,
+        last_reply="" if smtp_reply is None else smtp_reply["reply"],
+        waiting=deferred_groups,
         overdue_since=None if overdue is None else as_moment(overdue["due_at"]),
         causes=await causes(tx, now),
-        sweeps=tuple(runs),
-        troubles=tuple(trouble for trouble in troubles if not is_from_future(trouble.last_at, now)),
+        sweeps=last_runs,
+        troubles=tuple(failure for failure in component_failures if not is_from_future(failure.last_at, now)),
         processes=tuple(process for process in processes if not is_from_future(process.seen_at, now)),
         proof=await integrity_checks.last(tx, now),
         backlog=tuple(await unprocessed.senders(tx)),
     )
 
 
+async def _load_last_runs(tx: Transaction, now: datetime) -> tuple[LastRun, ...]:
+    """Return the last run of each scheduled job that is not dated in the future."""
+    runs = [read(LastRun, row) for row in await tx.rows("sweeps.last_runs")]
+    if any(run.ran_at and is_from_future(run.ran_at, now) for run in runs):
+        plausible_rows = await tx.rows("clocks.believed_runs", believed_to=as_text(now + CLOCKS_DIFFER))
+        runs = [read(LastRun, row) for row in plausible_rows]
+    return tuple(runs)
+
+
+async def _count_outbox(tx: Transaction) -> tuple[OutboxCount, ...]:
+    rows = await tx.rows("overview.outbox", most=COUNTED_MAX)
+    return tuple(read(OutboxCount, row, count=row["number"], newest_at="") for row in rows)
+
+
+async def _group_deferred(tx: Transaction, now: datetime) -> tuple[Cause, ...]:
+    rows = await tx.rows("deferred.causes", recent=as_text(now - RECENT))
+    return tuple(_read_cause(row, arrived_at=None) for row in rows)
+
+
 async def stock(tx: Transaction) -> Stock:
     """Return how many messages are where. Unlike ``status``, this reads the whole inbox."""
     waiting = (await tx.rows("overview.deferred"))[0]
     return Stock(
-        inbox={row["state"]: _count(row) for row in await tx.rows("inbox.counts")},
-        dead_letters={row["state"]: _count(row) for row in await tx.rows("dead_letters.counts")},
-        deferred=_count(waiting),
+        inbox={row["state"]: _read_count(row) for row in await tx.rows("inbox.counts")},
+        dead_letters={row["state"]: _read_count(row) for row in await tx.rows("dead_letters.counts")},
+        deferred=_read_count(waiting),
         next_due_at=as_moment(waiting["next_due_at"]) if waiting["next_due_at"] else None,
     )
 
 
-def _count(row: Row) -> Count:
+def _read_count(row: Row) -> Count:
     return read(Count, row, count=row["number"])
 
 
 async def causes(tx: Transaction, now: datetime) -> tuple[Cause, ...]:
     """Return the open dead letters by cause. The cause with the oldest one comes first."""
-    return tuple(_cause(row) for row in await tx.rows("dead_letters.causes", recent=as_text(now - RECENT)))
+    return tuple(_read_cause(row) for row in await tx.rows("dead_letters.causes", recent=as_text(now - RECENT)))
 
 
-def _cause(row: Row, **more: object) -> Cause:
+def _read_cause(row: Row, **more: object) -> Cause:
     return read(Cause, row, count=row["number"], **more)
 
 
@@ -256,7 +294,7 @@ async def has_acts(tx: Transaction, object_: str) -> bool:
 
 
 async def mails_not_left(tx: Transaction, *, refused_since: datetime) -> Sequence[OutboxCount]:
-    """Return the number of e-mails that wait for an operator, and of those refused since a moment."""
+    """Return the number of emails that wait for an operator, and of those refused since the given time."""
     return [
         read(OutboxCount, row, channel="mail", count=row["number"])
         for row in await tx.rows("overview.mails_not_left", refused_since=as_text(refused_since))
@@ -271,55 +309,68 @@ async def reconcile(tx: Transaction, keys: Keys | None = None, *, places_max: in
         keys: The keys of the audit trail. None if the site has set none.
         places_max: How many places of each violation are named.
     """
-    (waiting,) = await tx.rows("deferred.count")
+    (deferred,) = await tx.rows("deferred.count")
     inbox = {row["state"]: int(row["number"]) for row in await tx.rows("inbox.counts")}
-    letters = {row["state"]: int(row["number"]) for row in await tx.rows("dead_letters.counts")}
-    retired = await retention.tallied(tx)
-    offences = [
-        *_misplaced(await tx.rows("overview.offending", most=places_max)),
-        *_unlike_trail(await tx.rows("overview.unlike_trail", most=places_max), retired.get("refused", 0)),
-    ]
-    unproved = [one async for one in effects.missing(tx, keys or Keys())]
-    if unknown := [one for one in unproved if isinstance(one, effects.UnknownWrite)]:
-        places = tuple(f"statement {one.name} ({one.number} in all)" for one in unknown[:places_max])
-        offences.append(Violation("write_unknown", _VIOLATIONS["write_unknown"][1], len(unknown), places))
-    if missing := [one for one in unproved if isinstance(one, effects.Missing)]:
-        places = tuple(f"table {one}" for one in missing[:places_max])
-        offences.append(
-            Violation("row_missing", _VIOLATIONS["row_missing"][1], sum(one.number for one in missing), places)
-        )
+    dead_letters = {row["state"]: int(row["number"]) for row in await tx.rows("dead_letters.counts")}
+    deleted_by_state = await retention.tallied(tx)
+    misplaced_rows = await tx.rows("overview.offending", most=places_max)
+    differing_rows = await tx.rows("overview.unlike_trail", most=places_max)
+    violations = (
+        *_list_misplaced(misplaced_rows),
+        *_list_trail_differences(differing_rows, deleted_by_state.get("refused", 0)),
+        *await _check_audited_rows(tx, keys or Keys(), places_max),
+    )
     return Reconciliation(
         inbox=inbox,
-        deferred=int(waiting["number"]),
-        open_dead_letters=letters.get("open", 0),
-        offences=tuple(offences),
-        retired=sum(retired.values()),
-        backlog=sum(one.count for one in await unprocessed.senders(tx)),
+        deferred=int(deferred["number"]),
+        open_dead_letters=dead_letters.get("open", 0),
+        offences=violations,
+        retired=sum(deleted_by_state.values()),
+        backlog=sum(backlog.count for backlog in await unprocessed.senders(tx)),
     )
 
 
-def _by_rule(rows: Sequence[Row]) -> Mapping[str, Sequence[Row]]:
-    found = defaultdict(list)
+async def _check_audited_rows(tx: Transaction, keys: Keys, examples_max: int) -> list[Violation]:
+    """Check that every row that the audit trail shows as inserted still exists unchanged."""
+    problems = [problem async for problem in effects.missing(tx, keys)]
+    unknown_writes = [problem for problem in problems if isinstance(problem, effects.UnknownWrite)]
+    missing_rows = [problem for problem in problems if isinstance(problem, effects.Missing)]
+    violations = []
+    if unknown_writes:
+        examples = tuple(f"statement {write.name} ({write.number} in all)" for write in unknown_writes[:examples_max])
+        violations.append(
+            Violation("write_unknown", _VIOLATIONS["write_unknown"].problem, len(unknown_writes), examples)
+        )
+    if missing_rows:
+        examples = tuple(f"table {missing}" for missing in missing_rows[:examples_max])
+        count = sum(missing.number for missing in missing_rows)
+        violations.append(Violation("row_missing", _VIOLATIONS["row_missing"].problem, count, examples))
+    return violations
+
+
+def _group_by_rule(rows: Sequence[Row]) -> Mapping[str, Sequence[Row]]:
+    """Group offending rows by rule. The column ``number`` of each row is the total count for its rule."""
+    rows_by_rule = defaultdict(list)
     for row in rows:
-        found[row["rule"]].append(row)
-    return found
+        rows_by_rule[row["rule"]].append(row)
+    return rows_by_rule
 
 
-def _misplaced(rows: Sequence[Row]) -> Iterator[Violation]:
-    for rule, of_rule in _by_rule(rows).items():
-        places = tuple(_place(rule, row) for row in of_rule)
-        yield Violation(rule, _VIOLATIONS[rule][1], of_rule[0]["number"], places)
+def _list_misplaced(rows: Sequence[Row]) -> Iterator[Violation]:
+    for rule, rule_rows in _group_by_rule(rows).items():
+        places = tuple(_describe_offender(rule, row) for row in rule_rows)
+        yield Violation(rule, _VIOLATIONS[rule].problem, rule_rows[0]["number"], places)
 
 
-def _unlike_trail(rows: Sequence[Row], refused_retired: int) -> Iterator[Violation]:
+def _list_trail_differences(rows: Sequence[Row], refused_retired: int) -> Iterator[Violation]:
     """Yield the differences from the audit trail. Refused messages that were deleted because of their age do not count."""
-    for rule, of_rule in _by_rule(rows).items():
-        number = of_rule[0]["number"] - (refused_retired if rule == "only_in_trail_refused" else 0)
+    for rule, rule_rows in _group_by_rule(rows).items():
+        number = rule_rows[0]["number"] - (refused_retired if rule == "only_in_trail_refused" else 0)
         if number > 0:
-            places = tuple(f"message {row['message_id']}" for row in of_rule[:number])
-            yield Violation(rule, _VIOLATIONS[rule][1], number, places)
+            places = tuple(f"message {row['message_id']}" for row in rule_rows[:number])
+            yield Violation(rule, _VIOLATIONS[rule].problem, number, places)
 
 
-def _place(rule: str, row: Row) -> str:
-    named = f" ({row['message_id']})" if row["message_id"] else ""
-    return f"{_VIOLATIONS[rule][0]} {row['subject']}{named}"
+def _describe_offender(rule: str, row: Row) -> str:
+    id_suffix = f" ({row['message_id']})" if row["message_id"] else ""
+    return f"{_VIOLATIONS[rule].subject} {row['subject']}{id_suffix}"

@@ -1,4 +1,4 @@
-"""Store which queues, relays and sweeps an operator has paused. All machines read it."""
+"""Store which components an operator has paused: queues, relay services and scheduled jobs. All machines read this table."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ RELAYS: Final = {"mail": "all e-mails", "publish": "all events and answers", "wa
 
 @dataclass(frozen=True, slots=True)
 class Pause:
-    """A part that does not work because an operator wants it so."""
+    """A component (``part``) that an operator has paused, with the operator's name and reason."""
 
     part: str
     since_at: datetime
@@ -26,12 +26,12 @@ class Pause:
 
 
 async def pauses(tx: Transaction) -> Sequence[Pause]:
-    """Return the paused parts. The one that was paused first comes first."""
+    """Return the paused components, the longest paused first."""
     return [read(Pause, row) for row in await tx.rows("paused.all")]
 
 
 async def pause(tx: Transaction, part: str, *, operator: Operator, why: str, now: datetime) -> bool:
-    """Pause a part. Return False if it is paused already."""
+    """Pause a component, and record the operator's action. Return False if it is already paused."""
     if not await tx.run("paused.pause", part=part, since_at=as_text(now), paused_by=operator.name, why=why):
         return False
     await record_act(tx, "part paused", part, operator=operator, why=why, now=now)
@@ -39,7 +39,7 @@ async def pause(tx: Transaction, part: str, *, operator: Operator, why: str, now
 
 
 async def resume(tx: Transaction, part: str, *, operator: Operator, why: str, now: datetime) -> bool:
-    """Let a part work again. Return False if it is not paused."""
+    """Resume a component, and record the operator's action. Return False if it is not paused."""
     if not await tx.run("paused.resume", part=part):
         return False
     await record_act(tx, "part resumed", part, operator=operator, why=why, now=now)

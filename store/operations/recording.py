@@ -1,4 +1,7 @@
-"""Note for the audit trail what a message or sweep changes."""
+"""Collect what a message or scheduled job changes, for the audit trail.
+
+A change is the name of an SQL statement with a keyed hash of each parameter, so the trail holds no values.
+"""
 
 from __future__ import annotations
 
@@ -9,7 +12,7 @@ from store.operations.audit import ADDED, Change, keyed_hash
 
 
 class Recording:
-    """A transaction that notes which statements changed which fields. It is for one message at a time."""
+    """Wraps a transaction, and records each statement that changes something. It is for one message at a time."""
 
     def __init__(self, tx: Transaction, key: bytes) -> None:
         self.tx = tx
@@ -27,23 +30,23 @@ class Recording:
 
     async def rows(self, statement: str, **values: Value) -> Sequence[Row]:
         """Implement ``Transaction.rows``."""
-        before = self.tx.writes
-        found = await self.tx.rows(statement, **values)
-        self._note(before, statement, values)
-        return found
+        writes_before = self.tx.writes
+        result = await self.tx.rows(statement, **values)
+        self._record_if_changed(writes_before, statement, values)
+        return result
 
     async def row(self, statement: str, **values: Value) -> Row | None:
         """Implement ``Transaction.row``."""
-        before = self.tx.writes
-        found = await self.tx.row(statement, **values)
-        self._note(before, statement, values)
-        return found
+        writes_before = self.tx.writes
+        result = await self.tx.row(statement, **values)
+        self._record_if_changed(writes_before, statement, values)
+        return result
 
     async def run(self, statement: str, **values: Value) -> int:
         """Implement ``Transaction.run``."""
-        before = self.tx.writes
+        writes_before = self.tx.writes
         changed = await self.tx.run(statement, **values)
-        self._note(before, statement, values)
+        self._record_if_changed(writes_before, statement, values)
         return changed
 
     async def insert_all(self, statement: str, rows: Sequence[Sequence[Value]]) -> int:
@@ -53,18 +56,18 @@ class Recording:
             self.changes.append((statement, {ADDED: str(inserted)}))
         return inserted
 
-    def _note(self, before: int, statement: str, values: Mapping[str, Value]) -> None:
-        if self.tx.writes != before:
+    def _record_if_changed(self, writes_before: int, statement: str, values: Mapping[str, Value]) -> None:
+        if self.tx.writes != writes_before:
             self.changes.append((statement, {name: keyed_hash(value, self._key) for name, value in values.items()}))
 
 
 class Counting(Recording):
-    """A transaction that notes only how many rows were added. It is for many messages at once."""
+    """Wraps a transaction, and records only the row counts of bulk inserts. It is for many messages at once."""
 
-    def _note(self, before: int, statement: str, values: Mapping[str, Value]) -> None:
-        """Note nothing, because the change belongs to no single message."""
+    def _record_if_changed(self, writes_before: int, statement: str, values: Mapping[str, Value]) -> None:
+        """Record nothing, because the change belongs to no single message."""
 
 
 def email_changes(keys: Iterable[str | None], key: bytes) -> list[Change]:
-    """Return the changes that name e-mails by their keys in the outbox."""
-    return [("outbox.stage", {"key": keyed_hash(one, key)}) for one in keys if one is not None]
+    """Return a change for each of these outbox deduplication keys, hashed with the audit key ``key``."""
+    return [("outbox.stage", {"key": keyed_hash(outbox_key, key)}) for outbox_key in keys if outbox_key is not None]

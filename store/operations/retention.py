@@ -1,6 +1,8 @@
 """Delete old data of the message system, and erase old stored reports (rules 50, 60, 62 and 112).
 
-All other tables keep their rows. ``tests/house/test_nothing_kept_is_deleted.py`` checks this for every statement.
+All other tables keep their rows. ``tests/house/test_nothing_kept_is_deleted.py`` checks this forevery statement.
+
+Each function handles at most ``page`` rows from before the time ``before``. Call it until it returns 0.
 """
 
 from __future__ import annotations
@@ -8,14 +10,18 @@ from __future__ import annotations
 from collections import Counter
 from dataclasses import dataclass
 from datetime import datetime
+from operator import itemgetter
 
 from store.contract import Transaction, as_text
 from store.operations import attempt_log
 
+_ORIGIN_COLUMNS = itemgetter("seq", "sender", "message_id", "kind", "body_bytes", "received_at", "settled_at")
+_DATE_LENGTH = len("YYYY-MM-DD")
+
 
 @dataclass(frozen=True, slots=True)
 class _Span:
-    """The next old rows: those after one number, up to another."""
+    """The next range of old rows: those with numbers above ``after``, up to and including ``upto``. ``rows`` is their count."""
 
     after: int
     upto: int
@@ -25,30 +31,26 @@ class _Span:
 async def forget_messages(tx: Transaction, before: datetime, *, page: int) -> int:
     """Delete the next old messages from the inbox. Return how many were checked; 0 means that none are left.
 
-    If a sender repeats such a message later, we do not recognise it. The table ``origins`` keeps who sent a message that took
+    If a sender repeats such a message later, we do not recognize it. The table ``origins`` keeps who sent a message that took
     effect (rule 50). A daily tally counts all deleted messages. Messages without an outcome or with a dead letter stay.
     """
     span = await _next_span(tx, "inbox", "retention.inbox_page", before, page)
     if span is None:
         return 0
-    gone = await tx.rows("retention.forget_messages", after=span.after, upto=span.upto)
-    kept = [
-        (r["seq"], r["sender"], r["message_id"], r["kind"], r["body_bytes"], r["received_at"], r["settled_at"])
-        for r in gone
-        if r["state"] == "done"
-    ]
-    await tx.insert_all("retention.keep_origin", kept)
-    await attempt_log.forget(tx, [(row["sender"], row["message_id"]) for row in gone])
-    tally = Counter((row["received_at"][:10], row["kind"], row["state"]) for row in gone)
+    deleted_rows = await tx.rows("retention.forget_messages", after=span.after, upto=span.upto)
+    origins = [_ORIGIN_COLUMNS(row) for row in deleted_rows if row["state"] == "done"]
+    await tx.insert_all("retention.keep_origin", origins)
+    await attempt_log.forget(tx, [(row["sender"], row["message_id"]) for row in deleted_rows])
+    tally = Counter((row["received_at"][:_DATE_LENGTH], row["kind"], row["state"]) for row in deleted_rows)
     for (day, kind, state), number in sorted(tally.items()):
         await tx.run("retention.tally", day=day, kind=kind, state=state, number=number)
     return span.rows
 
 
 async def forget_sent(tx: Transaction, before: datetime, *, page: int) -> int:
-    """Delete the next old events and answers, and the content of old e-mails. Return how many were checked.
+    """Delete the next old events and answers, and the content of old emails. Return how many were checked.
 
-    This affects only what was sent. Of an e-mail, recipient and time stay, and the key that prevents a second one.
+    This affects only what was sent. Of an email, recipient and time stay, and the key that prevents a second one.
     """
     span = await _next_span(tx, "outbox", "retention.outbox_page", before, page)
     if span is None:
@@ -73,13 +75,13 @@ async def tallied(tx: Transaction) -> dict[str, int]:
     return {row["state"]: int(row["number"]) for row in await tx.rows("retention.tallied")}
 
 
-async def _next_span(tx: Transaction, chore: str, statement: str, before: datetime, page: int) -> _Span | None:
-    """Return the next old rows, or None, and remember that they were checked."""
-    mark = await tx.row("retention.mark", chore=chore)
-    after = 0 if mark is None else int(mark["upto"])
-    old = [row for row in await tx.rows(statement, after=after, most=page) if row["made_at"] < as_text(before)]
-    if not old:
+async def _next_span(tx: Transaction, cursor_name: str, statement: str, before: datetime, page: int) -> _Span | None:
+    """Return the next range of old rows, or None. Move the stored cursor past it, so that no row is checked twice."""
+    cursor = await tx.row("retention.mark", chore=cursor_name)
+    after = 0 if cursor is None else int(cursor["upto"])
+    old_rows = [row for row in await tx.rows(statement, after=after, most=page) if row["made_at"] < as_text(before)]
+    if not old_rows:
         return None
-    upto = int(old[-1]["no"])
-    await tx.run("retention.set_mark", chore=chore, upto=upto)
-    return _Span(after, upto, len(old))
+    upto = int(old_rows[-1]["no"])
+    await tx.run("retention.set_mark", chore=cursor_name, upto=upto)
+    return _Span(after, upto, len(old_rows))

@@ -1,4 +1,4 @@
-"""Store one-time links to the console. Only their hashes are stored."""
+"""Store the one-time links with which operators sign in to the console. Only the hashes of their secrets are stored."""
 
 from __future__ import annotations
 
@@ -25,6 +25,6 @@ async def add(tx: Transaction, secret: str, operator: str, rights: Iterable[str]
 
 
 async def take(tx: Transaction, secret: str, now: datetime) -> tuple[str, frozenset[str]] | None:
-    """Use a link. Return the operator and the rights, or None if the link is unknown, old or used."""
+    """Use up a link. Return the operator's name and permissions, or None if the link is unknown, expired or used."""
     rows = await tx.rows("sign_ins.take", hash=session_hash(secret), now=as_text(now))
     return (rows[0]["operator"], frozenset(rows[0]["rights"].split())) if rows else None

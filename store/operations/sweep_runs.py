@@ -1,4 +1,8 @@
-"""Find out when daily sweeps ran."""
+"""Store when daily scheduled jobs (sweeps) have run, so that each runs once per date, on one machine.
+
+A long run commits its work in several steps. ``by`` is the name of the machine, and notices are the notifications that
+a run has queued.
+"""
 
 from __future__ import annotations
 
@@ -9,7 +13,7 @@ from typing import Final
 from store.contract import Transaction
 from store.fields import run_with
 
-_DAYS_MAX: Final = 366  # notices about earlier days are of no use
+_DAYS_MAX: Final = 366  # notifications about earlier days are of no use
 
 
 async def last_before(tx: Transaction, sweep: str, today: date) -> date | None:
@@ -19,7 +23,7 @@ async def last_before(tx: Transaction, sweep: str, today: date) -> date | None:
 
 
 async def days_since_last_run(tx: Transaction, sweep: str, today: date) -> Sequence[date]:
-    """Return the missed dates since the last run, and today. So the sweep can send the notices of missed days."""
+    """Return the missed dates since the last run, and today. So the sweep can send the notifications of missed days."""
     last_on = await last_before(tx, sweep, today)
     missed = 0 if last_on is None else min((today - last_on).days - 1, _DAYS_MAX)
     return [today - timedelta(days=ago) for ago in range(missed, -1, -1)]
@@ -49,13 +53,13 @@ async def renew_lease(tx: Transaction, sweep: str, on: date, *, by: str, now: da
 
 
 async def add_step(tx: Transaction, sweep: str, on: date, notices: int) -> int:
-    """Note a step of a run, and keep other machines' steps waiting until the commit. Return the notices of all steps."""
+    """Record a step of a run, and block other machines' steps until the commit. Return the notification count of all steps."""
     (row,) = await tx.rows("sweeps.add_step", sweep=sweep, for_date=on.isoformat(), notices=notices)
     return int(row["notices"])
 
 
 async def end_steps(tx: Transaction, sweep: str, on: date) -> None:
-    """Note that no run up to a date is under way any more."""
+    """Record that no run for this or an earlier date is in progress anymore."""
     await tx.run("sweeps.end_steps", sweep=sweep, for_date=on.isoformat())
 
 

@@ -1,4 +1,8 @@
-"""Tell which reports have arrived but are not processed: those in the backlog, and those that may still be in the broker."""
+"""Find out which submissions have arrived but are not processed yet.
+
+They are either in the backlog, a table in which they are queued by sender, or still in the broker. For the broker, each
+queue has a watermark (``read_to``): everything that reached the queue before that time has been taken from it.
+"""
 
 from __future__ import annotations
 
@@ -12,7 +16,7 @@ from store.operations.clocks import is_from_future
 
 @dataclass(frozen=True, slots=True)
 class SenderBacklog:
-    """What waits of one sender in one queue."""
+    """The number, total size and oldest time of one sender's waiting messages from one queue."""
 
     queue: str
     sender: str
@@ -23,7 +27,7 @@ class SenderBacklog:
 
 @dataclass(frozen=True, slots=True)
 class Received:
-    """A message that waits behind ``ahead`` others of its sender."""
+    """One message in the backlog."""
 
     sender: str
     message_id: str
@@ -32,10 +36,11 @@ class Received:
     received_at: datetime
     attempts: int
     ahead: int
+    """The number of earlier messages of its sender that are still waiting."""
 
 
 async def senders(tx: Transaction) -> list[SenderBacklog]:
-    """Return what waits of each sender. The sender with the oldest message comes first."""
+    """Return a summary of each sender's backlog. The sender with the oldest message comes first."""
     return [
         read(SenderBacklog, row, count=row["number"], body_bytes=int(row["body_bytes"]))
         for row in await tx.rows("backlog.senders")
@@ -48,38 +53,47 @@ async def oldest_at(tx: Transaction) -> datetime | None:
 
 
 async def is_in_backlog(tx: Transaction, sender: str, message_id: str) -> bool:
-    """Tell whether this message waits."""
+    """Return whether this message waits."""
     return await tx.row("backlog.has", sender=sender, message_id=message_id) is not None
 
 
 async def with_id(tx: Transaction, message_id: str) -> list[Received]:
-    """Return the waiting messages with this id, from any sender."""
+    """Return the waiting messages with this ID, from any sender."""
     return [read(Received, row) for row in await tx.rows("backlog.with_id", message_id=message_id)]
 
 
 async def mark(tx: Transaction, queue: str, read_to: datetime) -> None:
-    """Store that everything which reached the queue before this moment has been taken from it."""
+    """Move a queue's watermark to this time."""
     await tx.run("backlog.mark", queue=queue, read_to=as_text(read_to))
 
 
 async def hold(tx: Transaction, queue: str, now: datetime) -> None:
-    """Store that messages wait in a paused queue. The next ``mark`` ends that."""
+    """Store that messages are waiting in a paused queue. The next move of its watermark clears that."""
     await tx.run("backlog.hold", queue=queue, read_to=as_text(now))
 
 
 async def waiting(tx: Transaction) -> tuple[datetime | None, bool]:
-    """Return from when on reports may be unprocessed, here or in the broker, and whether a pause holds any back."""
-    ((received_at, read_to, held),) = await tx.rows("backlog.waiting")
-    return moment_or_none(min(filter(None, (received_at, read_to)), default=None)), bool(held)
+    """Return the time from which submissions may be unprocessed, and whether a pause is holding any back."""
+    (row,) = await tx.rows("backlog.waiting")
+    oldest_in_backlog, lowest_watermark, held_queue_count = row
+    earliest = min(filter(None, (oldest_in_backlog, lowest_watermark)), default=None)
+    return moment_or_none(earliest), bool(held_queue_count)
 
 
 async def marks(tx: Transaction) -> dict[str, datetime]:
-    """Return up to which moment each queue has been read. A queue that no worker has emptied yet is missing."""
+    """Return each queue's watermark. A queue that no worker has emptied yet is missing."""
     return {row["queue"]: as_moment(row["read_to"]) for row in await tx.rows("backlog.marks")}
 
 
 async def is_processed_to(tx: Transaction, moment: datetime, now: datetime | None = None) -> bool:
-    """Tell whether no report that arrived before this moment is known to wait, here or in the broker."""
-    oldest = await oldest_at(tx)
-    times = [*(await marks(tx)).values(), *([oldest] if oldest else [])]
-    return all(at >= moment and not (now and is_from_future(at, now)) for at in times)
+    """Return whether every submission that arrived before this time is processed, as far as we know.
+
+    With ``now``, a time that a wrong clock has put in the future makes the answer False.
+    """
+    oldest_in_backlog = await oldest_at(tx)
+    watermarks = list((await marks(tx)).values())
+    if oldest_in_backlog:
+        watermarks.append(oldest_in_backlog)
+    if now and any(is_from_future(watermark, now) for watermark in watermarks):
+        return False
+    return all(watermark >= moment for watermark in watermarks)

@@ -1,1 +1,1 @@
-"""The changes of each transaction for the journal, and how far a store has come in it."""
+"""Capture each transaction's changes for the journal, and track the database's position in the journal."""

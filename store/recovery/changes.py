@@ -2,6 +2,10 @@
 
 The triggers see all writers: handlers, sweeps, the projection and operators' commands. A change holds the whole row, so writing
 it again needs no handler, clock or random value. The SQL is made from the database's own list of columns.
+
+A captured change is a line such as ``17 +tickets JSON`` for an inserted or updated row, or ``18 -outbox JSON`` for a deleted one.
+The JSON is the row image: an array of values on SQLite, and an object on PostgreSQL. The lines wait in ``journal_changes``
+until they are packed into a change record (a note) and published to the journal, a RabbitMQ stream.
 """
 # ruff: noqa: S608 - all names come from our own tables
 
@@ -31,7 +35,7 @@ NOT_CAPTURED: Final = frozenset(
         "sessions",
     }
 )
-"""The journal's own tables, the store's id, and those of running processes and sessions. A recovery ends all sessions."""
+"""The journal's own tables, the store's ID, and those of running processes and sessions. A recovery ends all sessions."""
 PAGE: Final = 2000
 
 _POSTGRES_FUNCTIONS = (
@@ -63,30 +67,34 @@ class Table:
 
 async def tables(tx: Transaction) -> dict[str, Table]:
     """Return the captured tables by name. Tables that no migration made are not ours."""
-    ours = statements("sqlite")
-    found = {}
+    own_statements = statements("sqlite")
+    captured = {}
     for name, group in groupby(await tx.rows("journal.columns"), lambda row: str(row["of_table"])):
-        if f"count.{name}" in ours and name not in NOT_CAPTURED:
+        if f"count.{name}" in own_statements and name not in NOT_CAPTURED:  # Each of our tables has this statement.
             columns = list(group)
-            types = {one["name"]: one["type"] for one in columns}
-            found[name] = Table(name, types, _marked(columns, "is_key"), _marked(columns, "is_identity"))
-    return found
+            types = {column["name"]: column["type"] for column in columns}
+            captured[name] = Table(
+                name, types, _select_column_names(columns, "is_key"), _select_column_names(columns, "is_identity")
+            )
+    return captured
 
 
 async def start_capturing(tx: Transaction) -> None:
-    """Make the triggers for the present tables and columns."""
+    """Make the triggers for the current tables and columns."""
     await stop_capturing(tx)
     engine = cast("EngineTransaction", tx)
     is_sqlite = engine.engine == "sqlite"
-    for sql in () if is_sqlite else _POSTGRES_FUNCTIONS:
-        await engine.execute(sql)
+    if not is_sqlite:
+        for sql in _POSTGRES_FUNCTIONS:
+            await engine.execute(sql)
+    build_triggers = _sqlite_triggers if is_sqlite else _postgres_triggers
     for table in (await tables(tx)).values():
-        for sql in _sqlite_triggers(table) if is_sqlite else _postgres_triggers(table):
+        for sql in build_triggers(table):
             await engine.execute(sql)
 
 
 async def stop_capturing(tx: Transaction) -> None:
-    """Remove the triggers, and the changes that are in no note."""
+    """Remove the triggers, and the changes that are in no change record."""
     engine = cast("EngineTransaction", tx)
     names = await tables(tx)
     for event in ("inserted", "updated", "deleted"):
@@ -104,34 +112,52 @@ async def take(tx: Transaction) -> list[str]:
     After a page that is not full, the changes taken so far are those of whole transactions.
     """
     rows = sorted(map(tuple, await tx.rows("journal.take_changes", most=PAGE)))
-    return [f"{no} {change}" for no, change in rows]
+    return [f"{number} {change}" for number, change in rows]
 
 
 async def forget(tx: Transaction) -> None:
-    """Remove the changes that are in no note."""
+    """Remove the changes that are in no change record."""
     await tx.run("journal.forget_changes")
 
 
 async def apply(tx: Transaction, known: Mapping[str, Table], lines: Iterable[str]) -> None:
     """Write changes, as ``take`` returned them, in their order."""
     engine = cast("EngineTransaction", tx)
-    for what, group in groupby((line.split(" ", 2) for line in lines), lambda parts: parts[1]):
-        table, is_deleted, images = known[what[1:]], what[0] == "-", [parts[2] for parts in group]
-        names, key = _listed(table.key if is_deleted else table.types), _listed(table.key)
-        rows: Sequence[Sequence[Value]]
-        if engine.engine == "sqlite":
-            columns = table.key if is_deleted else list(table.types)
-            source = f"VALUES ({', '.join('?' * len(columns))})"
-            rows = [_sqlite_values(table, columns, image) for image in images]
+    changes = (line.split(" ", 2) for line in lines)  # number, sign with table name, row image
+    for signed_name, group in groupby(changes, lambda fields: fields[1]):
+        table = known[signed_name[1:]]
+        images = [image for _number, _signed_name, image in group]
+        if signed_name.startswith("-"):
+            await _delete_rows(engine, table, images)
         else:
-            source = f"SELECT {names} FROM json_populate_record(NULL::{table.name}, $1::json)"
-            rows = [[image] for image in images]
-        if is_deleted:
-            await engine.execute(f"DELETE FROM {table.name} WHERE ({key}) = ({source})", rows)
-        else:
-            update = ", ".join(f'"{name}" = excluded."{name}"' for name in table.types)
-            sql = f"INSERT INTO {table.name} ({names}) {source} ON CONFLICT ({key}) DO UPDATE SET {update}"
-            await engine.execute(sql, rows)
+            await _upsert_rows(engine, table, images)
+
+
+async def _delete_rows(engine: EngineTransaction, table: Table, images: Sequence[str]) -> None:
+    source, rows = _bind_images(engine, table, table.key, images)
+    await engine.execute(f"DELETE FROM {table.name} WHERE ({_quote_columns(table.key)}) = ({source})", rows)
+
+
+async def _upsert_rows(engine: EngineTransaction, table: Table, images: Sequence[str]) -> None:
+    columns = list(table.types)
+    source, rows = _bind_images(engine, table, columns, images)
+    assignments = ", ".join(f'"{name}" = excluded."{name}"' for name in columns)
+    sql = (
+        f"INSERT INTO {table.name} ({_quote_columns(columns)}) {source} "
+        f"ON CONFLICT ({_quote_columns(table.key)}) DO UPDATE SET {assignments}"
+    )
+    await engine.execute(sql, rows)
+
+
+def _bind_images(
+    engine: EngineTransaction, table: Table, columns: Sequence[str], images: Sequence[str]
+) -> tuple[str, Sequence[Sequence[Value]]]:
+    """Return an SQL expression that produces these columns of one row, and its parameters for each row image."""
+    if engine.engine == "sqlite":
+        placeholders = ", ".join("?" * len(columns))
+        return f"VALUES ({placeholders})", [_sqlite_values(table, columns, image) for image in images]
+    source = f"SELECT {_quote_columns(columns)} FROM json_populate_record(NULL::{table.name}, $1::json)"
+    return source, [[image] for image in images]
 
 
 async def advance_sequences(tx: Transaction, known: Mapping[str, Table]) -> None:
@@ -145,43 +171,44 @@ async def advance_sequences(tx: Transaction, known: Mapping[str, Table]) -> None
             )
 
 
-def _marked(columns: Sequence[Row], mark: str) -> list[str]:
-    return [one["name"] for one in columns if one[mark]]
+def _select_column_names(columns: Sequence[Row], flag: str) -> list[str]:
+    return [column["name"] for column in columns if column[flag]]
 
 
-def _listed(columns: Iterable[str], of: str = "") -> str:
-    return ", ".join(f'{of}"{name}"' for name in columns)
+def _quote_columns(columns: Iterable[str], prefix: str = "") -> str:
+    return ", ".join(f'{prefix}"{name}"' for name in columns)
 
 
-def _key_differs(table: Table, operator: str) -> str:
-    return f"({_listed(table.key, 'OLD.')}) {operator} ({_listed(table.key, 'NEW.')})"
+def _build_key_comparison(table: Table, operator: str) -> str:
+    return f"({_quote_columns(table.key, 'OLD.')}) {operator} ({_quote_columns(table.key, 'NEW.')})"
 
 
 def _postgres_triggers(table: Table) -> Iterator[str]:
     """Yield the triggers. They run in the order of their names, so a row with a new key is deleted before it is written."""
-    on, each = f"ON {table.name}", "FOR EACH ROW"
+    key_has_changed = _build_key_comparison(table, "IS DISTINCT FROM")
     yield (
-        f"CREATE TRIGGER journal_inserted AFTER INSERT {on} REFERENCING NEW TABLE AS inserted "
+        f"CREATE TRIGGER journal_inserted AFTER INSERT ON {table.name} REFERENCING NEW TABLE AS inserted "
         "FOR EACH STATEMENT EXECUTE FUNCTION journal_inserted()"
     )
     yield (
-        f"CREATE TRIGGER journal_moved AFTER UPDATE {on} {each} WHEN ({_key_differs(table, 'IS DISTINCT FROM')}) "
+        f"CREATE TRIGGER journal_moved AFTER UPDATE ON {table.name} FOR EACH ROW WHEN ({key_has_changed}) "
         "EXECUTE FUNCTION journal_deleted()"
     )
-    yield f"CREATE TRIGGER journal_updated AFTER UPDATE {on} {each} EXECUTE FUNCTION journal_updated()"
-    yield f"CREATE TRIGGER journal_deleted AFTER DELETE {on} {each} EXECUTE FUNCTION journal_deleted()"
+    yield f"CREATE TRIGGER journal_updated AFTER UPDATE ON {table.name} FOR EACH ROW EXECUTE FUNCTION journal_updated()"
+    yield f"CREATE TRIGGER journal_deleted AFTER DELETE ON {table.name} FOR EACH ROW EXECUTE FUNCTION journal_deleted()"
 
 
 def _sqlite_triggers(table: Table) -> Iterator[str]:
-    def note(sign: str, row: str, columns: Iterable[str]) -> str:
+    def build_capture(sign: str, row: str, columns: Iterable[str]) -> str:
         values = ", ".join(_sqlite_json(f'{row}."{name}"', table.types[name]) for name in columns)
         return f"INSERT INTO journal_changes (change) SELECT '{sign}{table.name} ' || json_array({values})"
 
-    written, deleted = note("+", "NEW", table.types), note("-", "OLD", table.key)
+    capture_new_row = build_capture("+", "NEW", table.types)
+    capture_old_key = build_capture("-", "OLD", table.key)
     for name, event, body in (
-        ("inserted", "INSERT", written),
-        ("updated", "UPDATE", f"{deleted} WHERE {_key_differs(table, 'IS NOT')}; {written}"),
-        ("deleted", "DELETE", deleted),
+        ("inserted", "INSERT", capture_new_row),
+        ("updated", "UPDATE", f"{capture_old_key} WHERE {_build_key_comparison(table, 'IS NOT')}; {capture_new_row}"),
+        ("deleted", "DELETE", capture_old_key),
     ):
         yield f"CREATE TRIGGER journal_{table.name}_{name} AFTER {event} ON {table.name} BEGIN {body}; END"
 

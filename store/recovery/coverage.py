@@ -1,4 +1,9 @@
-"""Store whether the last backup and the journal together hold everything."""
+"""Store whether the last backup and the journal together are enough to recover everything.
+
+The journal is a RabbitMQ stream with a numbered change record (a note) for each commit. A format is a schema version,
+counted in migrations: change records apply only to a backup of the same format. Format 0 means that no changes are
+being captured.
+"""
 
 from __future__ import annotations
 
@@ -12,20 +17,24 @@ from store.recovery.journal import Head
 
 @dataclass(frozen=True, slots=True)
 class Mark:
-    """A message in the journal. The notes up to ``note_no`` are before it. It and all later notes are at ``offset`` or after."""
+    """A checkpoint: an empty message in the journal, which later checks must find again."""
 
     message_id: str
     offset: int
+    """A stream offset. The checkpoint and all later change records are at this offset or after it."""
     note_no: int
+    """The change records up to this number precede the checkpoint."""
 
 
 @dataclass(frozen=True, slots=True)
 class Backup:
-    """The last backup that fits the present notes. ``is_outgrown``: the journal has dropped what came at ``offset``."""
+    """The last backup to which the current change records apply."""
 
     made_at: datetime
     offset: int | None
+    """The stream offset from which a recovery of this backup must read, if known."""
     is_outgrown: bool
+    """Whether the journal has reached its size limit and dropped the messages at that offset."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -33,29 +42,40 @@ class Coverage:
     """What the checks of the journal and the backups have left in the store."""
 
     head: Head
+    """The database's newest change record."""
     mark: Mark | None
     backup: Backup | None
     backup_note_no: int
+    """The number of the newest change record that the last backup contains."""
     lost_note_no: int
+    """The number of the newest change record that the journal has lost, or 0."""
     is_given_up: bool
+    """Whether an operator has chosen to run without a journal."""
     backups_due_since: datetime | None
     """Since when `pmp backup` is expected. None without a journal, and on PostgreSQL, which has its own backups."""
 
     @property
     def has_gap(self) -> bool:
-        """Tell whether the journal has lost a note that the last backup lacks."""
+        """Return whether the journal has lost a change record that the last backup lacks."""
         return self.lost_note_no > self.backup_note_no
 
 
 async def read(tx: Transaction) -> Coverage:
-    """Return the present state."""
-    head, [row] = await journal.head(tx), await tx.rows("coverage.read")
-    made_at = moment_or_none(row["backup_at"]) if row["backup_format"] == head.format else None
-    expects_backups = row["expects_backups"] and 0 < head.format == row["watched_format"]
+    """Return the current state."""
+    head = await journal.head(tx)
+    (row,) = await tx.rows("coverage.read")
+    mark = Mark(row["mark_id"], row["mark_offset"], row["mark_note_no"]) if row["mark_id"] else None
+    backup = None
+    made_at = moment_or_none(row["backup_at"])
+    if made_at and row["backup_format"] == head.format:
+        backup = Backup(made_at, row["backup_offset"], bool(row["is_backup_outgrown"]))
+    # ``watched_since`` is the time of the first journal check under the format ``watched_format``.
+    is_current_format_checked = head.format > 0 and head.format == row["watched_format"]
+    expects_backups = row["expects_backups"] and is_current_format_checked
     return Coverage(
         head=head,
-        mark=Mark(row["mark_id"], row["mark_offset"], row["mark_note_no"]) if row["mark_id"] else None,
-        backup=Backup(made_at, row["backup_offset"], bool(row["is_backup_outgrown"])) if made_at else None,
+        mark=mark,
+        backup=backup,
         backup_note_no=row["backup_note_no"],
         lost_note_no=row["lost_note_no"],
         is_given_up=bool(row["is_given_up"]),
@@ -64,18 +84,20 @@ async def read(tx: Transaction) -> Coverage:
 
 
 async def read_if_kept(tx: Transaction) -> Coverage | None:
-    """Return the present state, or None for the store of a release that kept none."""
+    """Return the current state, or None for the store of a release that kept none."""
     return await read(tx) if await tx.row("age.has_table", name="journal_coverage") else None
 
 
 async def newest_confirmed(tx: Transaction) -> int:
-    """Return the number of the newest note that no process would publish again."""
-    newest, [(oldest_kept,)] = (await journal.head(tx)).note_no, await tx.rows("coverage.oldest_kept_note")
+    """Return the number of the newest change record that no process would publish again."""
+    newest = (await journal.head(tx)).note_no
+    # A record stays in the database until the journal has confirmed it.
+    [(oldest_kept,)] = await tx.rows("coverage.oldest_kept_note")
     return newest if oldest_kept is None else min(newest, int(oldest_kept) - 1)
 
 
 async def move_mark(tx: Transaction, checked: Mark | None, to: Mark, *, format_: int, now: datetime) -> None:
-    """Replace the mark that was checked, unless another process has done so."""
+    """Replace the checkpoint that was checked, unless another process has done so."""
     await tx.run(
         "coverage.move_mark",
         checked_id=checked.message_id if checked else "",
@@ -93,7 +115,10 @@ async def forget_mark(tx: Transaction) -> None:
 
 
 async def record_loss(tx: Transaction, note_no: int) -> None:
-    """Store that only a backup with this note can be recovered, and forget the mark."""
+    """Store that the journal has lost this change record, so only a backup that contains it can be recovered.
+
+    This also clears the checkpoint.
+    """
     await tx.run("coverage.record_loss", note_no=note_no)
 
 

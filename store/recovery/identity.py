@@ -1,4 +1,4 @@
-"""Store the id that ties a database to its virtual host. ``get`` works on the tables of every release."""
+"""Store the ID that ties a database (a store) to its RabbitMQ virtual host. ``get`` works on the schema of every release."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ class Identity:
 
     store_id: str = ""
     is_created: bool = True
-    """It has no id, and was made because none was found. So it may stand in for one whose disk is missing."""
+    """Whether it has no ID and was created only because none was found. It may stand in for one whose disk is missing."""
     is_used: bool = False
     """It has received a message."""
     began_at: datetime | None = None
@@ -34,12 +34,12 @@ async def get(tx: Transaction) -> Identity:
 
 
 async def note_creation(tx: Transaction) -> None:
-    """Store that the tables were made because none were found, unless the store has an id by now."""
+    """Store that the tables were made because none were found, unless the store has an ID by now."""
     await tx.run("identity.propose", store_id="")
 
 
 async def propose(tx: Transaction, store_id: str) -> str:
-    """Give the store this id, unless it has one. Return the one that it has now."""
+    """Give the store this ID, unless it has one. Return the one that it has now."""
     await tx.run("identity.propose", store_id=store_id)
     return (await get(tx)).store_id
 
