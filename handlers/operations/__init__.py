@@ -1,1 +1,1 @@
-"""Bounces, old data and the administrators' daily e-mail."""
+"""Operator alerts, bounced email, data retention and the administrators' daily digest."""

@@ -1,4 +1,8 @@
-"""Read what operators are told about each need, from the files in ``help/``."""
+"""Load the help text of each operator alert from the TOML files in ``help/``.
+
+An operator alert is a problem that a person must deal with, such as a full disk. Each TOML table is named after one
+alert.
+"""
 
 from __future__ import annotations
 
@@ -14,20 +18,28 @@ Urgency = Literal["now", "today"]
 
 @dataclass(frozen=True, slots=True)
 class Help:
-    """What people read about a need: when it is true, and the first steps."""
+    """The help text of one operator alert."""
 
     urgency: Urgency
+    """``now`` alerts are emailed to the operators on call. ``today`` alerts can wait for working hours."""
     title: str
     when: str
+    """The condition under which the alert fires, in words."""
     steps: tuple[str, ...]
+    """What the operator should do first."""
     command: str = "pmp status"
+    """The command that shows more about the problem."""
 
 
-def _helps() -> Mapping[str, Help]:
-    files = sorted(resources.files("handlers.operations").joinpath("help").iterdir(), key=lambda file: file.name)
-    entries = (entry for file in files for entry in tomllib.loads(file.read_text("utf-8")).items())
-    return MappingProxyType({name: Help(**fields | {"steps": tuple(fields["steps"])}) for name, fields in entries})
+def _load_help() -> Mapping[str, Help]:
+    folder = resources.files("handlers.operations").joinpath("help")
+    help_by_alert = {}
+    for file in sorted(folder.iterdir(), key=lambda file: file.name):
+        for alert, fields in tomllib.loads(file.read_text("utf-8")).items():
+            fields["steps"] = tuple(fields["steps"])
+            help_by_alert[alert] = Help(**fields)
+    return MappingProxyType(help_by_alert)
 
 
-HELP: Final = _helps()
-"""The help of every need. No need has another name."""
+HELP: Final = _load_help()
+"""The help text by alert name. Its keys are the complete list of operator alerts."""

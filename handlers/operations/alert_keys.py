@@ -1,7 +1,7 @@
 """Identify a stored failure by the operator alert that it raises, its subject and its machine.
 
 The database stores this identity as one text, ``Failure.part``. Processes of different releases share these rows, so the
-spelling must not change.
+spelling must not change. For example, ``AlertKey("disk_full", "mail", "app1:42")`` is stored as ``disk_full mail on app1:42``.
 """
 
 from __future__ import annotations
@@ -10,10 +10,13 @@ from dataclasses import dataclass
 from typing import Final
 
 from handlers.operations.alert_help import HELP
+from store.operations.failures import SERVER_ENDED
 from store.operations.intake import check_of
 
 COMPONENT_FAILS: Final = "part_fails"
 """The alert for a failing service, consumer, scheduled job or bulk process. Its name is not part of the stored text."""
+_ENDED: Final = SERVER_ENDED.removeprefix("server_fails ")
+"""Begins the subject of a ``server_fails`` alert if the server has exited."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -39,9 +42,19 @@ class AlertKey:
             words += ["on", self.machine]
         return " ".join(word for word in words if word)
 
+    @property
+    def is_server_exit(self) -> bool:
+        """Whether a server reported why it exited. It can do so only once, so the report counts until it starts again."""
+        return self.alert == "server_fails" and self.subject.startswith(_ENDED)
+
 
 _PREFIXES: Final = {COMPONENT_FAILS: "", "intake_blocked": "intake", "queues_unchecked": "intake"}
 """The alerts whose stored text does not begin with their name."""
+
+
+def build_server_exit_key(server: str) -> AlertKey:
+    """Return the identity of the failure that says why a portal, web or SFTP server has exited."""
+    return AlertKey("server_fails", f"{_ENDED} {server}")
 
 
 def parse_alert_key(text: str) -> AlertKey:

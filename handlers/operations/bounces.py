@@ -1,10 +1,15 @@
-"""Stop e-mails to mailboxes that are gone.
+"""Suppress email addresses whose mailboxes no longer exist.
 
-A permanent bounce stops them at once. So does the fifth strike within a month, because nobody reads such a mailbox. A strike is
-a temporary bounce about the mailbox itself, unless many recipients got the same status: that concerns the site. If the server
-refuses an e-mail while we send it, only that e-mail is affected. It may have been too large.
+A permanent bounce suppresses the address at once. So does the fifth strike within a month, because nobody reads such a
+mailbox. A strike is a temporary bounce that is about the mailbox itself. If many recipients bounce with the same
+status, that is a wave: the site (this installation) is at fault, and no address is suppressed. If the mail server
+refuses an email while we are sending it, only that email is affected, because it may have been too large.
 
-An e-mail to a stopped address is refused. It is not sent when the address is restored, because it would be out of date.
+A status is an RFC 3463 code of the form class.subject.detail, such as ``5.1.1``. Class 4 is temporary and class 5 is
+permanent.
+
+An email to a suppressed address is refused. It is not sent when the address is restored, because it would be out of
+date.
 """
 
 from __future__ import annotations
@@ -20,33 +25,34 @@ from store.messaging import bounces
 from store.messaging.bounces import Bounce, Wave
 from store.operations.overview import COUNTED_MAX, Status
 
-_MANY_RECIPIENTS = 5
-"""So many recipients with the same status within ``_SHARED_WITHIN`` are no coincidence."""
-_SHARED_WITHIN = timedelta(days=1)
-"""Quotas last a day, and servers give up on a day's e-mails at different hours."""
+_WAVE_RECIPIENTS_MIN = 5
+"""It is no coincidence if this many recipients bounce with the same status within ``_WAVE_WINDOW``."""
+_WAVE_WINDOW = timedelta(days=1)
+"""Quotas last a day, and servers give up on a day's emails at different hours."""
 _EVERYDAY_SHARE = 0.02
-"""A large site meets some full or unknown mailboxes every day. So few raise no alert."""
+"""A large site meets some full or unknown mailboxes every day. Below this share of the sent emails, they raise no alert."""
 _DISABLED_OR_FULL = ("2.1", "2.2")  # RFC 3463 §3.3
 
 
 @handles(MailBounced)
 async def bounced(context: HandlerContext[MailBounced]) -> Done:
-    """Store a bounce. Stop all e-mail to the address if its mailbox is gone, or the bounce is one strike too many."""
-    message, status = context.message, context.message.status
-    at = min(message.bounced_at or context.now, context.now)
+    """Store a bounce. Suppress the address if its mailbox is gone, or if it has reached the limit of strikes."""
+    message = context.message
+    status = message.status
+    bounced_at = min(message.bounced_at or context.now, context.now)
     is_gone = message.permanence == "permanent" and (status is None or is_mailbox_gone(status))
-    bounce = Bounce(message.address, "permanent" if is_gone else "transient", at, context.seq, status)
+    bounce = Bounce(message.address, "permanent" if is_gone else "transient", bounced_at, context.seq, status)
     await bounces.record(context.tx, bounce)
-    if wave := await _wave_of_site(context.tx, status, at):
+    if wave := await _find_wave(context.tx, status, bounced_at):
         await bounces.charge_to_site(context.tx, bounce, wave, context.now)
-    elif is_gone or (_is_about_mailbox(status) and await _is_one_too_many(context, bounce)):
+    elif is_gone or (_is_about_mailbox(status) and await _has_too_many_strikes(context, bounce)):
         await bounces.mark(context.tx, bounce)
     return DONE
 
 
 @handles(MailAddressRestored)
 async def address_restored(context: HandlerContext[MailAddressRestored]) -> Done:
-    """Allow e-mail to an address again. Store who decided it and why."""
+    """Allow email to an address again. Store who decided it and why."""
     message = context.message
     if not await bounces.restore(context.tx, message.address, context.now):
         raise Refuse("address_not_marked", "No bounce has marked this address.", field="address")
@@ -56,43 +62,50 @@ async def address_restored(context: HandlerContext[MailAddressRestored]) -> Done
 
 
 async def statuses_of_site(tx: Transaction, site: Status) -> dict[str, int]:
-    """Return the statuses that many recipients got in the last day's reports, each with their number."""
-    sent = sum(row.number for row in site.passed if row.kind == "mail" and row.outcome == "sent")
-    found = {}
-    for status, bounced_at in sorted((await bounces.charged_to_site(tx, site.seen_at - _SHARED_WITHIN)).items()):
-        number = await bounces.count_recipients(tx, _wave(status, bounced_at), limit=COUNTED_MAX)
-        if not _is_everyday(status) or number >= min(sent * _EVERYDAY_SHARE, COUNTED_MAX):
-            found[status] = number
-    return found
+    """Return the number of affected recipients for each status that has caused a wave in the last day."""
+    last_day_counts = site.passed
+    sent_emails = sum(row.number for row in last_day_counts if row.kind == "mail" and row.outcome == "sent")
+    everyday_limit = min(sent_emails * _EVERYDAY_SHARE, COUNTED_MAX)
+    newest_bounce_by_status = await bounces.charged_to_site(tx, site.seen_at - _WAVE_WINDOW)
+    recipients_by_status = {}
+    for status, bounced_at in sorted(newest_bounce_by_status.items()):
+        recipients = await bounces.count_recipients(tx, _build_wave(status, bounced_at), limit=COUNTED_MAX)
+        if not _is_everyday(status) or recipients >= everyday_limit:
+            recipients_by_status[status] = recipients
+    return recipients_by_status
 
 
 def _is_everyday(status: str) -> bool:
-    """Return whether single mailboxes cause this status, too. One that ends in 0 names no cause."""
+    """Return whether individual mailboxes also cause this status. A status that ends in ``.0`` names no cause."""
     return _is_about_mailbox(status) or status.endswith(".0")
 
 
 def _is_about_mailbox(status: str | None) -> bool:
-    """Return whether a temporary bounce can be a strike. Without a status, we have only its sender's word."""
-    return status is None or status[2:] in _DISABLED_OR_FULL or is_mailbox_gone(f"5{status[1:]}")
+    """Return whether a temporary bounce can be a strike. Without a status, we trust whoever reported the bounce."""
+    if status is None:
+        return True
+    subject_and_detail = status[2:]
+    permanent_status = f"5{status[1:]}"
+    return subject_and_detail in _DISABLED_OR_FULL or is_mailbox_gone(permanent_status)
 
 
-def _wave(status: str, bounced_at: datetime) -> Wave:
-    return Wave(status, since=bounced_at - _SHARED_WITHIN, until=bounced_at + _SHARED_WITHIN)
+def _build_wave(status: str, bounced_at: datetime) -> Wave:
+    return Wave(status, since=bounced_at - _WAVE_WINDOW, until=bounced_at + _WAVE_WINDOW)
 
 
-async def _wave_of_site(tx: Transaction, status: str | None, bounced_at: datetime) -> Wave | None:
+async def _find_wave(tx: Transaction, status: str | None, bounced_at: datetime) -> Wave | None:
     """Return the wave that a bounce is part of, if many recipients got its status."""
     if status is None or is_mailbox_gone(status):
         return None
-    wave = _wave(status, bounced_at)
-    return wave if await bounces.count_recipients(tx, wave, limit=_MANY_RECIPIENTS) == _MANY_RECIPIENTS else None
+    wave = _build_wave(status, bounced_at)
+    recipients = await bounces.count_recipients(tx, wave, limit=_WAVE_RECIPIENTS_MIN)
+    return wave if recipients == _WAVE_RECIPIENTS_MIN else None
 
 
-async def _is_one_too_many(context: HandlerContext[MailBounced], bounce: Bounce) -> bool:
+async def _has_too_many_strikes(context: HandlerContext[MailBounced], bounce: Bounce) -> bool:
     since = bounce.at - timedelta(days=context.policy.transient_bounce_days)
-    strikes = [
-        status
-        for status, bounced_at in await bounces.transient_since(context.tx, bounce.address, since)
-        if _is_about_mailbox(status) and await _wave_of_site(context.tx, status, bounced_at) is None
-    ]
-    return len(strikes) >= context.policy.transient_bounces_max
+    strikes = 0
+    for status, bounced_at in await bounces.transient_since(context.tx, bounce.address, since):
+        if _is_about_mailbox(status) and await _find_wave(context.tx, status, bounced_at) is None:
+            strikes += 1
+    return strikes >= context.policy.transient_bounces_max

@@ -1,7 +1,10 @@
 """Decide which stored failures of services, consumers, scheduled jobs and bulk processes are still true.
 
 Only the process that stored a failure can end it. So a failure counts only while that process runs, unless the processes that
-replace it keep failing too.
+replace it keep failing too (a crash loop).
+
+A ``Failure`` is a run of consecutive errors of one component: ``failures`` errors from ``since_at`` to ``last_at``. Its ``part``
+is the text of its ``AlertKey``. A ``Process`` is the last heartbeat of one process, and ``machine`` is its ``HOST:PID``.
 """
 
 from __future__ import annotations
@@ -30,16 +33,16 @@ def select_current(failures: Sequence[Failure], processes: Sequence[Process], no
     """Return the failures without those of components whose process has ended. Add one failure for each crash loop."""
     processes_by_machine = {process.machine: process for process in processes}
     current = []
-    of_ended_processes: dict[AlertKey, list[Failure]] = defaultdict(list)
+    failures_of_ended_processes: dict[AlertKey, list[Failure]] = defaultdict(list)
     for failure in failures:
         key = parse_alert_key(failure.part)
         belongs_to_process = key.alert == COMPONENT_FAILS and bool(key.machine)
         if belongs_to_process and _has_ended(processes_by_machine.get(key.machine), failure, now):
             host = key.machine.partition(":")[0]
-            of_ended_processes[replace(key, machine=host)].append(failure)
+            failures_of_ended_processes[replace(key, machine=host)].append(failure)
         else:
             current.append(failure)
-    for key, ended in of_ended_processes.items():
+    for key, ended in failures_of_ended_processes.items():
         if crash_loop := _find_crash_loop(key, ended, now):
             current.append(crash_loop)
     return current

@@ -1,4 +1,10 @@
-"""The digest's sections about failures: dead letters, e-mails, addresses and parts of the system; and the audit trail."""
+"""The sections of the administrators' daily digest that cover failures and the audit trail.
+
+Each section returns one ``Entry`` per row. In a follow-up section, administrators can mark a row as done: ``task``
+identifies the row, and ``newest`` is the time of its latest event, so that a later event brings the row back. The
+number in each decorator is the section's position in the digest. A dead letter is a message that has failed
+permanently.
+"""
 
 from __future__ import annotations
 
@@ -16,14 +22,17 @@ _FORWARD = "Forward this list to your system operator."
 @follow_up_section(80, "Messages that failed", _FORWARD)
 async def dead_letters(context: DigestContext) -> list[Entry]:
     """Return the open dead letters by cause."""
-    return [_cause(cause, context) for cause in await overview.causes(context.tx, context.since_last[1])]
+    _, period_end = context.since_last
+    causes = await overview.causes(context.tx, period_end)
+    return [_describe_cause(cause, context) for cause in causes]
 
 
 @follow_up_section(81, "E-mails that were not sent", _FORWARD)
 async def mails_not_left(context: DigestContext) -> list[Entry]:
-    """Return how many e-mails are held, and how many were refused since the last digest."""
-    found = await overview.mails_not_left(context.tx, refused_since=context.since_last[0])
-    return [_mails(one, context) for one in found]
+    """Return how many emails are held, and how many were refused since the last digest."""
+    period_start, _ = context.since_last
+    counts = await overview.mails_not_left(context.tx, refused_since=period_start)
+    return [_describe_unsent_emails(emails, context) for emails in counts]
 
 
 @follow_up_section(
@@ -33,42 +42,51 @@ async def mails_not_left(context: DigestContext) -> list[Entry]:
     page="admin_account",
 )
 async def addresses_marked(context: DigestContext) -> list[Entry]:
-    """Return the accounts that get no e-mail any more, and count the other addresses. An address is not listed (rule 27)."""
-    stopped = await bounces.stopped_with_accounts(context.tx)
-    entries = [Entry("gets no e-mail", account, task=account, newest=at) for account, at in stopped if account]
-    if others := [at for account, at in stopped if not account]:
-        text = f"pharmacies, applicants or former users: {len(others)}"
-        entries.append(Entry(text, task="(others)", newest=max(others), number=len(others)))
+    """List the accounts whose address is suppressed, and count the other suppressed addresses.
+
+    The addresses themselves are not listed (rule 27).
+    """
+    entries = []
+    other_bounce_times = []
+    for account_id, bounced_at in await bounces.stopped_with_accounts(context.tx):
+        if account_id:
+            entries.append(Entry("gets no e-mail", reference=account_id, task=account_id, newest=bounced_at))
+        else:
+            other_bounce_times.append(bounced_at)
+    if other_bounce_times:
+        count = len(other_bounce_times)
+        text = f"pharmacies, applicants or former users: {count}"
+        entries.append(Entry(text, task="(others)", newest=max(other_bounce_times), number=count))
     return entries
 
 
-def _cause(cause: Cause, context: DigestContext) -> Entry:
-    text = f"{cause.count} of {cause.kind}: {cause.code}, the oldest {_age(cause, context)}"
+def _describe_cause(cause: Cause, context: DigestContext) -> Entry:
+    text = f"{cause.count} of {cause.kind}: {cause.code}, the oldest {_format_age(cause, context)}"
     return Entry(text, task=cause.cause, newest=as_text(cause.newest_at), number=cause.count)
 
 
-def _mails(one: OutboxCount, context: DigestContext) -> Entry:
-    text = f"{one.count} {one.state}, the oldest {_age(one, context)}"
-    return Entry(text, task=one.state, newest=one.newest_at, number=one.count)
+def _describe_unsent_emails(emails: OutboxCount, context: DigestContext) -> Entry:
+    text = f"{emails.count} {emails.state}, the oldest {_format_age(emails, context)}"
+    return Entry(text, task=emails.state, newest=emails.newest_at, number=emails.count)
 
 
-def _age(one: Cause | OutboxCount, context: DigestContext) -> str:
-    return context.ago(one.oldest_at) if one.oldest_at else "today"
+def _format_age(group: Cause | OutboxCount, context: DigestContext) -> str:
+    return context.ago(group.oldest_at) if group.oldest_at else "today"
 
 
 @follow_up_section(79, "Parts of the system that fail", _FORWARD)
 async def failing(context: DigestContext) -> list[Entry]:
-    """Return the parts of the system that fail now."""
-    since = context.since_last[0]
+    """Return the components that are failing now."""
+    since, _ = context.since_last
     stored = await failures.current(context.tx, after=since)
     processes = await flow.processes(context.tx, since=since)
-    return [_failure(failure, context) for failure in select_current(stored, processes, context.now)]
+    return [_describe_failure(failure, context) for failure in select_current(stored, processes, context.now)]
 
 
-def _failure(one: Failure, context: DigestContext) -> Entry:
-    since = context.policy.local_date(one.since_at).isoformat()
-    text = f"{one.part}: {one.error}, {one.failures} times since {since}"
-    return Entry(text, task=one.part, newest=as_text(one.since_at))
+def _describe_failure(failure: Failure, context: DigestContext) -> Entry:
+    since = context.policy.local_date(failure.since_at).isoformat()
+    text = f"{failure.part}: {failure.error}, {failure.failures} times since {since}"
+    return Entry(text, task=failure.part, newest=as_text(failure.since_at))
 
 
 @digest_section(
@@ -79,7 +97,10 @@ def _failure(one: Failure, context: DigestContext) -> Entry:
     is_listed=False,
 )
 async def audit_heads(context: DigestContext) -> Rows:
-    """Return the last hashes of the audit trail. On Mondays they are sent even if nothing waits."""
+    """Return the last hash of each chain of the audit trail. On Mondays they are sent even if no task is pending."""
     heads = await audit.heads(context.tx)
+    if not heads:
+        return Rows()
     is_monday = context.today.isoweekday() == 1
-    return first_rows([Entry(audit.as_short_text(heads))], len(heads) if is_monday else 0) if heads else Rows()
+    pending_count = len(heads) if is_monday else 0  # The digest is sent only if some section has a count.
+    return first_rows([Entry(audit.as_short_text(heads))], pending_count)

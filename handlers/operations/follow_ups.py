@@ -1,4 +1,8 @@
-"""End the tasks that an administrator does outside the system, such as a phone call (rule 11)."""
+"""Complete the tasks that an administrator does outside the system, such as a phone call (rule 11).
+
+These tasks are rows in the follow-up sections of the administrators' digest. The key of a task about an account begins
+with the account's ID, followed by a space if there is more.
+"""
 
 from __future__ import annotations
 
@@ -13,12 +17,13 @@ from store.operations import follow_ups
 
 @handles(ApprovalFollowedUp)
 async def followed_up(context: HandlerContext[ApprovalFollowedUp]) -> Done:
-    """Take the tasks off the list. Nobody does that with a task about their own account."""
+    """Mark the tasks as done. Administrators cannot do that with a task about their own account."""
     message = context.message
     if not any(section.follow_up == message.section for section in sections()):
         raise Refuse("section_unknown", "No section of the list has tasks under this name.", field="section")
-    own = {account.account_id for account in await addresses.accounts_of(context.tx, message.administrator)}
-    if any(task.key.partition(" ")[0] in own for task in message.tasks):
+    own_accounts = await addresses.accounts_of(context.tx, message.administrator)
+    task_subjects = {task.key.partition(" ")[0] for task in message.tasks}
+    if any(account.account_id in task_subjects for account in own_accounts):
         raise Refuse("own_account", "Nobody decides on their own account.", field="tasks")
     for task in message.tasks:
         await follow_ups.record(

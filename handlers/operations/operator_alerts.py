@@ -1,6 +1,11 @@
-"""List what needs a person. The console, `pmp status`, `pmp health`, the e-mail to the people on call and the metrics use it.
+"""Work out the current operator alerts: the problems that a person must deal with.
 
-Every text here is free of personal data: it has kinds, codes, numbers and names of our own parts.
+The console, `pmp status`, `pmp health`, the email to the operators on call and the metrics all use this list. Each
+check takes a ``Status`` (the state of the database at the time ``seen_at``) and yields its alerts. A pause is a queue,
+relay service or scheduled job (sweep) that an operator has stopped on purpose. A relay is the process that sends the
+outbox and runs retries.
+
+No text here contains personal data: there are only message kinds, codes, numbers and the names of our own components.
 """
 
 from __future__ import annotations
@@ -16,37 +21,39 @@ from handlers.operations.alert_help import HELP, Urgency
 from handlers.operations.alert_keys import COMPONENT_FAILS, parse_alert_key
 from handlers.program.dates import age, counted
 from handlers.program.policy import Policy
-from handlers.sweeps import IntervalSweep, sweeps
+from handlers.sweeps import AnySweep, IntervalSweep, sweeps
 from messages.message import kinds
 from store.contract import Transaction
 from store.dispensing import drugs
 from store.messaging.outbox import FOR_THE_SITE
 from store.operations import clocks, failures, overview, paused
-from store.operations.failures import SERVER_ENDED, Failure
+from store.operations.failures import Failure
 from store.operations.flow import Process
-from store.operations.overview import COUNTED_MAX, Cause, Status
+from store.operations.overview import COUNTED_MAX, Cause, LastRun, OutboxCount, Status
 from store.operations.paused import Pause
 from store.recovery import coverage, journal
 
 
 @dataclass(frozen=True, slots=True)
 class Need:
-    """Something that needs a person.
-
-    ``name`` never changes and names the help page. ``about`` is the cause, if the need has one.
-    """
+    """An operator alert."""
 
     name: str
+    """A stable identifier, which also names the help page."""
     urgency: Urgency
     text: str
+    """The headline."""
     detail: str
+    """An explanation, or the first step to take."""
     command: str
+    """The command that the operator should run next."""
     about: str = ""
+    """What the alert is about, if it can fire for several things: a cause of failure, an outbox state or a component."""
 
 
 @dataclass(frozen=True, slots=True)
 class Snapshot:
-    """The state of the store, what is paused, and what needs a person."""
+    """The state of the database, what is paused, and the operator alerts (``needs``)."""
 
     status: Status
     pauses: Sequence[Pause]
@@ -54,16 +61,19 @@ class Snapshot:
 
 
 SILENT: Final = component_failures.HEARTBEAT_TIMEOUT
+"""A process counts as gone if it has written no heartbeat for this long."""
 _NOT_SENT_MAX = timedelta(minutes=10)
 _RETRY_LATE = timedelta(minutes=5)
 _BACKLOG_LATE = timedelta(minutes=30)
-_DAILY_LATE, _INTERVAL_LATE = timedelta(minutes=60), timedelta(minutes=10)
-_MANY: Final = 20
+_DAILY_LATE = timedelta(minutes=60)
+_INTERVAL_LATE = timedelta(minutes=10)
+_MANY_FAILURES_MIN: Final = 20
 _GREYLISTED_MAX: Final = 5
+"""Fewer due emails than this may just be greylisted: mail servers ask unknown senders to try again later."""
 _LONG_PAUSE = timedelta(hours=1)
-_PROOF_LATE = timedelta(hours=26)
-_UPLOADS: Final[Mapping[str, Urgency]] = {"uploads_wait": "now", "uploads_unfinished": "today"}
-"""The needs that SFTP servers report."""
+_INTEGRITY_CHECK_LATE = timedelta(hours=26)
+_UPLOAD_ALERTS: Final[Mapping[str, Urgency]] = {"uploads_wait": "now", "uploads_unfinished": "today"}
+"""The alerts that SFTP servers report, with their urgency."""
 _INTAKE_ALERTS: Final = frozenset({"intake_blocked", "queues_unchecked"})
 _EFFECTS_OF_NO_WRITES: Final = frozenset(
     {
@@ -76,30 +86,39 @@ _EFFECTS_OF_NO_WRITES: Final = frozenset(
         "events_stand_still",
     }
 )
-_CHANNELS = {"mail": "e-mail", "event": "event", "answer": "answer"}
+_CHANNEL_LABELS = {"mail": "e-mail", "event": "event", "answer": "answer"}
+_HELD_STATES: Final = {
+    "held": ("held", "It may have arrived. Sending it twice could do harm."),
+    "refused": ("refused", "The mail server or the broker does not accept it."),
+    "unknown": ("in doubt", "It may have arrived."),
+}
+"""The outbox states that require an operator's decision, each with its label and explanation."""
 
 
 async def look(tx: Transaction, policy: Policy, now: datetime) -> Snapshot:
-    """Return the state of the store with what needs a person, the urgent things first."""
-    status, pauses = await overview.status(tx, now), await paused.pauses(tx)
-    found = [need for check in CHECKS for need in check(status, pauses, policy)]
-    found += _drug_table(await drugs.last_loads(tx), now, policy)
-    found += _future_runs(await clocks.last_future_run(tx, policy.local_date(now), now))
-    found += _recovery(await journal.open_findings(tx))
-    found += _bounces(await bounces.statuses_of_site(tx, status))
+    """Return the state of the database with all operator alerts, the urgent ones first."""
+    status = await overview.status(tx, now)
+    pauses = await paused.pauses(tx)
+    alerts = [alert for check in CHECKS for alert in check(status, pauses, policy)]
+    alerts += _check_drug_table(await drugs.last_loads(tx), now, policy)
+    alerts += _check_future_runs(await clocks.last_future_run(tx, policy.local_date(now), now))
+    alerts += _check_recovery(await journal.open_findings(tx))
+    alerts += _check_bounces(await bounces.statuses_of_site(tx, status))
     if risk := recoverability.risk(await coverage.read(tx), now):
-        found.append(Need(risk.name, HELP[risk.name].urgency, risk.text, risk.detail, HELP[risk.name].command))
-    return Snapshot(status, pauses, sorted(found, key=lambda need: need.urgency != "now"))
+        alerts.append(Need(risk.name, HELP[risk.name].urgency, risk.text, risk.detail, HELP[risk.name].command))
+    return Snapshot(status, pauses, sorted(alerts, key=lambda alert: alert.urgency != "now"))
 
 
 def explained_by(cause: Need, snapshot: Snapshot) -> Snapshot:
-    """Return the snapshot with the reason why the database takes no writes, and without the needs that follow from it."""
-    rest = [need for need in snapshot.needs if need.name not in _EFFECTS_OF_NO_WRITES and need.text != cause.text]
-    return replace(snapshot, needs=[cause, *rest])
+    """Put the alert that explains why the database accepts no writes first, and drop the alerts that follow from it."""
+    unrelated = [
+        alert for alert in snapshot.needs if alert.name not in _EFFECTS_OF_NO_WRITES and alert.text != cause.text
+    ]
+    return replace(snapshot, needs=[cause, *unrelated])
 
 
 async def why_database_is_full(tx: Transaction, now: datetime) -> str | None:
-    """Return what a live worker has stored about a database that had no space for its batch."""
+    """Return the error of a running worker that found the database's disk full, or None."""
     for failure in await failures.current(tx, after=now - SILENT):
         key = parse_alert_key(failure.part)
         if key.alert == "disk_full" and key.subject == "database":
@@ -108,7 +127,7 @@ async def why_database_is_full(tx: Transaction, now: datetime) -> str | None:
 
 
 def shown_kind(kind: str) -> str:
-    """Return the kind of a message, or ``unknown`` if we have no such kind. Senders choose these names."""
+    """Return the kind of a message, or ``unknown`` if we have no such kind. Senders can put any text there."""
     return kind if kind in kinds() else "unknown"
 
 
@@ -118,67 +137,77 @@ def at_most(number: int) -> str:
 
 
 def running(status: Status) -> list[Process]:
-    """Return the processes that have neither stopped nor fallen silent."""
-    return [one for one in status.processes if not one.is_stopped and status.seen_at - one.seen_at <= SILENT]
-
-
-def _nobody_consumes(status: Status, pauses: Sequence[Pause], _: Policy) -> Iterator[Need]:
-    if _subjects(status, "clock_wrong"):
-        return  # Heartbeats then say nothing.
-    workers = [one for one in status.processes if "worker" in one.roles]
-    steps = "Start a worker. If it ends at once, its last line names the wrong setting."
-    if not workers:
-        yield Need("nobody_consumes", "now", "No worker runs, so no message is handled", steps, "pmp worker")
-        return
-    are_paused = {one.part for one in pauses}
-    explained = are_paused | _subjects(status, "queue_stalled")
-    silent = []
-    for queue in workers[0].queues:  # the newest worker knows the queues of the present release
-        last_at = max(one.queues[queue] for one in workers if queue in one.queues)
-        if status.seen_at - last_at > SILENT and queue not in explained:
-            silent.append((last_at, queue))
-    if silent:
-        names = (
-            "any queue" if len(silent) == len(workers[0].queues) else ", ".join(queue for _, queue in sorted(silent))
-        )
-        text = f"No worker reads {names} for {age(min(silent)[0], status.seen_at)}"
-        yield Need("nobody_consumes", "now", text, steps, "pmp doctor")
-
-
-def _confirmed(status: Status) -> list[Failure]:
-    """Return what live processes found twice in a row, and the last words of servers."""
+    """Return the processes that have not stopped and have a recent heartbeat."""
     return [
-        found
-        for found in status.troubles
-        if (found.failures > 1 and status.seen_at - found.last_at <= SILENT) or found.part.startswith(SERVER_ENDED)
+        process for process in status.processes if not process.is_stopped and status.seen_at - process.seen_at <= SILENT
     ]
 
 
-def _subjects(status: Status, name: str) -> set[str]:
-    """Return what the checks that raise a need are about, such as their queues."""
-    keys = [parse_alert_key(failure.part) for failure in _confirmed(status)]
+def _check_consumers(status: Status, pauses: Sequence[Pause], _: Policy) -> Iterator[Need]:
+    """Alert if no worker runs, or if a queue has no consumer for a reason that no pause or other alert explains."""
+    if _list_failing_subjects(status, "clock_wrong"):
+        return  # The times of heartbeats cannot be trusted then.
+    workers = [process for process in status.processes if "worker" in process.roles]
+    advice = "Start a worker. If it ends at once, its last line names the wrong setting."
+    if not workers:
+        yield Need("nobody_consumes", "now", "No worker runs, so no message is handled", advice, "pmp worker")
+        return
+    explained_queues = _list_paused_components(pauses) | _list_failing_subjects(status, "queue_stalled")
+    queues = workers[0].queues  # The newest worker comes first, and it knows the queues of the current release.
+    idle_since = {}
+    for queue in queues:
+        consumed_at = max(worker.queues[queue] for worker in workers if queue in worker.queues)
+        if status.seen_at - consumed_at > SILENT and queue not in explained_queues:
+            idle_since[queue] = consumed_at
+    if not idle_since:
+        return
+    longest_idle_first = sorted(idle_since, key=lambda queue: (idle_since[queue], queue))
+    names = "any queue" if len(idle_since) == len(queues) else ", ".join(longest_idle_first)
+    text = f"No worker reads {names} for {age(min(idle_since.values()), status.seen_at)}"
+    yield Need("nobody_consumes", "now", text, advice, "pmp doctor")
+
+
+def _list_paused_components(pauses: Sequence[Pause]) -> set[str]:
+    return {pause.part for pause in pauses}
+
+
+def _list_confirmed_failures(status: Status) -> list[Failure]:
+    """Return the health checks that failed twice in a row and recently, and the reasons why servers have exited."""
+    confirmed = []
+    for failure in status.troubles:
+        is_repeating = failure.failures > 1 and status.seen_at - failure.last_at <= SILENT
+        if is_repeating or parse_alert_key(failure.part).is_server_exit:
+            confirmed.append(failure)
+    return confirmed
+
+
+def _list_failing_subjects(status: Status, name: str) -> set[str]:
+    """Return what the confirmed failures with this alert name are about, such as their queues."""
+    keys = [parse_alert_key(failure.part) for failure in _list_confirmed_failures(status)]
     return {key.subject for key in keys if key.alert == name}
 
 
-def _checked(status: Status, _: Sequence[Pause], __: Policy) -> Iterator[Need]:
-    """Yield the results of regular checks. If several processes found the same, the first one counts."""
-    skipped = {COMPONENT_FAILS, *_UPLOADS, *_INTAKE_ALERTS}
-    if _subjects(status, "journal_unconfirmed"):
-        skipped.add("queue_stalled")
-    first = {(parse_alert_key(failure.part).alert, failure.error): failure for failure in reversed(_confirmed(status))}
-    for (name, text), failure in first.items():
-        if name not in skipped:
+def _check_reported_failures(status: Status, _: Sequence[Pause], __: Policy) -> Iterator[Need]:
+    """Alert on failed health checks. If several processes report the same error, the earliest report counts."""
+    covered_elsewhere = {COMPONENT_FAILS, *_UPLOAD_ALERTS, *_INTAKE_ALERTS}
+    if _list_failing_subjects(status, "journal_unconfirmed"):
+        covered_elsewhere.add("queue_stalled")
+    earliest = {}
+    for failure in reversed(_list_confirmed_failures(status)):
+        earliest[parse_alert_key(failure.part).alert, failure.error] = failure
+    for (name, text), failure in earliest.items():
+        if name not in covered_elsewhere:
             detail = f"This began {age(failure.since_at, status.seen_at)} ago."
             yield Need(name, HELP[name].urgency, text, detail, HELP[name].command)
 
 
-def _intake(status: Status, _: Sequence[Pause], __: Policy) -> Iterator[Need]:
+def _check_intake(status: Status, _: Sequence[Pause], __: Policy) -> Iterator[Need]:
     """Yield the results of the health checks of message intake, once for each check."""
-    first: dict[tuple[str, str], Failure] = {}
-    for failure in reversed(_confirmed(status)):
+    earliest: dict[tuple[str, str], Failure] = {}
+    for failure in reversed(_list_confirmed_failures(status)):
         key = parse_alert_key(failure.part)
-        first[key.alert, key.subject] = failure
-    for (name, _check), failure in first.items():
+        earliest[key.alert, key.subject] = failure
+    for (name, _check), failure in earliest.items():
         since = f"This began {age(failure.since_at, status.seen_at)} ago."
         if name == "queues_unchecked":
             detail = f"{since} Only RabbitMQ's management API can tell, and it is not set or does not say."
@@ -187,33 +216,46 @@ def _intake(status: Status, _: Sequence[Pause], __: Policy) -> Iterator[Need]:
             yield Need(name, "now", failure.error, f"{since} Senders may be turned away.", "pmp doctor")
 
 
-def _not_sent(status: Status, pauses: Sequence[Pause], _: Policy) -> Iterator[Need]:
-    are_paused = {one.part for one in pauses}
-    if status.last_reply.endswith(FOR_THE_SITE) and "mail" not in are_paused:
-        detail = f"It answers {status.last_reply[:3]} for every recipient. The e-mails stay due."
+def _check_outbox(status: Status, pauses: Sequence[Pause], _: Policy) -> Iterator[Need]:
+    """Alert if emails, events or replies are due but are not being sent."""
+    # The relay services whose standstill is intended or has its own alert.
+    explained_services = _list_paused_components(pauses)
+    is_all_mail_refused = status.last_reply.endswith(FOR_THE_SITE)
+    if is_all_mail_refused and "mail" not in explained_services:
+        smtp_code = status.last_reply[:3]
+        detail = f"It answers {smtp_code} for every recipient. The e-mails stay due."
         yield Need("mail_stands_still", "now", "The mail server refuses all e-mails", detail, "pmp outbox list")
-        are_paused.add("mail")  # one need is enough
-    if "mail" in _subjects(status, "disk_full"):
-        are_paused.add("mail")
-    for one in status.outbox:
-        if one.state != "due" or one.oldest_at is None or status.seen_at - one.oldest_at <= _NOT_SENT_MAX:
+        explained_services.add("mail")
+    if "mail" in _list_failing_subjects(status, "disk_full"):
+        explained_services.add("mail")
+    for group in status.outbox:
+        is_mail = group.channel == "mail"
+        service = "mail" if is_mail else "publish"
+        if group.oldest_at is None or service in explained_services or not _is_stalled(group, status):
             continue
-        since = status.seen_at - _NOT_SENT_MAX
-        was_sent = any(row.kind == one.channel and row.outcome == "sent" and row.slot > since for row in status.passed)
-        # One address that is asked to wait is no outage. Mail servers do this to senders that they do not know.
-        is_greylisted = one.channel == "mail" and one.count < _GREYLISTED_MAX and status.last_reply.startswith("4")
-        if was_sent or is_greylisted or ("mail" if one.channel == "mail" else "publish") in are_paused:
-            continue
-        name = "mail_stands_still" if one.channel == "mail" else "events_stand_still"
-        thing = _CHANNELS[one.channel]
-        oldest = age(one.oldest_at, status.seen_at)
-        text = f"{thing.capitalize()}s are not sent: {at_most(one.count)} due, the oldest for {oldest}"
-        yield Need(name, "now", text, _why_not_sent(status, one.channel), "pmp outbox list")
+        name = "mail_stands_still" if is_mail else "events_stand_still"
+        label = _CHANNEL_LABELS[group.channel].capitalize()
+        text = (
+            f"{label}s are not sent: {at_most(group.count)} due, the oldest for {age(group.oldest_at, status.seen_at)}"
+        )
+        yield Need(name, "now", text, _explain_stalled_outbox(status, group.channel), "pmp outbox list")
 
 
-def _why_not_sent(status: Status, channel: str) -> str:
-    """Return the code of the mail server's last reply, or ask for a relay. The rest of a reply may have an address."""
-    relays = [one for one in running(status) if "relay" in one.roles]
+def _is_stalled(group: OutboxCount, status: Status) -> bool:
+    """Return whether these outgoing messages are long overdue, while their channel has sent nothing."""
+    cutoff = status.seen_at - _NOT_SENT_MAX
+    if group.state != "due" or group.oldest_at is None or group.oldest_at >= cutoff:
+        return False
+    recent_traffic = [traffic for traffic in status.passed if traffic.slot > cutoff]
+    has_sent = any(traffic.kind == group.channel and traffic.outcome == "sent" for traffic in recent_traffic)
+    is_temporary_refusal = status.last_reply.startswith("4")  # an SMTP reply of the class 4xx
+    is_greylisted = group.channel == "mail" and group.count < _GREYLISTED_MAX and is_temporary_refusal
+    return not (has_sent or is_greylisted)
+
+
+def _explain_stalled_outbox(status: Status, channel: str) -> str:
+    """Return the likely reason. Only the code of an SMTP reply is shown, because its text may contain an address."""
+    relays = [process for process in running(status) if "relay" in process.roles]
     if not relays:
         return "No relay runs. Start one."
     if channel == "mail" and (code := re.match(r"[2-5]\d\d\b", status.last_reply)):
@@ -221,142 +263,163 @@ def _why_not_sent(status: Status, channel: str) -> str:
     return "A relay runs, but nothing leaves. See its log."
 
 
-def _retries_overdue(status: Status, pauses: Sequence[Pause], _: Policy) -> Iterator[Need]:
+def _check_retries(status: Status, pauses: Sequence[Pause], _: Policy) -> Iterator[Need]:
     since = status.overdue_since
-    if since is not None and status.seen_at - since > _RETRY_LATE and all(one.part != "waiting" for one in pauses):
+    are_retries_paused = "waiting" in _list_paused_components(pauses)
+    if since is not None and status.seen_at - since > _RETRY_LATE and not are_retries_paused:
         text = f"Waiting messages are {age(since, status.seen_at)} late"
         yield Need("retries_overdue", "now", text, "Relays run retries and replays. Does one run?", "pmp relay")
 
 
-def _backlog_late(status: Status, pauses: Sequence[Pause], _: Policy) -> Iterator[Need]:
-    are_paused = {one.part for one in pauses}
-    waiting = [one for one in status.backlog if one.queue not in are_paused]
-    if waiting and status.seen_at - waiting[0].oldest_at > _BACKLOG_LATE:
-        number, oldest = counted(sum(one.count for one in waiting), "report"), age(waiting[0].oldest_at, status.seen_at)
-        text = f"Received, but not processed: {number}, the oldest for {oldest}"
+def _check_backlog(status: Status, pauses: Sequence[Pause], _: Policy) -> Iterator[Need]:
+    paused_queues = _list_paused_components(pauses)
+    backlogs = [backlog for backlog in status.backlog if backlog.queue not in paused_queues]
+    if not backlogs:
+        return
+    oldest_at = backlogs[0].oldest_at  # The sender with the oldest submission comes first.
+    if status.seen_at - oldest_at > _BACKLOG_LATE:
+        submissions = counted(sum(backlog.count for backlog in backlogs), "report")
+        text = f"Received, but not processed: {submissions}, the oldest for {age(oldest_at, status.seen_at)}"
         yield Need("backlog_late", "today", text, "Histories lack their records. Is the number falling?", "pmp status")
 
 
 def late_sweeps(status: Status, pauses: Sequence[Pause], policy: Policy) -> Sequence[str]:
-    """Return the sweeps that should have run, without the paused ones."""
-    last = {one.sweep: one for one in status.sweeps}
-    late = []
-    for name, sweep in sweeps().items():
-        if any(one.part == name for one in pauses):
-            continue
-        if isinstance(sweep, IntervalSweep):
-            ran_at = last[name].ran_at if name in last else None
-            is_late = ran_at is None or status.seen_at - ran_at > sweep.every + _INTERVAL_LATE
-        else:
-            today = policy.local_date(status.seen_at)
-            due_at = datetime.combine(today, sweep.at, tzinfo=policy.zone)
-            is_late = status.seen_at - due_at > _DAILY_LATE and (
-                name not in last or last[name].for_date < today.isoformat()
-            )
-        late += [name] if is_late else []
-    return late
+    """Return the names of the scheduled jobs that should have run by now and are not paused."""
+    last_runs = {run.sweep: run for run in status.sweeps}
+    paused_components = _list_paused_components(pauses)
+    return [
+        name
+        for name, sweep in sweeps().items()
+        if name not in paused_components and _is_sweep_late(sweep, last_runs.get(name), status.seen_at, policy)
+    ]
 
 
-def _sweep_missed(status: Status, pauses: Sequence[Pause], policy: Policy) -> Iterator[Need]:
-    if late := late_sweeps(status, pauses, policy):
-        names = f"{late[0]} is late" if len(late) == 1 else f"{len(late)} sweeps are late"
-        is_running = any("scheduler" in one.roles for one in running(status))
-        detail = (
-            f"A scheduler runs. See its log for {', '.join(late[:3])}."
-            if is_running
-            else "No scheduler runs. Start one."
-        )
-        yield Need("sweep_missed", "now", names, detail, f"pmp sweep {late[0]}" if is_running else "pmp scheduler")
+def _is_sweep_late(sweep: AnySweep, last_run: LastRun | None, now: datetime, policy: Policy) -> bool:
+    if isinstance(sweep, IntervalSweep):
+        ran_at = last_run.ran_at if last_run else None
+        return ran_at is None or now - ran_at > sweep.every + _INTERVAL_LATE
+    today = policy.local_date(now)
+    due_at = datetime.combine(today, sweep.at, tzinfo=policy.zone)
+    has_run_today = last_run is not None and last_run.for_date >= today.isoformat()
+    return now - due_at > _DAILY_LATE and not has_run_today
 
 
-def _part_fails(status: Status, _: Sequence[Pause], __: Policy) -> Iterator[Need]:
+def _check_sweeps(status: Status, pauses: Sequence[Pause], policy: Policy) -> Iterator[Need]:
+    late = late_sweeps(status, pauses, policy)
+    if not late:
+        return
+    text = f"{late[0]} is late" if len(late) == 1 else f"{len(late)} sweeps are late"
+    if any("scheduler" in process.roles for process in running(status)):
+        detail = f"A scheduler runs. See its log for {', '.join(late[:3])}."
+        yield Need("sweep_missed", "now", text, detail, f"pmp sweep {late[0]}")
+    else:
+        yield Need("sweep_missed", "now", text, "No scheduler runs. Start one.", "pmp scheduler")
+
+
+def _check_components(status: Status, _: Sequence[Pause], __: Policy) -> Iterator[Need]:
     for failure in component_failures.select_current(status.troubles, status.processes, status.seen_at):
         is_lasting = status.seen_at - failure.since_at >= _RETRY_LATE
         if is_lasting and parse_alert_key(failure.part).alert == COMPONENT_FAILS:
-            often = f"{counted(failure.failures, 'time')} in {age(failure.since_at, status.seen_at)}"
-            detail = f"{failure.error}, {often}. It is tried again. The log has more."
+            frequency = f"{counted(failure.failures, 'time')} in {age(failure.since_at, status.seen_at)}"
+            detail = f"{failure.error}, {frequency}. It is tried again. The log has more."
             yield Need(COMPONENT_FAILS, "now", f"This part fails: {failure.part}", detail, "pmp status")
 
 
-def _uploads(status: Status, _: Sequence[Pause], __: Policy) -> Iterator[Need]:
+def _check_uploads(status: Status, _: Sequence[Pause], __: Policy) -> Iterator[Need]:
     for failure in status.troubles:
         key = parse_alert_key(failure.part)
-        if key.alert in _UPLOADS:
+        if key.alert in _UPLOAD_ALERTS:
             detail = f"They are on the SFTP server {key.subject}. Their senders may believe that they have reported."
-            yield Need(key.alert, _UPLOADS[key.alert], failure.error, detail, "pmp sftp --waiting")
+            yield Need(key.alert, _UPLOAD_ALERTS[key.alert], failure.error, detail, "pmp sftp --waiting")
 
 
-def _proof_failed(status: Status, _: Sequence[Pause], __: Policy) -> Iterator[Need]:
+def _check_integrity(status: Status, _: Sequence[Pause], __: Policy) -> Iterator[Need]:
+    """Alert if the nightly integrity check (`pmp prove`) has found errors or has not run."""
     if status.proof is None:
         return
     since = age(status.proof.ended_at, status.seen_at)
     if status.proof.faults:
         text = f"The last proof found {counted(status.proof.faults, 'fault')}, {since} ago"
         yield Need("proof_failed", "now", text, "Change nothing. First copy the database.", "pmp prove")
-    elif status.seen_at - status.proof.ended_at > _PROOF_LATE:
+    elif status.seen_at - status.proof.ended_at > _INTEGRITY_CHECK_LATE:
         text = f"Nothing was proved for {since}"
         yield Need("proof_failed", "now", text, "The scheduler does this every night at 2:00. Do it now.", "pmp prove")
 
 
-def _failures(status: Status, _: Sequence[Pause], __: Policy) -> Iterator[Need]:
-    """Yield each cause with many new failures, and one need for all other causes."""
-    retried = {one.cause: one for one in status.waiting if one.is_retried}
-    failed = {one.cause: one for one in status.causes}
-    others = []
-    for cause in {**retried, **failed}:
-        dead, again = failed.get(cause), retried.get(cause)
-        if sum(one.recent for one in (dead, again) if one is not None) >= _MANY:
-            yield _many(cause, dead, again, status.seen_at)
+def _check_failed_messages(status: Status, _: Sequence[Pause], __: Policy) -> Iterator[Need]:
+    """Yield an urgent alert for each cause with many recent failures, and one alert for all other dead letters.
+
+    Messages that failed for the same reason form a group, whose field ``cause`` is the ID of that reason.
+    """
+    retried_by_cause = {group.cause: group for group in status.waiting if group.is_retried}
+    dead_by_cause = {group.cause: group for group in status.causes}
+    other_dead = []
+    for cause_id in retried_by_cause | dead_by_cause:
+        dead = dead_by_cause.get(cause_id)
+        retried = retried_by_cause.get(cause_id)
+        recent_failures = sum(group.recent for group in (dead, retried) if group is not None)
+        if recent_failures >= _MANY_FAILURES_MIN:
+            yield _describe_many_failures(cause_id, dead, retried, status.seen_at)
         elif dead is not None:
-            others.append(dead)
-    if others:
-        number = sum(one.count for one in others)
-        text = f"{counted(number, 'message')} failed, the oldest {age(min(one.oldest_at for one in others), status.seen_at)} ago"
-        detail = "Find the cause. Then replay or discard them."
-        about = others[0].cause if len(others) == 1 else ""
-        yield Need("failures", "today", text, detail, "pmp dead-letters list", about)
+            other_dead.append(dead)
+    if other_dead:
+        yield _describe_dead_letters(other_dead, status.seen_at)
 
 
-def _many(cause: str, dead: Cause | None, again: Cause | None, now: datetime) -> Need:
-    newest = dead or again
-    assert newest is not None
-    numbers = [f"{dead.count:,} {shown_kind(dead.kind)} messages failed"] if dead else []
-    if again:
-        which = "more" if dead else f"{shown_kind(again.kind)} messages"
-        numbers.append(f"{again.count:,} {which} fail and are tried again")
-    at = f"{newest.place}. " if newest.place else ""
-    detail = f"{newest.text} {at}The first one {age(min(one.first_at for one in (dead, again) if one), now)} ago."
-    return Need("many_failures", "now", ", and ".join(numbers), detail, "pmp dead-letters list", cause)
+def _describe_dead_letters(groups: Sequence[Cause], now: datetime) -> Need:
+    count = sum(group.count for group in groups)
+    oldest_at = min(group.oldest_at for group in groups)
+    text = f"{counted(count, 'message')} failed, the oldest {age(oldest_at, now)} ago"
+    detail = "Find the cause. Then replay or discard them."
+    cause_id = groups[0].cause if len(groups) == 1 else ""
+    return Need("failures", "today", text, detail, "pmp dead-letters list", about=cause_id)
 
 
-def _mail_held(status: Status, _: Sequence[Pause], __: Policy) -> Iterator[Need]:
-    texts = {
-        "held": ("held", "It may have arrived. Sending it twice could do harm."),
-        "refused": ("refused", "The mail server or the broker does not accept it."),
-        "unknown": ("in doubt", "It may have arrived."),
-    }
-    for one in status.outbox:
-        if one.state in texts:
-            state, detail = texts[one.state]
-            text = f"{at_most(one.count)} {_CHANNELS[one.channel]}{'s are' if one.count > 1 else ' is'} {state}"
-            yield Need("mail_held", "today", text, detail, f"pmp outbox list --state {one.state}", one.state)
+def _describe_many_failures(cause_id: str, dead: Cause | None, retried: Cause | None, now: datetime) -> Need:
+    example = dead or retried
+    assert example is not None
+    clauses = []
+    if dead:
+        clauses.append(f"{dead.count:,} {shown_kind(dead.kind)} messages failed")
+    if retried:
+        noun = "more" if dead else f"{shown_kind(retried.kind)} messages"
+        clauses.append(f"{retried.count:,} {noun} fail and are tried again")
+    code_location = f"{example.place}. " if example.place else ""
+    first_at = min(group.first_at for group in (dead, retried) if group)
+    detail = f"{example.text} {code_location}The first one {age(first_at, now)} ago."
+    return Need("many_failures", "now", ", and ".join(clauses), detail, "pmp dead-letters list", about=cause_id)
 
 
-def _paused(status: Status, pauses: Sequence[Pause], _: Policy) -> Iterator[Need]:
-    for one in pauses:
-        if status.seen_at - one.since_at > _LONG_PAUSE:
-            text = f"{one.part} is paused for {age(one.since_at, status.seen_at)}"
+def _check_held_messages(status: Status, _: Sequence[Pause], __: Policy) -> Iterator[Need]:
+    for group in status.outbox:
+        if group.state in _HELD_STATES:
+            state_label, detail = _HELD_STATES[group.state]
+            noun = _CHANNEL_LABELS[group.channel]
+            noun_and_verb = f"{noun}s are" if group.count > 1 else f"{noun} is"
+            text = f"{at_most(group.count)} {noun_and_verb} {state_label}"
+            yield Need("mail_held", "today", text, detail, f"pmp outbox list --state {group.state}", about=group.state)
+
+
+def _check_pauses(status: Status, pauses: Sequence[Pause], _: Policy) -> Iterator[Need]:
+    for pause in pauses:
+        if status.seen_at - pause.since_at > _LONG_PAUSE:
+            text = f"{pause.part} is paused for {age(pause.since_at, status.seen_at)}"
             yield Need(
                 "paused",
                 "today",
                 text,
                 "Resume it, or write down why not.",
-                f"pmp resume {one.part} --why TEXT",
-                one.part,
+                f"pmp resume {pause.part} --why TEXT",
+                pause.part,
             )
 
 
-def _drug_table(loaded: Mapping[drugs.Source, datetime], now: datetime, policy: Policy) -> Iterator[Need]:
+def _check_drug_table(loaded: Mapping[drugs.Source, datetime], now: datetime, policy: Policy) -> Iterator[Need]:
+    """Alert if the drug table is missing or old. ``loaded`` has the time of the last load from each source.
+
+    The sources include ``directory`` (the FDA's), ``operator`` (corrections) and ``earlier`` (loaded by an earlier
+    release).
+    """
     command = "pmp drugs update"
     # A correction does not make an old directory new.
     newest = loaded.get("directory") or loaded.get("operator")
@@ -372,26 +435,37 @@ def _drug_table(loaded: Mapping[drugs.Source, datetime], now: datetime, policy: 
         yield Need("drugs_stale", "today", text, "Newer products are unknown drugs in histories.", command)
 
 
-def _bounces(recipients_by_status: Mapping[str, int]) -> Iterator[Need]:
+def _check_bounces(recipients_by_status: Mapping[str, int]) -> Iterator[Need]:
     for code, number in recipients_by_status.items():
         text = f"E-mails to {at_most(number)} recipients came back with the status {code}"
         detail = "They did not arrive. So many point to our sender or a mail server, so no address was stopped."
         yield Need("bounces_for_site", "today", text, detail, "pmp mail test ADDRESS", code)
 
 
-def _future_runs(last_on: date | None) -> Iterator[Need]:
+def _check_future_runs(last_on: date | None) -> Iterator[Need]:
     if last_on is not None:
         detail = "Either the clock is behind, or it was ahead and sweeps have acted early."
         yield Need("clock_wrong", "now", f"Sweeps have run for {last_on}, which has not come", detail, "timedatectl")
 
 
-def _recovery(findings: Sequence[journal.Finding]) -> Iterator[Need]:
+def _check_recovery(findings: Sequence[journal.Finding]) -> Iterator[Need]:
     if findings:
-        detail = " ".join(one.text for one in findings)
+        detail = " ".join(finding.text for finding in findings)
         yield Need("recovery_incomplete", "now", "The recovery is incomplete", detail, "pmp status")
 
 
 CHECKS: tuple[Callable[[Status, Sequence[Pause], Policy], Iterator[Need]], ...] = (
-    _checked, _intake, _nobody_consumes, _failures, _not_sent, _retries_overdue, _sweep_missed, _part_fails, _proof_failed,
-    _mail_held, _paused, _uploads, _backlog_late,
-)  # fmt: skip
+    _check_reported_failures,
+    _check_intake,
+    _check_consumers,
+    _check_failed_messages,
+    _check_outbox,
+    _check_retries,
+    _check_sweeps,
+    _check_components,
+    _check_integrity,
+    _check_held_messages,
+    _check_pauses,
+    _check_uploads,
+    _check_backlog,
+)

@@ -1,4 +1,8 @@
-"""Say why the last backup and the journal would not bring everything back."""
+"""Explain why the last backup and the journal would not be enough to recover everything.
+
+The journal is a RabbitMQ stream with a change record for each commit. A recovery restores the last backup and then
+applies the change records that follow it. ``Coverage`` is what the database knows about both.
+"""
 
 from __future__ import annotations
 
@@ -8,14 +12,14 @@ from typing import Final, NamedTuple
 from handlers.program.dates import age
 from store.recovery.coverage import Coverage
 
-_JOURNAL_KEEPS = timedelta(days=7)
+_JOURNAL_RETENTION = timedelta(days=7)
 _FIRST_BACKUP_GRACE = timedelta(days=2)
 """A nightly backup gets two chances after the first start with a journal, and after an upgrade."""
 _BACK_UP = "Make a new backup now."
 
 
 class Risk(NamedTuple):
-    """The name of a need, what is wrong, and what to do."""
+    """A risk to recovery: the name of its operator alert, what is wrong, and what to do about it."""
 
     name: str
     text: str
@@ -31,20 +35,22 @@ DELETED: Final = Risk(
 
 def risk(found: Coverage, now: datetime) -> Risk | None:
     """Return the worst risk. One is enough, because each ends with a new backup."""
-    if found.is_given_up:
+    if found.is_given_up:  # The operator has chosen to run without a journal.
         return None
-    if found.has_gap and not found.head.format:
+    is_capturing_changes = bool(found.head.format)
+    if found.has_gap and not is_capturing_changes:
         return DELETED
     if found.has_gap:
         detail = f"RabbitMQ lost power, or the journal was deleted and declared again. {_BACK_UP}"
         return Risk("journal_incomplete", "The journal lacks change records that came after the last backup", detail)
-    text = _why_too_old(found, now)
+    text = _explain_old_backup(found, now)
     return Risk("backup_too_old", text, f"A recovery would be incomplete. {_BACK_UP}") if text else None
 
 
-def _why_too_old(found: Coverage, now: datetime) -> str | None:
-    since, backup = found.backups_due_since, found.backup
-    if since is None:
+def _explain_old_backup(coverage: Coverage, now: datetime) -> str | None:
+    since = coverage.backups_due_since
+    backup = coverage.backup
+    if since is None:  # `pmp backup` is not expected: there is no journal, or the database is PostgreSQL.
         return None
     # A time far in the future comes from a wrong clock, and must not silence the alert.
     if backup is None:
@@ -52,8 +58,10 @@ def _why_too_old(found: Coverage, now: datetime) -> str | None:
         return "No backup was made since the journal began, or since the last upgrade" if is_late else None
     if backup.is_outgrown:
         return "The journal has reached its limit, and dropped what came after the last backup"
-    if backup.made_at - now > _JOURNAL_KEEPS:
+    if backup.made_at - now > _JOURNAL_RETENTION:
         return "The last backup has a date in the future, so its age is unknown"
-    if now - backup.made_at > _JOURNAL_KEEPS:
-        return f"The last backup is {age(backup.made_at, now)} old, and the journal keeps {_JOURNAL_KEEPS.days} days"
+    if now - backup.made_at > _JOURNAL_RETENTION:
+        return (
+            f"The last backup is {age(backup.made_at, now)} old, and the journal keeps {_JOURNAL_RETENTION.days} days"
+        )
     return None

@@ -1,4 +1,9 @@
-"""The administrators' daily e-mail: what waits, what is late and what needs a decision (rule 11)."""
+"""Scheduled jobs for staff: the administrators' daily digest (rule 11), data retention, and emails to the operators on call.
+
+A scheduled job (a sweep) is an async generator that reads outside the write transaction. It writes through ``change``,
+which runs a function in a transaction. Its notifications are committed when it yields. An operator alert is a problem
+that a person must deal with.
+"""
 
 from __future__ import annotations
 
@@ -10,126 +15,164 @@ from math import ceil
 from pydantic import JsonValue
 
 from handlers.context import Context
-from handlers.digest import DigestContext, keep_rows, sections
+from handlers.digest import DigestContext, Rows, Section, keep_rows, sections
 from handlers.operations import operator_alerts
 from handlers.operations.alert_help import HELP
 from handlers.rights.administrators import administrators_to_tell
 from handlers.sweeps import ChoreSweep, change, daily, every
 from store.messaging import sealings
 from store.operations import alarms, retention, sweep_runs
+from store.operations.flow import Process
 
 
 @daily("07:00", is_for_staff=True)
 async def administrators_digest(context: Context) -> AsyncIterator[None]:
     """E-mail the administrators what waits for them, what is late and what failed (rule 11)."""
-    parts: list[JsonValue] = []
-    waiting = to_do = 0
-    tx, today = context.tx, context.today
-    last_on = await sweep_runs.last_before(tx, "administrators_digest", today)
-    digest = DigestContext(tx=tx, programme=context.programme, now=context.now, last_on=last_on)
+    last_digest_on = await sweep_runs.last_before(context.tx, "administrators_digest", context.today)
+    digest = DigestContext(tx=context.tx, programme=context.programme, now=context.now, last_on=last_digest_on)
+    email_sections: list[JsonValue] = []
+    item_count = 0
+    task_count = 0  # only the items that require an administrator to act
     for section in sections():
-        found = await section.find(digest)
-        if section.is_slow:
-            await change(context, partial(keep_rows, section=section, found=found))
-        waiting += found.number
-        if found.rows:
-            more = [f"and {found.left_out} more"] if found.left_out else []
-            rows: list[JsonValue] = [*found.rows, *more]
-            title = f"{section.title} ({found.number})" if found.number else section.title
-            ids: list[JsonValue] = [[entry.reference, entry.by] for entry in found.entries]
-            part: dict[str, JsonValue] = {"title": title, "to_do": section.to_do, "page": section.page or None}
-            parts.append(part | {"rows": rows, "ids": ids} | ({"about": section.about} if section.about else {}))
-            to_do += found.number if section.needs_you else 0
-    if waiting:
-        facts: dict[str, JsonValue] = {"date": today.isoformat(), "to_do": to_do, "sections": parts}
+        result = await section.find(digest)
+        if section.is_slow:  # The portal shows the stored rows instead of repeating a slow query.
+            await change(context, partial(keep_rows, section=section, found=result))
+        item_count += result.number
+        if result.rows:
+            email_sections.append(_build_email_section(section, result))
+            if section.needs_you:
+                task_count += result.number
+    if item_count:
+        payload: dict[str, JsonValue] = {
+            "date": context.today.isoformat(),
+            "to_do": task_count,
+            "sections": email_sections,
+        }
         for administrator in await administrators_to_tell(context):
-            context.notify("administrators.digest", administrator, facts)
+            context.notify("administrators.digest", administrator, payload)
     yield
 
 
-_PAGE = 500
+def _build_email_section(section: Section, result: Rows) -> dict[str, JsonValue]:
+    """Return the template variables for one section of the digest."""
+    rows: list[JsonValue] = [*result.rows]
+    if result.left_out:
+        rows.append(f"and {result.left_out} more")
+    variables: dict[str, JsonValue] = {
+        "title": f"{section.title} ({result.number})" if result.number else section.title,
+        "to_do": section.to_do,
+        "page": section.page or None,
+        "rows": rows,
+        "ids": [[entry.reference, entry.by] for entry in result.entries],  # each row's subject and user, for links
+    }
+    if section.about:
+        variables["about"] = section.about
+    return variables
 
 
-async def _sent(context: Context) -> int:
+_ROWS_PER_STEP = 500
+
+
+async def _delete_sent(context: Context) -> int:
     """Delete the texts of old e-mails, events and answers."""
-    return await retention.forget_sent(context.tx, _midnight(context, context.policy.outbox_days), page=_PAGE)
+    return await retention.forget_sent(
+        context.tx, _start_of_day(context, context.policy.outbox_days), page=_ROWS_PER_STEP
+    )
 
 
-async def _messages(context: Context) -> int:
+async def _delete_messages(context: Context) -> int:
     """Delete old messages from the inbox, except their sender and time (rule 50)."""
-    return await retention.forget_messages(context.tx, _midnight(context, context.policy.inbox_days), page=_PAGE)
+    return await retention.forget_messages(
+        context.tx, _start_of_day(context, context.policy.inbox_days), page=_ROWS_PER_STEP
+    )
 
 
-async def _refused(context: Context) -> int:
+async def _delete_refused(context: Context) -> int:
     """Delete old refused messages."""
-    return await retention.forget_refused(context.tx, _midnight(context, context.policy.refused_days), page=_PAGE)
+    return await retention.forget_refused(
+        context.tx, _start_of_day(context, context.policy.refused_days), page=_ROWS_PER_STEP
+    )
 
 
-async def _sealings(context: Context) -> int:
+async def _delete_sealings(context: Context) -> int:
     """Delete how old HTTP requests were sealed. The inbox no longer recognizes their messages."""
-    return await sealings.forget(context.tx, _midnight(context, context.policy.inbox_days), page=_PAGE)
+    return await sealings.forget(context.tx, _start_of_day(context, context.policy.inbox_days), page=_ROWS_PER_STEP)
 
 
-async def _reports(context: Context) -> int:
+async def _erase_reports(context: Context) -> int:
     """Erase stored history reports after their retention period (rule 112)."""
     days = ceil(context.policy.report_years * 365.25)
-    return await retention.erase_reports(context.tx, _midnight(context, days), page=_PAGE)
+    return await retention.erase_reports(context.tx, _start_of_day(context, days), page=_ROWS_PER_STEP)
 
 
-def _midnight(context: Context, days_ago: int) -> datetime:
+def _start_of_day(context: Context, days_ago: int) -> datetime:
     return context.policy.day_begins(context.today - timedelta(days=days_ago))
 
 
-RETENTION = ChoreSweep("retention", time(3, 30), (_sent, _refused, _messages, _sealings, _reports))
+RETENTION = ChoreSweep(
+    "retention", time(3, 30), (_delete_sent, _delete_refused, _delete_messages, _delete_sealings, _erase_reports)
+)
 
 
-# What needs a person at once is e-mailed to the operators on call: once when it begins, and once when it is over. The relay
-# sends neither if it is over before the first one has left.
+# An urgent alert is emailed to the operators on call once when it fires, and once when it is resolved. The relay sends neither
+# email if the alert is resolved before the first one has been sent.
 
-_STARTING = timedelta(minutes=5)
+_STARTUP_GRACE = timedelta(minutes=5)
 _SOLVED_BY_STARTING = frozenset(
     {"nobody_consumes", "sweep_missed", "retries_overdue", "mail_stands_still", "events_stand_still"}
 )
+"""The alerts that are normal while the site starts up. Their emails are then delayed by ``_STARTUP_GRACE``."""
 
 
 @every(minutes=1, is_for_staff=True)
 async def operators_on_call(context: Context) -> AsyncIterator[None]:
     """E-mail the operators on call what needs them at once."""
-    people = context.programme.operators_on_call
-    if people:
-        seen = await operator_alerts.look(context.tx, context.policy, context.now)
-        urgent = [need for need in seen.needs if need.urgency == "now"]
-        names, told = {need.name for need in urgent}, await alarms.told(context.tx)
-        is_starting = not any(
-            "scheduler" in one.roles
-            and one.started_at + _STARTING <= context.now <= one.seen_at + operator_alerts.SILENT
-            for one in seen.status.processes
-        )
-        for name in sorted(names - told):
-            reasons: list[JsonValue] = [f"{need.text}. {need.detail}" for need in urgent if need.name == name]
+    if context.programme.operators_on_call:
+        snapshot = await operator_alerts.look(context.tx, context.policy, context.now)
+        urgent_alerts = [alert for alert in snapshot.needs if alert.urgency == "now"]
+        firing = {alert.name for alert in urgent_alerts}
+        already_emailed = await alarms.told(context.tx)
+        is_starting = not any(_is_settled_scheduler(process, context.now) for process in snapshot.status.processes)
+        for name in sorted(firing - already_emailed):
+            reasons: list[JsonValue] = [
+                f"{alert.text}. {alert.detail}" for alert in urgent_alerts if alert.name == name
+            ]
             can_wait = is_starting and name in _SOLVED_BY_STARTING
-            due_at = context.now + _STARTING if can_wait else None
+            due_at = context.now + _STARTUP_GRACE if can_wait else None
             await change(context, partial(_begin_alarm, name=name, reasons=reasons, due_at=due_at))
-        for name in sorted(told - names):
+        for name in sorted(already_emailed - firing):
             await change(context, partial(_end_alarm, name=name))
     yield
 
 
+def _is_settled_scheduler(process: Process, now: datetime) -> bool:
+    """Return whether this is a scheduler that is past its startup and has a recent heartbeat."""
+    if "scheduler" not in process.roles:
+        return False
+    return process.started_at + _STARTUP_GRACE <= now <= process.seen_at + operator_alerts.SILENT
+
+
 async def _begin_alarm(context: Context, name: str, reasons: list[JsonValue], due_at: datetime | None) -> None:
     if await alarms.begin(context.tx, name, context.now):
-        _tell(context, name, "now", reasons, due_at)
+        _email_operators(context, name, "now", reasons, due_at)
 
 
 async def _end_alarm(context: Context, name: str) -> None:
     if await alarms.end(context.tx, name):
-        _tell(context, name, "over", [])
+        _email_operators(context, name, "over", [])
 
 
-def _tell(context: Context, name: str, state: str, reasons: list[JsonValue], due_at: datetime | None = None) -> None:
-    help_ = HELP[name]
-    steps: list[JsonValue] = [step.replace("`", "") for step in help_.steps]
-    facts: dict[str, JsonValue] = {"state": state, "title": help_.title, "reasons": reasons, "steps": steps}
-    for person in context.programme.operators_on_call:
+def _email_operators(
+    context: Context, name: str, state: str, reasons: list[JsonValue], due_at: datetime | None = None
+) -> None:
+    alert_help = HELP[name]
+    steps: list[JsonValue] = [step.replace("`", "") for step in alert_help.steps]
+    payload: dict[str, JsonValue] = {"state": state, "title": alert_help.title, "reasons": reasons, "steps": steps}
+    for operator in context.programme.operators_on_call:
         context.notify(
-            "administrators.need", person, facts, occasion=f"{name}:{state}:{context.now.isoformat()}", due_at=due_at
+            "administrators.need",
+            operator,
+            payload,
+            occasion=f"{name}:{state}:{context.now.isoformat()}",
+            due_at=due_at,
         )

@@ -1,8 +1,12 @@
-"""Turn the reports of the portal and of SFTP servers into needs. They have no database, so they send a message."""
+"""Turn the problems that the portal and the SFTP servers report into operator alerts.
+
+These servers have no database access, so they send a message with their current problems.
+"""
 
 from __future__ import annotations
 
 from handlers.context import HandlerContext
+from handlers.operations.alert_keys import AlertKey, build_server_exit_key
 from handlers.outcomes import DONE, Done
 from handlers.program.dates import counted
 from handlers.registry import handles
@@ -12,25 +16,29 @@ from store.operations import failures
 
 @handles(DispensationUploadsDelayed)
 async def note_late_uploads(context: HandlerContext[DispensationUploadsDelayed]) -> Done:
-    """Begin or end the needs of one server. The broker user is part of its name, so no other sender can end them."""
+    """Store or clear each possible failure of one server.
+
+    The server's name includes its broker user, so no other sender can clear its failures.
+    """
     message = context.message
     server = f"{message.server} (broker user {context.envelope.sender})"
 
-    def late(count: int, state: str) -> str | None:
+    def describe_uploads(count: int, state: str) -> str | None:
         return f"{counted(count, 'SFTP upload')} {state}" if count else None
 
-    def found(fault: str | None) -> str | None:
-        return fault and f"On {server}: {fault}"
+    def describe_failure(error: str | None) -> str | None:
+        return f"On {server}: {error}" if error else None
 
-    for check, text in (
-        ("uploads_wait", late(message.complete_files, "not sent")),
-        ("uploads_unfinished", late(message.unfinished_files, "not renamed")),
-        ("disk_full", found(message.disk_fault)),
-        ("server_fails", found(message.server_fault)),
-        (failures.SERVER_ENDED, found(message.end_cause)),
-    ):
-        if text:
-            await failures.record(context.tx, f"{check} {server}", text, context.now)
+    errors = {
+        AlertKey("uploads_wait", server): describe_uploads(message.complete_files, "not sent"),
+        AlertKey("uploads_unfinished", server): describe_uploads(message.unfinished_files, "not renamed"),
+        AlertKey("disk_full", server): describe_failure(message.disk_fault),
+        AlertKey("server_fails", server): describe_failure(message.server_fault),
+        build_server_exit_key(server): describe_failure(message.end_cause),
+    }
+    for key, error in errors.items():
+        if error:
+            await failures.record(context.tx, key.text, error, context.now)
         else:
-            await failures.end(context.tx, f"{check} {server}", context.now)
+            await failures.end(context.tx, key.text, context.now)
     return DONE

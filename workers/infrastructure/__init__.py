@@ -1,1 +1,1 @@
-"""Logs, service loops, retries, process start and time limit."""
+"""What every process needs: logs, metrics, heartbeats, service loops, retries, startup and the handler watchdog."""

@@ -1,4 +1,4 @@
-"""Notice that this machine's clock is wrong, and free the work that a wrong clock has postponed."""
+"""Detect that this machine's clock is wrong, and release the work that a wrong clock has postponed."""
 
 from __future__ import annotations
 
@@ -17,29 +17,36 @@ class ClockCheck:
     """Compares this machine's clock with the database's."""
 
     failures: Failures
+    """Stores failed checks, which become operator alerts. It also has this process's database, clock and name."""
     lease: timedelta | None = None
-    """How long this process reserves outgoing and waiting messages. Only a relay does, and only it frees them."""
+    """How long this process leases outgoing and deferred messages. Only a relay leases and releases them."""
     machine_clock: Callable[[], datetime] = field(default=partial(datetime.now, UTC))
     _ahead_by: timedelta = field(default=timedelta(0), init=False)
+    """How far this machine's clock was ahead of the database's at the last check."""
     _on_database_time: Failures = field(init=False)
+    """Stores failures with the database's time instead of this machine's."""
 
     def __post_init__(self) -> None:
         own = self.failures
         self._on_database_time = Failures(own.store, lambda: own.clock() - self._ahead_by, own.machine)
 
     async def is_wrong(self) -> bool:
-        """Read both clocks. The time that the answer takes counts for neither."""
-        asked_at = self.machine_clock()
-        there = await self.failures.store.read(clocks.database_time)
-        self._ahead_by = min(max(there, asked_at), self.machine_clock()) - there
+        """Return whether the two clocks differ too much. The duration of the query does not count as a difference."""
+        requested_at = self.machine_clock()
+        database_time = await self.failures.store.read(clocks.database_time)
+        answered_at = self.machine_clock()
+        closest_local_time = min(max(database_time, requested_at), answered_at)
+        self._ahead_by = closest_local_time - database_time
         return abs(self._ahead_by) > clocks.CLOCKS_DIFFER
 
     async def run_once(self) -> int:
         """Report the comparison. If the clocks agree, free stuck work, and return how much there was."""
-        is_wrong, lease = await self.is_wrong(), self.lease
-        machine, store = self.failures.machine, self.failures.store
+        is_wrong = await self.is_wrong()
+        lease = self.lease
+        machine = self.failures.machine
+        store = self.failures.store
         text = f"The clocks of {machine} and of the database differ by more than 5 minutes" if is_wrong else None
-        # Readers believe only recent reports, and may have either time.
+        # Report it by both clocks: other processes trust only recent reports, and may agree with either clock.
         await self.failures.report(AlertKey("clock_wrong", machine=machine).text, text)
         await self._on_database_time.report(AlertKey("clock_wrong", "by the database's clock", machine).text, text)
         if is_wrong or lease is None:

@@ -1,4 +1,4 @@
-"""Tell whether a folder's disk is full, or soon will be."""
+"""Check whether a folder's disk is full or nearly full."""
 
 from __future__ import annotations
 
@@ -10,33 +10,36 @@ from pathlib import Path
 from typing import Final
 
 _NO_SPACE: Final = frozenset({errno.ENOSPC, errno.EDQUOT, errno.EFBIG})
-_LITTLE_BYTES: Final = 512 * 2**20
-_LITTLE_SHARE: Final = 0.05
+_LOW_SPACE_BYTES: Final = 512 * 2**20
+_LOW_SPACE_SHARE: Final = 0.05
 """Space is short only below both limits. The share alone would nag large disks, and the bytes alone small ones."""
 _PROBE: Final = bytes(64 * 1024)
-"""About one commit or e-mail. The file is gone before it is synced, so it costs no disk access."""
+"""About one commit or email. The file is gone before it is synced, so it costs no disk access."""
 
 
 def lack_of_space(folder: Path, what: str) -> str | None:
-    """Return a sentence if the disk of the folder is full or nearly full. ``what`` is kept there, such as "the database".
+    """Return an error message if the folder's disk is full or nearly full, or else None.
 
-    Other faults of the folder are not a lack of space. This blocks, so call it in a thread.
+    ``what`` says what the folder holds, such as "the database". Other problems with the folder are ignored. This
+    blocks, so call it in a thread.
     """
     return why_full(folder, what) or why_nearly_full(folder, what)
 
 
 def why_nearly_full(folder: Path, what: str) -> str | None:
-    """Return a sentence if little space is left."""
+    """Return an error message if little space is left, or else None."""
     try:
-        disk = os.statvfs(_nearest_existing(folder))
+        disk = os.statvfs(_find_existing_ancestor(folder))
     except OSError:
         return None
-    is_short = disk.f_bavail * disk.f_frsize < _LITTLE_BYTES and disk.f_bavail < disk.f_blocks * _LITTLE_SHARE
-    return f"The disk of {what} is nearly full: {folder}" if is_short and not disk.f_flag & os.ST_RDONLY else None
+    free_bytes = disk.f_bavail * disk.f_frsize
+    is_low = free_bytes < _LOW_SPACE_BYTES and disk.f_bavail < disk.f_blocks * _LOW_SPACE_SHARE
+    is_read_only = bool(disk.f_flag & os.ST_RDONLY)
+    return f"The disk of {what} is nearly full: {folder}" if is_low and not is_read_only else None
 
 
 def why_full(folder: Path, what: str) -> str | None:
-    """Return a sentence if the folder takes no file for lack of space."""
+    """Return an error message if no file can be written to the folder for lack of space, or else None."""
     with suppress(OSError):
         if is_full(folder):
             return f"The disk of {what} is full: {folder}"
@@ -50,7 +53,7 @@ def is_full(folder: Path) -> bool:
         OSError: the folder takes no file for another reason.
     """
     try:
-        with tempfile.TemporaryFile(dir=_nearest_existing(folder), prefix=".") as file:
+        with tempfile.TemporaryFile(dir=_find_existing_ancestor(folder), prefix=".") as file:
             file.write(_PROBE)
     except OSError as error:
         if error.errno not in _NO_SPACE:
@@ -59,5 +62,5 @@ def is_full(folder: Path) -> bool:
     return False
 
 
-def _nearest_existing(folder: Path) -> Path:
-    return next(place for place in (folder, *folder.absolute().parents) if place.is_dir())
+def _find_existing_ancestor(folder: Path) -> Path:
+    return next(candidate for candidate in (folder, *folder.absolute().parents) if candidate.is_dir())

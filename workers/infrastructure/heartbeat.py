@@ -1,4 +1,7 @@
-"""Tell the store every 30 seconds that this process runs, and what it did. The console and the alarms read it."""
+"""Record in the database every 30 seconds that this process is running, and how many messages it has handled.
+
+The operator console and the operator alerts read these heartbeats.
+"""
 
 from __future__ import annotations
 
@@ -20,18 +23,21 @@ BEAT_SECONDS: Final = 30.0
 
 @dataclass(slots=True)
 class Heartbeat:
-    """Writes the row of this process. ``consuming`` tells for each of its queues whether it consumes it now."""
+    """Writes the heartbeat of this process."""
 
     store: Store
     clock: Callable[[], datetime]
     machine: str
+    """The name of this process, as ``HOST:PID``."""
     roles: Sequence[str]
+    """What this process does, such as ``worker``, ``relay`` or ``scheduler``."""
     consuming: Callable[[], Mapping[str, bool]] = dict
+    """Returns, for each queue of this process, whether it is being consumed right now."""
     _started_at: datetime = field(init=False)
     _last_consumed: dict[str, datetime] = field(default_factory=dict)
     _is_stopped: bool = field(default=False, init=False)
     _stored: Counter[tuple[str, str]] = field(default_factory=metrics.counted)
-    """The numbers that are in the store already."""
+    """The message counts, by kind and outcome, that are already in the database."""
 
     def __post_init__(self) -> None:
         self._started_at = self.clock()
@@ -39,21 +45,30 @@ class Heartbeat:
 
     async def run_once(self) -> int:
         """Write the row. Return 0, because there is never more to do."""
-        now, numbers = self.clock(), metrics.counted()
+        now = self.clock()
+        counts = metrics.counted()
         for queue, is_consuming in self.consuming().items():
             metrics.CONSUMING.labels(queue).set(is_consuming)
-            if is_consuming or queue not in self._last_consumed or self._last_consumed[queue] > now:
+            last_consumed_at = self._last_consumed.get(queue)
+            # A time in the future means that the clock was set back.
+            if is_consuming or last_consumed_at is None or last_consumed_at > now:
                 self._last_consumed[queue] = now
         version = metadata.version("pmp")
         process = flow.Process(
-            self.machine, tuple(self.roles), version, self._started_at, now, self._last_consumed, self._is_stopped
+            machine=self.machine,
+            roles=tuple(self.roles),
+            version=version,
+            started_at=self._started_at,
+            seen_at=now,
+            queues=self._last_consumed,
+            is_stopped=self._is_stopped,
         )
-        await self.store.write(lambda tx: flow.beat(tx, process, numbers - self._stored))
-        self._stored = numbers
+        await self.store.write(lambda tx: flow.beat(tx, process, counts - self._stored))
+        self._stored = counts
         return 0
 
     async def finish(self) -> None:
-        """Write that the process stops, and its last numbers. If the store is away, they are lost."""
+        """Write that the process stops, and its last numbers. If the store is unavailable, they are lost."""
         self._is_stopped = True
         with suppress(PmpError):
             await self.run_once()

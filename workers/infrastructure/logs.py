@@ -1,4 +1,4 @@
-"""Write the log. Only allowed fields are written, so that no value of a message can appear."""
+"""Configure logging. Only fields on an allowlist are written, so that no value from a message can reach the log."""
 
 from __future__ import annotations
 
@@ -15,9 +15,10 @@ ALLOWED = frozenset(
     "event level timestamp logger kind outcome messages message_id queue error where reason waiting relay sweep on notices "
     "outbox state role event_loop finding".split()
 )
+_FRAMES_MAX = 8
 
 
-def _allow_listed(_: object, __: str, event: MutableMapping[str, Any]) -> MutableMapping[str, Any]:
+def _drop_unlisted_fields(_: object, __: str, event: MutableMapping[str, Any]) -> MutableMapping[str, Any]:
     dropped = [name for name in event if name not in ALLOWED]
     for name in dropped:
         del event[name]
@@ -34,7 +35,7 @@ def configure(level: int = logging.INFO, *, to: TextIO | None = None, process: s
     structlog.configure(
         processors=[
             structlog.processors.add_log_level,
-            _allow_listed,
+            _drop_unlisted_fields,
             lambda _, __, event: {**event, "process": process} if process else event,
             structlog.processors.TimeStamper(fmt="iso", utc=True),
             structlog.processors.JSONRenderer(),
@@ -48,21 +49,24 @@ def configure(level: int = logging.INFO, *, to: TextIO | None = None, process: s
 
 
 def places(error: BaseException) -> list[str]:
-    """Return the places of a traceback, the innermost last. The error's text may contain values and is left out."""
-    found = [
+    """Return the last frames of a traceback as ``file:line:function``, the innermost last.
+
+    The error's text is left out, because it may contain values from a message.
+    """
+    frames = [
         f"{frame.f_code.co_filename.rpartition('/')[2]}:{line}:{frame.f_code.co_name}"
         for frame, line in walk_tb(error.__traceback__)
     ]
-    return found[-8:]
+    return frames[-_FRAMES_MAX:]
 
 
-_OURS = re.compile(r"/((?:handlers|messages|store|notifier|workers)/.+\.py)$")
+_OWN_SOURCE_FILE = re.compile(r"/((?:handlers|messages|store|notifier|workers)/.+\.py)$")
 
 
 def place_of(error: BaseException) -> str:
     """Return the innermost line of our own code in a traceback: ``handlers/reviews/reviews.py:88 record``."""
-    found = ""
+    location = ""
     for frame, line in walk_tb(error.__traceback__):
-        if ours := _OURS.search(frame.f_code.co_filename):
-            found = f"{ours[1]}:{line} {frame.f_code.co_name}"
-    return found
+        if own_file := _OWN_SOURCE_FILE.search(frame.f_code.co_filename):
+            location = f"{own_file[1]}:{line} {frame.f_code.co_name}"
+    return location

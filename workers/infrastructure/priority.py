@@ -1,4 +1,4 @@
-"""Let the operating system prefer other processes, and tell how long it has kept this one waiting."""
+"""Lower this process's CPU priority, and measure how long it has waited for a CPU."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ _NICE = 10
 
 
 def lower_priority() -> None:
-    """Lower the priority of this process for good. On Linux each thread has its own, and new ones inherit it.
+    """Lower the priority of this process permanently. On Linux each thread has its own, and new ones inherit it.
 
     SQLite's writer keeps its priority, because requests of other processes wait for its lock.
     """
@@ -30,5 +30,6 @@ def seconds_without_cpu() -> float:
     nanoseconds = 0
     for file in Path("/proc/self/task").glob("*/schedstat"):
         with suppress(OSError):  # the thread has ended
-            nanoseconds += int(file.read_text().split()[1])
+            _running, waiting, *_ = file.read_text().split()
+            nanoseconds += int(waiting)
     return nanoseconds / 1e9

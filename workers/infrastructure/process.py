@@ -1,4 +1,4 @@
-"""Start a process, wait for its store, and end it when a handler is stuck."""
+"""Start a process, wait for its database (the store), and exit when a handler is stuck."""
 
 from __future__ import annotations
 
@@ -25,9 +25,10 @@ from workers.infrastructure.retry import retrying
 log = structlog.get_logger("pmp.start")
 
 Opening = Callable[[], AbstractAsyncContextManager[Store]]
+"""A function that opens the database as an async context manager."""
 
-_OBJECTS_BETWEEN_SEARCHES = 50_000
-"""More than a batch or a step of the projection holds. With Python's 700, the search for cycles took a sixth of the time."""
+_GC_THRESHOLD = 50_000
+"""More objects than a batch or a projection step holds. With Python's 700, garbage collection took a sixth of the time."""
 _SWITCH_SECONDS = 0.0002
 """How long a thread waits while another one computes. SQLite's thread waits so long for each row. Python's default is 5 ms."""
 EXIT_CODE = 70  # EX_SOFTWARE: the supervisor starts the process again
@@ -49,11 +50,11 @@ def new_loop() -> Callable[[], asyncio.AbstractEventLoop] | None:
 
 
 def tune_interpreter() -> None:
-    """Collect garbage less often and without the present objects. Switch threads more often. Call this after start-up."""
+    """Collect garbage less often and without the current objects. Switch threads more often. Call this after start-up."""
     sys.setswitchinterval(_SWITCH_SECONDS)
     gc.collect()
     gc.freeze()
-    gc.set_threshold(_OBJECTS_BETWEEN_SEARCHES, 10, 10)
+    gc.set_threshold(_GC_THRESHOLD, 10, 10)
 
 
 @asynccontextmanager
@@ -64,31 +65,33 @@ async def migrated(
     *,
     warn_if_new: bool = False,
 ) -> AsyncIterator[Store]:
-    """Open the store, migrate its tables and prepare it. Wait while it is locked or away. Close it at the end.
+    """Open the database, migrate it and call ``prepare``. Retry while it is locked or unavailable. Close it at the end.
 
-    A store that had no tables remembers that (``Identity.is_created``). With ``warn_if_new`` it is also logged.
+    A database that had no tables is flagged as newly created, because it may stand in for one whose disk is missing.
+    With ``warn_if_new``, that is also logged.
 
     Raises:
-        StoreAway: it was locked or away for too long.
+        StoreAway: it was locked or unavailable for too long.
     """
     is_new = False
-    async with AsyncExitStack() as kept:
+    async with AsyncExitStack() as final_cleanup:
 
         async def attempt() -> Store:
             nonlocal is_new
-            async with AsyncExitStack() as opened:
-                store = await opened.enter_async_context(opening())
+            async with AsyncExitStack() as attempt_cleanup:
+                store = await attempt_cleanup.enter_async_context(opening())
                 is_new = is_new or not await store.read(age.applied_migrations)  # another process may make them first
                 await store.migrate()
                 if is_new:
                     await store.write(identity.note_creation)
                 if prepare is not None:
                     await prepare(store)
-                await kept.enter_async_context(opened.pop_all())
+                await final_cleanup.enter_async_context(attempt_cleanup.pop_all())  # Success: keep the database open.
             return store
 
         try:
-            store: Store = await retrying(StoreAway, stop=stop_after_delay(patience_seconds), on_failure=_log)(attempt)
+            retry = retrying(StoreAway, stop=stop_after_delay(patience_seconds), on_failure=_log_wait)
+            store: Store = await retry(attempt)
         except StoreAway as error:
             waited = f"No connection to the database for {patience_seconds:g} s (PMP_STORE_PATIENCE_SECONDS)."
             raise StoreAway(f"{waited} {error}") from error
@@ -97,12 +100,14 @@ async def migrated(
         yield store
 
 
-def _log(state: RetryCallState) -> None:
-    why = state.outcome.exception() if state.outcome is not None else None
-    log.warning("waits_for_store", reason=str(why))
+def _log_wait(state: RetryCallState) -> None:
+    error = state.outcome.exception() if state.outcome is not None else None
+    log.warning("waits_for_store", reason=str(error))
 
 
 class _Times(NamedTuple):
+    """Three clocks in seconds: elapsed time, CPU time used, and time spent waiting for a CPU."""
+
     wall: float
     cpu: float
     without_cpu: float
@@ -115,18 +120,18 @@ class _Times(NamedTuple):
 class Watchdog:
     """Ends the process when a handler takes too long. It runs in a thread, because the event loop itself may be stuck.
 
-    Only this works for every cause: an endless loop, a native call, a dead disk. RabbitMQ then delivers the messages again, and
+    Only this works forevery cause: an endless loop, a native call, a dead disk. RabbitMQ then delivers the messages again, and
     each is handled alone. After its counted attempts a message is a dead letter.
 
     Its clock stands still while the process gets no CPU, because no message is to blame for that.
     """
 
     def __init__(self, limit_seconds: float, *, look_seconds: float = 1.0) -> None:
-        self._limit = limit_seconds
-        self._look = look_seconds
+        self._limit_seconds = limit_seconds
+        self._poll_seconds = look_seconds
         self._deadlines: dict[int, float] = {}
-        self._next = 0
-        self._clock = 0.0
+        self._last_token = 0
+        self._counted_seconds = 0.0
         self._ended = threading.Event()
         self._thread = threading.Thread(target=self._watch, name="watchdog", daemon=True)
 
@@ -143,9 +148,10 @@ class Watchdog:
     @contextmanager
     def limit(self) -> Iterator[None]:
         """End the process if the block takes longer than the limit."""
-        self._next += 1
-        token = self._next
-        self._deadlines[token] = self._clock + self._look + self._limit  # the clock may be one look behind
+        self._last_token += 1
+        token = self._last_token
+        # The counted time may lag by one poll interval.
+        self._deadlines[token] = self._counted_seconds + self._poll_seconds + self._limit_seconds
         try:
             yield
         finally:
@@ -153,12 +159,15 @@ class Watchdog:
 
     def _watch(self) -> None:
         before = _Times.now()
-        while not self._ended.wait(self._look):
+        while not self._ended.wait(self._poll_seconds):
             after = _Times.now()
-            # If this thread itself was late, the process was stopped or throttled. Unless it computed, that is no time.
-            idle = self._look - max(after.without_cpu - before.without_cpu, 0)
-            self._clock += min(max(after.cpu - before.cpu, idle), after.wall - before.wall)
+            # If this thread woke up late, the process was stopped or throttled. That counts only if it used the CPU.
+            starved_seconds = max(after.without_cpu - before.without_cpu, 0)
+            unstarved_seconds = self._poll_seconds - starved_seconds
+            cpu_seconds = after.cpu - before.cpu
+            wall_seconds = after.wall - before.wall
+            self._counted_seconds += min(max(cpu_seconds, unstarved_seconds), wall_seconds)
             before = after
-            if any(deadline < self._clock for deadline in list(self._deadlines.values())):
+            if any(deadline < self._counted_seconds for deadline in list(self._deadlines.values())):
                 log.critical("handler_is_stuck")
                 os._exit(EXIT_CODE)

@@ -1,4 +1,4 @@
-"""Repeat a call while a service is away."""
+"""Retry a call with exponential backoff while a service is unavailable."""
 
 from __future__ import annotations
 

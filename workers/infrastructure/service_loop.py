@@ -1,4 +1,9 @@
-"""Run the tasks of a process until it stops, and pause each task that fails."""
+"""Run the background services of a process until it stops, and back off each service that fails.
+
+A component (``part``) is a service, consumer, scheduled job or health check, named by the text of its ``AlertKey``. Its
+failures are stored in the database, where they become operator alerts. A ``Transient`` error, such as an unavailable
+broker, is only logged and retried.
+"""
 
 from __future__ import annotations
 
@@ -10,6 +15,7 @@ from datetime import datetime, timedelta
 
 import structlog
 
+from handlers.operations.alert_keys import COMPONENT_FAILS, AlertKey
 from messages.errors import Misconfigured, Transient
 from store.contract import Store
 from store.operations import failures as failure_table
@@ -22,34 +28,37 @@ _PAUSE_SECONDS_MAX = 300.0
 
 @dataclass(slots=True)
 class Failures:
-    """The parts of this process that fail: sweeps, consumers and services. `pmp status` lists them."""
+    """Tracks the components of this process that fail. `pmp status` lists them."""
 
     store: Store
     clock: Callable[[], datetime]
     machine: str
+    """The name of this process, as ``HOST:PID``."""
     _counts: dict[str, int] = field(default_factory=dict)
-    """Failures in a row. A part is missing until it has run once: an earlier process may have recorded a failure."""
+    """Consecutive failures by component. One that has not run yet is missing: an earlier process may have stored a failure."""
     _paused_until: dict[str, datetime] = field(default_factory=dict)
 
     def is_paused(self, part: str) -> bool:
-        """Tell whether the part has failed and must still wait. A clock that was set back ends the pause."""
+        """Return whether the component has failed and must still wait. A clock that was set back ends the pause."""
         now = self.clock()
         return now < self._paused_until.get(part, now) <= now + timedelta(seconds=_PAUSE_SECONDS_MAX)
 
     async def record(self, part: str, error: Exception) -> float:
         """Log and store a failure. Return the seconds to wait: 1 at first, then twice as many each time, 300 at most."""
-        count = self._counts[part] = self._counts.get(part, 0) + 1
-        where = places(error)
-        log.error("part_failed", role=part, error=type(error).__name__, where=where)
-        now, pause_seconds = self.clock(), _pause_seconds(count, first=1.0, most=_PAUSE_SECONDS_MAX)
+        count = self._counts.get(part, 0) + 1
+        self._counts[part] = count
+        frames = places(error)
+        log.error("part_failed", role=part, error=type(error).__name__, where=frames)
+        now = self.clock()
+        pause_seconds = _backoff_seconds(count, first=1.0, limit=_PAUSE_SECONDS_MAX)
         self._paused_until[part] = now + timedelta(seconds=pause_seconds)
-        text = f"{type(error).__name__} at {where[-1]}"
+        text = f"{type(error).__name__} at {frames[-1]}"
         with suppress(Exception):  # The store itself may have failed. Then only the log has the failure.
             await self.store.write(lambda tx: failure_table.record(tx, part, text, now))
         return pause_seconds
 
     async def report(self, part: str, fault: str | None) -> None:
-        """Store the result of a regular check: a sentence without values, or None if all is well."""
+        """Store the result of a health check: an error message without personal data, or None if the check passed."""
         if fault is None:
             await self.clear(part)
             return
@@ -58,7 +67,7 @@ class Failures:
         await self.store.write(lambda tx: failure_table.record(tx, part, fault, self.clock()))
 
     async def clear(self, part: str) -> None:
-        """End the failure of a part that works again."""
+        """End the failure of a component that works again."""
         count = self._counts.get(part)
         if count is None:
             count = await self.store.read(lambda tx: failure_table.count(tx, part))
@@ -67,7 +76,7 @@ class Failures:
         self.reset(part)
 
     def reset(self, part: str) -> None:
-        """Forget the pauses of a part whose failure was ended in the store by its own transaction."""
+        """Forget the pauses of a component whose failure was ended in the store by its own transaction."""
         self._counts[part] = 0
         self._paused_until.pop(part, None)
 
@@ -106,29 +115,33 @@ async def run_until_stopped(
         Misconfigured: trying again cannot help. After any other error the loop waits and tries again.
     """
     woken = wake_signal.subscribe() if wake_signal else asyncio.Event()
-    part, times_away = f"service {name} on {failures.machine}", 0
+    component = AlertKey(COMPONENT_FAILS, f"service {name}", failures.machine).text
+    transient_errors = 0
     while not stopping.is_set():
         woken.clear()
         try:
-            found = await run_once()
-            await failures.clear(part)
+            work_count = await run_once()
+            await failures.clear(component)
         except Misconfigured:
             raise
         except Transient as error:
-            times_away += 1
+            transient_errors += 1
             log.warning("service_away", role=name, error=type(error).__name__, reason=str(error))
-            await wait_for_any(stopping, seconds=_pause_seconds(times_away, first=0.5, most=15.0))
+            await wait_for_any(stopping, seconds=_backoff_seconds(transient_errors, first=0.5, limit=15.0))
         except Exception as error:  # noqa: BLE001 - a bug in one service must not end the others
-            await wait_for_any(stopping, seconds=await failures.record(part, error))
+            await wait_for_any(stopping, seconds=await failures.record(component, error))
         else:
-            times_away = 0
-            if not found:
+            transient_errors = 0
+            if not work_count:
                 await wait_for_any(stopping, woken, seconds=poll_seconds)
 
 
 async def run_together(*parts: Coroutine[None, None, None]) -> None:
-    """Run the parts until all end or one fails. Unlike a task group, raise its error as it is, because callers go by its type."""
-    tasks = [asyncio.create_task(part) for part in parts]
+    """Run the coroutines until all end or one fails.
+
+    Unlike a task group, this raises the error unwrapped, because callers catch it by type.
+    """
+    tasks = [asyncio.create_task(coroutine) for coroutine in parts]
     try:
         await asyncio.gather(*tasks)
     finally:
@@ -147,5 +160,6 @@ async def wait_for_any(*events: asyncio.Event, seconds: float) -> None:
             wait.cancel()
 
 
-def _pause_seconds(times: int, *, first: float, most: float) -> float:
-    return min(first * 2.0 ** min(times - 1, 30), most)
+def _backoff_seconds(failure_count: int, *, first: float, limit: float) -> float:
+    doublings = min(failure_count - 1, 30)  # The cap prevents an overflow.
+    return min(first * 2.0**doublings, limit)

@@ -1,4 +1,4 @@
-"""Let the signals that ask a process to stop set an event."""
+"""Turn the signals that ask a process to stop into an asyncio event."""
 
 from __future__ import annotations
 
@@ -15,10 +15,10 @@ _STOP_SIGNALS: Final = (signal.SIGTERM, signal.SIGINT)
 def stop_signals(stopping: asyncio.Event) -> Iterator[asyncio.Event]:
     """Set the event at SIGTERM or SIGINT while the block runs, and provide it."""
     loop = asyncio.get_running_loop()
-    for number in _STOP_SIGNALS:
-        loop.add_signal_handler(number, stopping.set)
+    for stop_signal in _STOP_SIGNALS:
+        loop.add_signal_handler(stop_signal, stopping.set)
     try:
         yield stopping
     finally:
-        for number in _STOP_SIGNALS:
-            loop.remove_signal_handler(number)
+        for stop_signal in _STOP_SIGNALS:
+            loop.remove_signal_handler(stop_signal)

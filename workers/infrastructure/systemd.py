@@ -9,7 +9,7 @@ from typing import Final
 
 from workers.infrastructure.service_loop import wait_for_any
 
-_SIGN_SECONDS: Final = 20.0
+_KEEPALIVE_SECONDS: Final = 20.0
 """A third of the time after which the unit file lets systemd start the process again."""
 
 
@@ -17,14 +17,16 @@ def notify(state: str) -> None:
     """Send a state, such as ``READY=1``."""
     address = os.environ.get("NOTIFY_SOCKET", "")
     if address:
-        with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as sending:
-            sending.connect(address.replace("@", "\0", 1) if address.startswith("@") else address)
-            sending.sendall(state.encode())
+        if address.startswith("@"):  # a socket in Linux's abstract namespace
+            address = address.replace("@", "\0", 1)
+        with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as notify_socket:
+            notify_socket.connect(address)
+            notify_socket.sendall(state.encode())
 
 
 async def show_life(stopping: asyncio.Event) -> None:
-    """Send a sign of life until the process stops. It stays away if the event loop hangs."""
+    """Send systemd's watchdog keepalive until the process stops. None is sent if the event loop hangs."""
     while not stopping.is_set():
         notify("WATCHDOG=1")
-        await wait_for_any(stopping, seconds=_SIGN_SECONDS)
+        await wait_for_any(stopping, seconds=_KEEPALIVE_SECONDS)
     notify("STOPPING=1")

@@ -2,7 +2,7 @@
 
 import pytest
 
-from handlers.operations.alert_keys import AlertKey, parse_alert_key
+from handlers.operations.alert_keys import AlertKey, build_server_exit_key, parse_alert_key
 
 STORED = {
     "disk_full mail on app1:7": AlertKey("disk_full", "mail", "app1:7"),
@@ -28,3 +28,11 @@ STORED = {
 def test_a_key_is_read_from_its_text_and_written_back(text, key):
     assert parse_alert_key(text) == key
     assert key.text == text
+
+
+def test_only_the_exit_of_a_server_is_read_as_one():
+    text = build_server_exit_key("sftp1 (broker user sftp)").text
+
+    assert text == "server_fails ended: sftp1 (broker user sftp)"
+    assert parse_alert_key(text).is_server_exit
+    assert not parse_alert_key("server_fails sftp1 (broker user sftp)").is_server_exit
