@@ -1,1 +1,1 @@
-"""The journal: note each commit outside the database, and bring a restored backup up to date from the notes."""
+"""The journal: record each commit outside the database, and use these change records to bring a restored backup up to date."""

@@ -1,8 +1,11 @@
 """Read the journal after a database was restored from a backup.
 
-The journal has the incoming messages, and notes with the rows that they changed (``workers.recovery.change_records``).
-Notes restore what
-happened. Messages are processed again only where notes are missing, and their outcomes can differ then.
+The journal is a RabbitMQ stream. It has a copy of each incoming message, and encrypted change records (notes) with
+the rows that each commit changed. A chain collects the records that follow a backup, and restores exactly what
+happened. Messages are processed again only where records are missing, and their outcomes can then differ.
+
+The inbox is the table of processed messages, and the backlog holds those that are stored but not processed yet. A
+``Key`` is a message's sender and ID.
 """
 
 from __future__ import annotations
@@ -37,18 +40,19 @@ from workers.consumer.quarantine import Delivery, Quarantine
 from workers.consumer.queue_consumer import ConsumerSettings, QueueConsumer
 from workers.consumer.unrecorded import is_unrecorded
 from workers.infrastructure.service_loop import Failures
-from workers.recovery.change_records import ROWS_BYTES_MAX, Chain, Note
+from workers.recovery.change_records import ROWS_BYTES_MAX, Note
 from workers.recovery.journal_publisher import NOTE, JournalNotes
+from workers.recovery.recovery_chain import Chain
 
 log = structlog.get_logger("pmp.journal")
 
 END: Final = "journal.end"
-"""The type of a message that marks the end. A stream itself never ends."""
-_KEPT = timedelta(days=8)
+"""The type of an end marker. A stream never ends, so a reader publishes a marker and stops when it arrives."""
+_MESSAGE_AGE_MAX = timedelta(days=8)
 """The journal has no older message."""
-_CLOCKS_DIFFER = timedelta(seconds=5)
+_CLOCK_SKEW = timedelta(seconds=5)
 _START_SECONDS = 20.0
-"""How long a starting process reads the journal. It must also start while RabbitMQ is away or has an alarm."""
+"""How long a starting process reads the journal. It must also start while RabbitMQ is unavailable or has an alarm."""
 _FINDINGS = {
     "decided_again": "Messages without a note were decided again, and their outcomes can differ",
     "not_done": "Of these, some were refused, failed or still wait",
@@ -59,17 +63,20 @@ _FINDINGS = {
 
 @dataclass(slots=True)
 class Survey:
-    """Gives the journal's notes to a chain, and finds the messages that the backup lacks. It changes nothing."""
+    """Passes the journal's change records to a chain, and finds the messages that the backup lacks. It changes nothing."""
 
     processor: Processor
     chain: Chain
     read: int = 0
+    """How many incoming messages were read from the journal."""
     new: set[Key] = field(default_factory=set)
+    """The messages that are not in the backup's inbox."""
     _routing_keys: dict[Key, str] = field(default_factory=dict)
     _depths: Mapping[str, int] | None = None
+    """The number of messages in each queue when the survey began."""
 
     async def run(self, amqp_url: str, machine: str, since: datetime | None) -> bool:
-        """Read everything since a moment, or the whole journal. Return False if there is no journal."""
+        """Read everything since the given time, or the whole journal. Return False if there is no journal."""
 
         async def handle(batch: Sequence[Delivered]) -> None:
             # The end mark was just set. Later, the queues would also hold messages that this survey never sees.
@@ -81,34 +88,42 @@ class Survey:
 
     async def without_outcome(self) -> int:
         """Return how many messages of the journal are neither in the inbox nor in the backlog now."""
-        return (await self._without_outcome_by_queue()).total()
+        return (await self._count_missing_by_queue()).total()
 
     async def lost(self) -> int:
-        """Return how many of those cannot wait in their queues either. A worker acknowledges none before its note."""
-        queued = Counter(self._depths)
-        return max(0, (await self._without_outcome_by_queue() - queued).total() - queued[DEAD])
+        """Return how many messages have no outcome and cannot still be waiting in their queue or the dead-letter queue.
 
-    async def _without_outcome_by_queue(self) -> Counter[str]:
-        async def unit(tx: Transaction) -> Counter[str]:
-            unknown = [key for key in self.new if await inbox.find_known(tx, *key) is None]
-            missing = [key for key in unknown if not await unprocessed.is_in_backlog(tx, *key)]
+        A worker acknowledges a message only after its change record is in the journal.
+        """
+        queued = Counter(self._depths)
+        not_in_own_queue = await self._count_missing_by_queue() - queued
+        return max(0, not_in_own_queue.total() - queued[DEAD])
+
+    async def _count_missing_by_queue(self) -> Counter[str]:
+        async def count_missing(tx: Transaction) -> Counter[str]:
+            not_in_inbox = [key for key in self.new if await inbox.find_known(tx, *key) is None]
+            missing = [key for key in not_in_inbox if not await unprocessed.is_in_backlog(tx, *key)]
             return Counter(queue_for(self._routing_keys[key]) for key in missing)
 
-        return await self.processor.store.read(unit)
+        return await self.processor.store.read(count_missing)
 
     async def _handle(self, batch: Sequence[Delivered]) -> None:
-        recorded = [one for one in batch if _is_recorded(one)]
-        sent = [to_envelope(one) for one in recorded]
-        new = {one.key for one in await self.processor.store.read(lambda tx: inbox.unknown(tx, sent))}
-        self.read += len(sent)
-        self.new |= new
-        self._routing_keys |= {
-            envelope.key: delivered.routing_key
-            for envelope, delivered in zip(sent, recorded, strict=True)
-            if envelope.key in new
-        }
+        deliveries = [delivery for delivery in batch if _is_recorded(delivery)]
+        envelopes = [to_envelope(delivery) for delivery in deliveries]
+        new_keys = await _find_new_keys(self.processor, envelopes)
+        self.read += len(envelopes)
+        self.new |= new_keys
+        for envelope, delivery in zip(envelopes, deliveries, strict=True):
+            if envelope.key in new_keys:
+                self._routing_keys[envelope.key] = delivery.routing_key
         for note in filter(_is_note, batch):
             self.chain.add(note.body)
+
+
+async def _find_new_keys(processor: Processor, envelopes: Sequence[Envelope]) -> set[Key]:
+    """Return the keys of the messages that are not in the inbox."""
+    new_envelopes = await processor.store.read(lambda tx: inbox.unknown(tx, envelopes))
+    return {envelope.key for envelope in new_envelopes}
 
 
 @dataclass(slots=True)
@@ -129,11 +144,15 @@ class Replay:
     machine: str
     is_careful: bool = False
     read: int = 0
+    """How many incoming messages were read from the journal."""
     new: int = 0
+    """How many of them were not in the inbox."""
     _at: datetime = field(init=False)
-    """The time at which the present messages run."""
+    """The time at which the current messages run."""
     _replayed: dict[Key, str] = field(default_factory=dict)
+    """The kind of each message that was processed again."""
     _left_out: dict[Key, str] = field(default_factory=dict)
+    """The kind of each request for patient data that was skipped."""
     _without_time: set[Key] = field(default_factory=set)
     _quarantine: Quarantine = field(init=False)
 
@@ -142,7 +161,7 @@ class Replay:
         self._quarantine = Quarantine(replace(self.processor, clock=lambda: self._at))
 
     async def run(self, since: datetime | None) -> bool:
-        """Process everything since a moment, or the whole journal. Return False if there is no journal.
+        """Process everything since the given time, or the whole journal. Return False if there is no journal.
 
         Raises:
             BrokerAway: RabbitMQ does not answer.
@@ -152,82 +171,106 @@ class Replay:
     async def findings(self) -> list[Finding]:
         """Return what was decided again, what of it did not take effect, and what was left out."""
 
-        async def not_done(tx: Transaction) -> list[str]:
-            known = [(kind, await inbox.find_known(tx, *key)) for key, kind in self._replayed.items()]
-            return [kind for kind, one in known if one is None or one.state != "done"]
+        async def list_unfinished_kinds(tx: Transaction) -> list[str]:
+            kinds = []
+            for key, kind in self._replayed.items():
+                stored = await inbox.find_known(tx, *key)
+                if stored is None or stored.state != "done":
+                    kinds.append(kind)
+            return kinds
 
-        lists: dict[str, Collection[str]] = {
+        kinds_by_code: dict[str, Collection[str]] = {
             "decided_again": self._replayed.values(),
-            "not_done": await self.processor.store.read(not_done),
+            "not_done": await self.processor.store.read(list_unfinished_kinds),
             "no_time": [self._replayed[key] for key in self._without_time],
             "not_searched": self._left_out.values(),
         }
-        return [
-            Finding(
-                code, f"{_FINDINGS[code]}: {', '.join(f'{n:,} {kind}' for kind, n in sorted(Counter(kinds).items()))}."
-            )
-            for code, kinds in lists.items()
-            if kinds
-        ]
+        findings = []
+        for code, kinds in kinds_by_code.items():
+            if kinds:
+                counts = [f"{count:,} {kind}" for kind, count in sorted(Counter(kinds).items())]
+                findings.append(Finding(code, f"{_FINDINGS[code]}: {', '.join(counts)}."))
+        return findings
 
     async def _handle(self, batch: Sequence[Delivered]) -> None:
-        sent = [to_envelope(one) for one in batch if _is_recorded(one)]
-        new = {one.key for one in await self.processor.store.read(lambda tx: inbox.unknown(tx, sent))}
-        for _, same_time in groupby(sent, lambda one: one.sent_at):
+        envelopes = [to_envelope(delivery) for delivery in batch if _is_recorded(delivery)]
+        new_keys = await _find_new_keys(self.processor, envelopes)
+        for _, same_time in groupby(envelopes, lambda envelope: envelope.sent_at):
             group = list(same_time)
-            self._at = self._time_of(group[0])
-            missing = [one for one in group if one.key in new]
-            self._left_out |= {one.key: shown_kind(one.kind) for one in missing if is_private(one.kind)}
-            again = [one for one in missing if not is_private(one.kind)]
-            self._replayed |= {one.key: shown_kind(one.kind) for one in again}
-            self._without_time |= {one.key for one in again if one.sent_at is None}
-            await self._quarantine.process([Delivery(one, self.is_careful) for one in again])
-        self.read += len(sent)
-        self.new += len(new)
+            self._at = self._choose_replay_time(group[0])
+            await self._replay([envelope for envelope in group if envelope.key in new_keys])
+        self.read += len(envelopes)
+        self.new += len(new_keys)
 
-    def _time_of(self, envelope: Envelope) -> datetime:
-        """Return when a message was sent. Without a time it runs with the one before it. Nobody can choose a time far away."""
+    async def _replay(self, envelopes: Sequence[Envelope]) -> None:
+        """Process the messages, except requests for patient data, and remember both groups for the findings."""
+        deliveries = []
+        for envelope in envelopes:
+            if is_private(envelope.kind):
+                self._left_out[envelope.key] = shown_kind(envelope.kind)
+                continue
+            self._replayed[envelope.key] = shown_kind(envelope.kind)
+            if envelope.sent_at is None:
+                self._without_time.add(envelope.key)
+            deliveries.append(Delivery(envelope, self.is_careful))
+        await self._quarantine.process(deliveries)
+
+    def _choose_replay_time(self, envelope: Envelope) -> datetime:
+        """Return when a message was sent, limited to the period that the journal can cover."""
         now = self.processor.clock()
-        return self._at if envelope.sent_at is None else min(max(envelope.sent_at, now - _KEPT), now)
+        if envelope.sent_at is None:
+            return self._at  # It runs at the time of the previous message.
+        return min(max(envelope.sent_at, now - _MESSAGE_AGE_MAX), now)
 
 
 async def is_ahead(processor: Processor, amqp_url: str, machine: str, keys: Mapping[str, bytes]) -> bool | None:
-    """Return whether the journal may have later notes than the store, as after a restore. Return None if there is no journal."""
-    head, newest, has_unreadable = await processor.store.read(journal.head), 0, False
+    """Return whether the journal may have later change records than the database, as after a restore.
 
-    def take(box: bytes) -> None:
-        nonlocal newest, has_unreadable
+    Return None if there is no journal.
+    """
+    head = await processor.store.read(journal.head)
+    newest_number = 0
+    is_last_unreadable = False
+
+    def inspect_note(box: bytes) -> None:
+        nonlocal newest_number, is_last_unreadable
         note = Note.opened(box, keys)
-        has_unreadable = note is None  # an earlier one may have a key that was retired since
-        newest = newest if note is None else max(newest, note.no)
+        is_last_unreadable = note is None  # Only the last one counts: an earlier one may have a retired key.
+        if note is not None:
+            newest_number = max(newest_number, note.no)
 
-    if not await _read_notes(processor, amqp_url, machine, head.noted_at, take):
+    if not await _read_notes(processor, amqp_url, machine, head.noted_at, inspect_note):
         return None
-    return has_unreadable or newest > (await processor.store.read(journal.head)).note_no  # processes may have gone on
+    if is_last_unreadable:
+        return True
+    head = await processor.store.read(journal.head)  # Running processes may have moved it meanwhile.
+    return newest_number > head.note_no
 
 
 async def refuse_unrecovered_backup(
     processor: Processor, amqp_url: str, machine: str, keys: Mapping[str, bytes]
 ) -> None:
-    """Keep a process from continuing a restored backup: its notes would hide the lost work from `pmp recover`.
+    """Keep a process from continuing a restored backup: its change records would hide the lost work from `pmp recover`.
 
     Raises:
-        Misconfigured: the journal has later notes than the store, and no recovery or claim has dealt with them.
+        Misconfigured: the journal has later change records than the store, and no recovery or claim has dealt with them.
     """
-    if not keys:  # then no note can be read, and none is written
+    if not keys:  # then no change record can be read, and none is written
         return
     store = processor.store
     with await Chain.after(store, keys) as chain:
-        began_at = (await store.read(identity.get)).began_at
-        moments = (chain.backup.noted_at, began_at, await store.read(journal.last_finding_at))
-        known_until = max(filter(None, moments), default=None)
+        took_over_at = (await store.read(identity.get)).began_at
+        last_recovery_at = await store.read(journal.last_finding_at)
+        # The journal up to the latest of these times is in the database, belongs to another one, or was reported as lost.
+        settled_times = (chain.backup.noted_at, took_over_at, last_recovery_at)
+        settled_until = max(filter(None, settled_times), default=None)
         try:
             async with asyncio.timeout(_START_SECONDS):
                 if chain.backup.note_id or await _has_journal(amqp_url):
-                    await _read_notes(processor, amqp_url, machine, chain.backup.noted_at or known_until, chain.add)
+                    await _read_notes(processor, amqp_url, machine, chain.backup.noted_at or settled_until, chain.add)
         except (Transient, TimeoutError):
             log.warning("journal_not_compared", reason="the journal could not be read to its end")
-        is_behind = chain.has_notes or chain.has_strays(known_until, processor.clock())
+        is_behind = chain.has_notes or chain.has_strays(settled_until, processor.clock())
         if is_behind and (await store.read(journal.head)).note_id == chain.backup.note_id:
             raise Misconfigured(
                 "The journal has later changes than this database, so it is a restored backup or has lost commits. "
@@ -245,29 +288,30 @@ async def _has_journal(amqp_url: str) -> bool:
 
 
 async def _read_notes(
-    processor: Processor, amqp_url: str, machine: str, noted_at: datetime | None, take: Callable[[bytes], None]
+    processor: Processor, amqp_url: str, machine: str, noted_at: datetime | None, on_note: Callable[[bytes], None]
 ) -> bool:
-    """Hand over the notes from the one that was made at this moment on. Return False if there is no journal."""
+    """Call ``on_note`` with each encrypted record from the time ``noted_at`` on. Return False if there is no journal."""
 
     async def handle(batch: Sequence[Delivered]) -> None:
-        for one in filter(_is_note, batch):
-            take(one.body)
+        for delivery in filter(_is_note, batch):
+            on_note(delivery.body)
 
-    return await _read(processor, amqp_url, machine, noted_at and noted_at - _CLOCKS_DIFFER, handle)
-
-
-def _is_note(one: Delivered) -> bool:
-    return _is_ours(one) and one.properties.get("type") == NOTE
+    since = noted_at - _CLOCK_SKEW if noted_at else None
+    return await _read(processor, amqp_url, machine, since, handle)
 
 
-def _is_recorded(one: Delivered) -> bool:
+def _is_note(delivery: Delivered) -> bool:
+    return _is_internal(delivery) and delivery.properties.get("type") == NOTE
+
+
+def _is_recorded(delivery: Delivered) -> bool:
     """Return whether this is a message that the inbox must have."""
-    return not _is_ours(one) and not is_unrecorded(kind_of(one.properties, one.routing_key))
+    return not _is_internal(delivery) and not is_unrecorded(kind_of(delivery.properties, delivery.routing_key))
 
 
-def _is_ours(one: Delivered) -> bool:
-    """Return whether this is a note or an end mark. A sender can choose their type, but not their routing key."""
-    return one.routing_key == JOURNAL
+def _is_internal(delivery: Delivered) -> bool:
+    """Return whether this is a change record or an end marker. A sender can forge their type, but not their routing key."""
+    return delivery.routing_key == JOURNAL
 
 
 async def _read(
@@ -277,29 +321,33 @@ async def _read(
     since: datetime | None,
     handle: Callable[[Sequence[Delivered]], Awaitable[None]],
 ) -> bool:
-    """Hand over the journal in batches, up to its present end. Return False if there is no journal."""
+    """Pass the journal to ``handle`` in batches, up to its current end. Return False if there is no journal."""
     end_id = f"{machine} {processor.clock().isoformat()}"
     async with connected(amqp_url, 10.0) as connection, connection.channel(on_return_raises=True) as channel:
-        end = aio_pika.Message(b"", type=END, message_id=end_id, delivery_mode=aio_pika.DeliveryMode.PERSISTENT)
+        end_marker = aio_pika.Message(b"", type=END, message_id=end_id, delivery_mode=aio_pika.DeliveryMode.PERSISTENT)
         try:
-            await channel.default_exchange.publish(end, JOURNAL)
+            await channel.default_exchange.publish(end_marker, JOURNAL)
         except PublishError:
             return False
-    place: dict[str, datetime | str | int] = {"x-stream-offset": since or "first"}
+    consumer_arguments: dict[str, datetime | str | int] = {"x-stream-offset": since or "first"}
 
     async def handle_to_end(batch: Sequence[Delivered]) -> None:
         await handle(batch)
-        place["x-stream-offset"] = batch[-1].properties["headers"]["x-stream-offset"] + 1  # for a new connection
-        if any(_is_ours(one) and one.properties.get("message_id") == end_id for one in batch):
+        last_offset = batch[-1].properties["headers"]["x-stream-offset"]
+        consumer_arguments["x-stream-offset"] = last_offset + 1  # A new connection resumes here.
+        if any(_is_internal(delivery) and delivery.properties.get("message_id") == end_id for delivery in batch):
             consumer.stop()
 
     settings = ConsumerSettings(
         JOURNAL,
-        arguments=place,
+        arguments=consumer_arguments,
         watch_seconds=86_400,  # RabbitMQ counts no consumers of a stream
         refusals_max=15,  # each connection may reach another node, and only one with a replica can deliver
-        body_bytes_max=lambda said, key: (
-            2 * ROWS_BYTES_MAX if key == JOURNAL else processor.limits.body_bytes_max(kind_of(said, key))
+        # A change record has a header and encryption overhead on top of its rows.
+        body_bytes_max=lambda properties, routing_key: (
+            2 * ROWS_BYTES_MAX
+            if routing_key == JOURNAL
+            else processor.limits.body_bytes_max(kind_of(properties, routing_key))
         ),
     )
     consumer = QueueConsumer(amqp_url, settings, handle_to_end, Failures(processor.store, processor.clock, machine))

@@ -1,8 +1,11 @@
-"""Check that the journal confirms, has every note, and reaches back to the last backup.
+"""Check that the journal confirms messages, has every change record, and reaches back to the last backup.
 
-RabbitMQ confirms a stream's messages before they are on the disk, so a power cut can cost the newest ones. The store remembers
-a mark near the end of the journal. While a connection lasts, the broker has not lost power, and it is enough to find the mark. On
-a new connection the notes after the mark are read too.
+The journal is a RabbitMQ stream with a numbered change record (a note) for each commit. RabbitMQ confirms a stream's
+messages before they are on disk, so a power failure can lose the newest ones. To detect that, the database remembers a
+checkpoint (a mark): an empty message near the end of the journal, with the number of the last record before it.
+
+While a connection lasts, the broker has not lost power, so it is enough to find the checkpoint. On a new connection,
+the records after the checkpoint are read too.
 """
 
 from __future__ import annotations
@@ -10,22 +13,25 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Mapping
 from contextlib import suppress
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 from aio_pika.abc import AbstractConnection
 from aio_pika.exceptions import AMQPError
 
+from handlers.operations.alert_keys import COMPONENT_FAILS, AlertKey
 from messages.errors import BrokerAway, Misconfigured
 from store.contract import Store, Transaction
 from store.operations import failures as failure_table
-from store.operations.intake import part_of
 from store.recovery import coverage, journal
+from store.recovery.coverage import Backup, Mark
 from workers.broker.connection import connected, open_connection
 from workers.infrastructure.service_loop import Failures
 from workers.recovery.change_records import NoteWriter
 from workers.recovery.journal_checkpoints import ANSWER_SECONDS, JournalMarks, NoJournal
 
-_UNCONFIRMED, _NO_REPLICA, _UNREADABLE = "journal_unconfirmed", "replicas_missing journal", "check of the journal"
+_UNCONFIRMED = AlertKey("journal_unconfirmed")
+_NO_REPLICA = AlertKey("replicas_missing", "journal")
+_UNREADABLE = AlertKey(COMPONENT_FAILS, "check of the journal")
 
 
 @dataclass(slots=True)
@@ -40,24 +46,29 @@ class JournalCheck:
 
     async def run_once(self) -> int:
         """Check once. Return 0, because there is never more to do."""
-        faults = await self._faults() if self.notes.is_on and not await self._is_broker_blocked() else {}
-        for part in (_UNCONFIRMED, _NO_REPLICA, _UNREADABLE):
-            await self.failures.report(f"{part} on {self.failures.machine}", faults.get(part))
+        errors: Mapping[AlertKey, str] = {}
+        if self.notes.is_on and not await self._is_broker_blocked():
+            errors = await self._find_errors()
+        for key in (_UNCONFIRMED, _NO_REPLICA, _UNREADABLE):
+            own_key = replace(key, machine=self.failures.machine)
+            await self.failures.report(own_key.text, errors.get(key))
         return 0
 
     async def close(self) -> None:
         """Close the connection."""
-        connection, self._connection = self._connection, None
+        connection = self._connection
+        self._connection = None
         if connection is not None:
             with suppress(AMQPError, OSError, RuntimeError):
                 await asyncio.wait_for(connection.close(), 1.0)  # a node that is down does not answer
 
     async def _is_broker_blocked(self) -> bool:
-        """Tell whether RabbitMQ takes no message at all. That is not the journal's fault, and has its own alert."""
-        intake = part_of("broker", self.failures.machine)
-        return bool(await self.notes.store.read(lambda tx: failure_table.count(tx, intake)))
+        """Return whether RabbitMQ takes no message at all. That is not the journal's fault, and has its own alert."""
+        key = AlertKey("intake_blocked", "broker", self.failures.machine)
+        return bool(await self.notes.store.read(lambda tx: failure_table.count(tx, key.text)))
 
-    async def _faults(self) -> Mapping[str, str]:
+    async def _find_errors(self) -> Mapping[AlertKey, str]:
+        """Run the check, and return the error text of the alert that it raises, if any."""
         if self._connection is None or not self._connection.connected.is_set():
             await self.close()
             try:
@@ -65,11 +76,12 @@ class JournalCheck:
             except (BrokerAway, Misconfigured):  # the intake check reports this
                 return {}
             self._is_new_connection = True
-        marks, is_confirming = JournalMarks(self._connection), False
+        marks = JournalMarks(self._connection)
+        is_confirming = False
         try:
             await marks.publish()
             is_confirming = True
-            await self._compare(marks)
+            await self._verify_journal(marks)
         except NoJournal:
             await self.close()
             await self.notes.stop()
@@ -84,57 +96,78 @@ class JournalCheck:
             return {_UNREADABLE: str(error)}
         return {}
 
-    async def _compare(self, marks: JournalMarks) -> None:
-        store = self.notes.store
-        known = await store.read(coverage.read)
-        old = known.mark
-        is_idle = old is not None and old.note_no == known.head.note_no
-        new = old if old is not None and is_idle else await marks.place(self._publish_notes)
-        lost = 0
-        if old is not None:
-            lost = await marks.lost_note(old, (new if self._is_new_connection else old).note_no, self.notes.keys)
-        if lost:
-            new = await marks.place(self._publish_notes)
-            lost = lost if self._is_new_connection else new.note_no  # the notes after the mark were not read
+    async def _verify_journal(self, marks: JournalMarks) -> None:
+        """Look for lost records, move the checkpoint to the end of the journal, and store the results."""
+        state = await self.notes.store.read(coverage.read)
+        old_mark = state.mark
+        if old_mark is not None and old_mark.note_no == state.head.note_no:
+            is_idle = True  # Nothing was committed since the last check, so the checkpoint can stay.
+            new_mark = old_mark
+        else:
+            is_idle = False
+            new_mark = await marks.place(self._publish_notes)
 
-        async def unit(tx: Transaction) -> None:
-            checked = old
-            if lost and (await coverage.read(tx)).mark == old:
-                await coverage.record_loss(tx, lost)
-                checked = None
-            await coverage.move_mark(tx, checked, new, format_=known.head.format, now=self.notes.clock())
+        lost_number = 0  # the number of the newest lost record
+        if old_mark is not None:
+            last_to_read = new_mark.note_no if self._is_new_connection else old_mark.note_no
+            lost_number = await marks.lost_note(old_mark, last_to_read, self.notes.keys)
+        if lost_number:
+            new_mark = await marks.place(self._publish_notes)
+            if not self._is_new_connection:  # The records after the old checkpoint were not read, so any may be lost.
+                lost_number = new_mark.note_no
 
-        if new != old:
-            await store.write(unit)
+        if new_mark != old_mark:
+            await self._store_checkpoint(old_mark, new_mark, lost_number, schema_version=state.head.format)
         self._is_new_connection = False
-        offset = known.backup.offset if known.backup and not known.backup.is_outgrown else None
-        if offset is not None and not is_idle and not lost and await marks.has_dropped(offset):
-            await store.write(lambda tx: coverage.record_outgrown(tx, offset))
+        if state.backup and not is_idle and not lost_number:
+            await self._verify_backup_is_reached(marks, state.backup)
+
+    async def _store_checkpoint(
+        self, old_mark: Mark | None, new_mark: Mark, lost_number: int, *, schema_version: int
+    ) -> None:
+        """Store the new checkpoint and any loss, unless another process has moved the checkpoint meanwhile."""
+
+        async def move_checkpoint(tx: Transaction) -> None:
+            expected_mark = old_mark
+            if lost_number and (await coverage.read(tx)).mark == old_mark:
+                await coverage.record_loss(tx, lost_number)
+                expected_mark = None  # Recording a loss clears the stored checkpoint.
+            await coverage.move_mark(tx, expected_mark, new_mark, format_=schema_version, now=self.notes.clock())
+
+        await self.notes.store.write(move_checkpoint)
+
+    async def _verify_backup_is_reached(self, marks: JournalMarks, backup: Backup) -> None:
+        """Store it if the journal has dropped the records that directly follow the last backup."""
+        offset = backup.offset
+        if offset is not None and not backup.is_outgrown and await marks.has_dropped(offset):
+            await self.notes.store.write(lambda tx: coverage.record_outgrown(tx, offset))
 
     async def _publish_notes(self) -> int:
+        """Publish all pending change records. Return a number up to which the journal now has them all."""
         head = await self.notes.store.read(journal.head)
         await self.notes.run_once()
         return head.note_no
 
 
 async def check_journal(store: Store, amqp_url: str, keys: Mapping[str, bytes]) -> bool:
-    """Store what the journal has lost since the last check, also while no process runs. Return False if it was deleted.
+    """Store what the journal has lost since the last check, even while no process runs. Return False if it was deleted.
 
     Raises:
         BrokerAway: the journal cannot be read.
         Misconfigured: RabbitMQ refuses the login.
     """
-    known = await store.read(coverage.read)
-    if not known.head.format or known.is_given_up:
+    state = await store.read(coverage.read)
+    is_capturing_changes = bool(state.head.format)
+    if not is_capturing_changes or state.is_given_up:
         return True
-    confirmed = await store.read(coverage.newest_confirmed)
+    confirmed_number = await store.read(coverage.newest_confirmed)
     async with connected(amqp_url, ANSWER_SECONDS) as connection:
         marks = JournalMarks(connection)
         try:
             await marks.publish()
-            lost = await marks.lost_note(known.mark, confirmed, keys) if known.mark else 0
+            lost_number = await marks.lost_note(state.mark, confirmed_number, keys) if state.mark else 0
         except NoJournal:
             return False
-    if lost:
-        await store.write(lambda tx: coverage.record_loss(tx, lost))
+    if lost_number:
+        await store.write(lambda tx: coverage.record_loss(tx, lost_number))
     return True

@@ -1,4 +1,9 @@
-"""Put marks into the journal, and read short stretches of it from a known offset."""
+"""Publish checkpoints to the journal, and read short ranges of it from a known offset.
+
+The journal is a RabbitMQ stream with a numbered, encrypted change record (a note) for each commit. A checkpoint (a
+mark) is an empty message in that stream. The database stores its ID, an offset at or before it, and ``note_no``, the
+number of the last record before it. If the checkpoint cannot be found later, the journal has lost messages.
+"""
 
 from __future__ import annotations
 
@@ -22,7 +27,7 @@ from workers.recovery.journal import END
 from workers.recovery.journal_publisher import NOTE
 
 ANSWER_SECONDS: Final = 10.0
-_LOST = (AMQPError, ChannelInvalidStateError, OSError, RuntimeError)
+_CONNECTION_ERRORS = (AMQPError, ChannelInvalidStateError, OSError, RuntimeError)
 
 
 class NoJournal(Exception):
@@ -36,85 +41,94 @@ class JournalMarks:
     connection: AbstractConnection
 
     async def publish(self) -> str:
-        """Append a mark, and return its id when RabbitMQ has confirmed it."""
+        """Append a checkpoint, and return its ID when RabbitMQ has confirmed it."""
         mark_id = secrets.token_hex(12)
         mark = Message(b"", type=END, message_id=mark_id, delivery_mode=DeliveryMode.PERSISTENT)
-        async with _as_our_errors(), asyncio.timeout(ANSWER_SECONDS):
+        async with _translate_errors(), asyncio.timeout(ANSWER_SECONDS):
             channel = await self.connection.channel(on_return_raises=True)
             await channel.default_exchange.publish(mark, JOURNAL)
             await channel.close()  # after an error this could hang, so the caller closes the connection
         return mark_id
 
     async def place(self, publish_notes: Callable[[], Awaitable[int]]) -> Mark:
-        """Return a new mark. ``publish_notes`` returns the number of the newest note when the journal has confirmed it."""
-        async with self._reading("next") as take:
-            note_no = await publish_notes()  # after the reading has begun, so all later notes follow the offset
+        """Publish and return a new checkpoint.
+
+        ``publish_notes`` publishes all pending change records, and returns the number of the newest one once it is
+        confirmed.
+        """
+        async with self._reading("next") as next_message:
+            note_no = (
+                await publish_notes()
+            )  # after the reading has begun, so all later change records follow the offset
             mark_id = await self.publish()
-            return Mark(mark_id, _offset(await take()), note_no)
+            return Mark(mark_id, _read_offset(await next_message()), note_no)
 
     async def lost_note(self, mark: Mark, note_no: int, keys: Mapping[str, bytes]) -> int:
-        """Look for the mark, and for the notes after it up to this number. Return the newest one that is lost, or 0.
+        """Look for the checkpoint, and for the change records after it up to the number ``note_no``.
 
-        Without the mark, the journal was cut before it or declared again. Then any note may be lost.
+        Return the number of the newest lost record, or 0 if none is lost. If the checkpoint itself is missing, the
+        journal was truncated before it or declared again, so any record may be lost.
         """
-        has_mark, missing = False, set(range(mark.note_no + 1, note_no + 1))
-        async with self._reading(mark.offset) as take:
-            end_id = await self.publish()
-            while missing or not has_mark:
-                message = await take()
-                if message.routing_key != JOURNAL:
+        is_mark_found = False
+        missing_numbers = set(range(mark.note_no + 1, note_no + 1))
+        async with self._reading(mark.offset) as next_message:
+            end_id = await self.publish()  # A stream never ends, so this message shows where to stop.
+            while missing_numbers or not is_mark_found:
+                message = await next_message()
+                if message.routing_key != JOURNAL:  # a copy of a sender's message
                     continue
                 if message.message_id == end_id:
-                    return max(missing) if has_mark else max(note_no, mark.note_no)
-                has_mark |= message.message_id == mark.message_id
-                if message.type == NOTE and missing:
+                    return max(missing_numbers) if is_mark_found else max(note_no, mark.note_no)
+                if message.message_id == mark.message_id:
+                    is_mark_found = True
+                if message.type == NOTE and missing_numbers:
                     if note := Note.opened(message.body, keys):
-                        missing.discard(note.no)
+                        missing_numbers.discard(note.no)
                     else:  # another machine has a newer key, which is no loss
-                        missing.remove(min(missing))
+                        missing_numbers.remove(min(missing_numbers))
         return 0
 
     async def has_dropped(self, offset: int) -> bool:
-        """Tell whether the journal now begins after this offset."""
-        async with self._reading(offset) as take:
+        """Return whether the journal now begins after this offset."""
+        async with self._reading(offset) as next_message:
             await self.publish()  # so that a message comes, whatever the offset is
-            return _offset(await take()) > offset
+            return _read_offset(await next_message()) > offset
 
     @asynccontextmanager
     async def _reading(self, offset: int | str) -> AsyncIterator[Callable[[], Awaitable[AbstractIncomingMessage]]]:
         """Provide a function that returns the next message. Only one is in memory, because it may be a large file."""
         arrived: asyncio.Queue[AbstractIncomingMessage] = asyncio.Queue()
-        taken: list[AbstractIncomingMessage] = []
+        unacknowledged: list[AbstractIncomingMessage] = []
 
-        async def take() -> AbstractIncomingMessage:
+        async def next_message() -> AbstractIncomingMessage:
             async with asyncio.timeout(ANSWER_SECONDS):
-                if taken:
-                    await taken.pop().ack()
-                taken.append(await arrived.get())
-            return taken[0]
+                if unacknowledged:
+                    await unacknowledged.pop().ack()
+                unacknowledged.append(await arrived.get())
+            return unacknowledged[0]
 
-        async with _as_our_errors():
+        async with _translate_errors():
             async with asyncio.timeout(ANSWER_SECONDS):
                 channel = await self.connection.channel(publisher_confirms=False)
                 await channel.set_qos(prefetch_count=1)
                 queue = await channel.get_queue(JOURNAL, ensure=False)
                 await queue.consume(arrived.put, arguments={"x-stream-offset": offset})
             try:
-                yield take
+                yield next_message
             finally:
                 await asyncio.wait_for(channel.close(), ANSWER_SECONDS)
 
 
-def _offset(message: AbstractIncomingMessage) -> int:
+def _read_offset(message: AbstractIncomingMessage) -> int:
     return cast("int", message.headers["x-stream-offset"])
 
 
 @asynccontextmanager
-async def _as_our_errors() -> AsyncIterator[None]:
+async def _translate_errors() -> AsyncIterator[None]:
     try:
         with as_broker_away():
             yield
     except PublishError as error:
         raise NoJournal from error
-    except _LOST as error:
+    except _CONNECTION_ERRORS as error:
         raise BrokerAway(f"The journal does not answer: {type(error).__name__}. {error}".rstrip()) from error

@@ -1,4 +1,8 @@
-"""Publish notes to the journal."""
+"""Publish change records (notes) to the journal.
+
+The journal is a RabbitMQ stream from which a restored backup is brought up to date. A box is one encrypted change
+record.
+"""
 
 from __future__ import annotations
 
@@ -14,21 +18,26 @@ from workers.broker.connection import as_broker_away
 from workers.broker.topology import JOURNAL
 
 NOTE: Final = "journal.note"
-"""The type of a note. Its routing key is the journal's name, which no sender's message can have."""
+"""The type of a change record. Its routing key is the journal's name, which no sender's message can have."""
 _CONFIRM_SECONDS = 10.0
 
 
 class JournalNotes:
-    """Sends notes over its own connection, through the default exchange like answers. So it needs no further permission."""
+    """Publishes change records over its own connection.
+
+    It uses the default exchange, as replies do, so it needs no additional permission.
+    """
 
     def __init__(self, amqp_url: str) -> None:
         self._channel = PublishingChannel(amqp_url, name="pmp journal")
 
     async def send(self, box: bytes) -> bool:
-        """Return True when RabbitMQ has confirmed the note, and False if there is no journal. An empty note only asks that.
+        """Publish a change record. Return True once RabbitMQ has confirmed it, or False if there is no journal.
+
+        With an empty box, only check whether the journal exists.
 
         Raises:
-            BrokerAway: it is unknown whether the journal has the note.
+            BrokerAway: it is unknown whether the journal has the change record.
         """
         properties = Basic.Properties(message_type=NOTE, delivery_mode=aio_pika.DeliveryMode.PERSISTENT.value)
         try:
@@ -37,9 +46,13 @@ class JournalNotes:
                 if box:
                     raw_channel = await channel.get_underlay_channel()
                     await raw_channel.basic_publish(  # type: ignore[call-arg]  # only its abstract class lacks `wait`
-                        box, routing_key=JOURNAL, properties=properties, mandatory=True, timeout=_CONFIRM_SECONDS,
-                        wait=False,  # for the socket. It still waits for the confirm.
-                    )  # fmt: skip
+                        box,
+                        routing_key=JOURNAL,
+                        properties=properties,
+                        mandatory=True,
+                        timeout=_CONFIRM_SECONDS,
+                        wait=False,  # Do not wait for the socket to drain. The call still waits for the confirm.
+                    )
                 else:
                     await channel.declare_queue(JOURNAL, passive=True, timeout=_CONFIRM_SECONDS)
         except (PublishError, ChannelNotFoundEntity):

@@ -1,6 +1,10 @@
-"""Tie a database to its virtual host, so that no other database takes its messages.
+"""Tie a database to its RabbitMQ virtual host, so that no other database takes its messages.
 
 Without this, one start with an unmounted disk or a mistyped ``PMP_STORE`` would empty the queues into a new database.
+
+The database (the store) and the virtual host both keep the same random ID. The copy in RabbitMQ is called the host's
+mark. A database ``is_created`` if it has no ID and was created only because none was found. It ``is_used`` if it has
+received a message.
 """
 
 from __future__ import annotations
@@ -21,14 +25,16 @@ from workers.broker.queue_depths import depths
 
 @dataclass(frozen=True, slots=True)
 class Host:
-    """The id in the mark of a virtual host, or else the number of its waiting messages."""
+    """The state of a virtual host."""
 
     owner: str | None
+    """The ID of the database that has claimed the virtual host, or None."""
     waiting: int = 0
+    """The number of messages in its queues. They are counted only if it has no owner."""
 
 
 async def look_at_host(amqp_url: str) -> Host:
-    """Return the state of the virtual host. Read it before the store: whoever marks a host has stored the id first."""
+    """Return the state of the virtual host. Read it before the store: whoever marks a host has stored the ID first."""
     async with aclosing(Mark(amqp_url)) as mark:
         owner = await mark.read()
     if owner is not None:
@@ -39,11 +45,14 @@ async def look_at_host(amqp_url: str) -> Host:
 def mismatch(ours: Identity, host: Host) -> Finding | None:
     """Return why this store must not work on this host, or None if it may."""
     if host.owner is None:
-        return finding("database.waiting", "database", count=host.waiting) if ours.is_created and host.waiting else None
+        if ours.is_created and host.waiting:  # The messages may be meant for a database that was not found.
+            return finding("database.waiting", "database", count=host.waiting)
+        return None
     if ours.store_id:
-        is_owner = ours.store_id == host.owner
-        return None if is_owner else finding("database.other", "database", owner=host.owner, ours=ours.store_id)
-    can_adopt = ours.is_used and not ours.is_created
+        if ours.store_id == host.owner:
+            return None
+        return finding("database.other", "database", owner=host.owner, ours=ours.store_id)
+    can_adopt = ours.is_used and not ours.is_created  # such as a backup from before databases had IDs
     return None if can_adopt else finding("database.missing", "database", owner=host.owner)
 
 
@@ -51,7 +60,8 @@ class Ownership:
     """Claims the virtual host for a store, and checks that the claim still holds."""
 
     def __init__(self, store: Store, amqp_url: str) -> None:
-        self._store, self._url = store, amqp_url
+        self._store = store
+        self._url = amqp_url
         self._mark = Mark(amqp_url)
         self._store_id = ""
 
@@ -63,8 +73,11 @@ class Ownership:
             BrokerAway: the broker does not answer.
             Misconfigured: the broker refuses the login.
         """
-        self._store_id = self._store_id or (await self._store.read(identity.get)).store_id or await self._first_id()
-        _refuse(Identity(self._store_id, is_created=False), Host(await self._mark.claim(self._store_id)))
+        if not self._store_id:
+            stored = await self._store.read(identity.get)
+            self._store_id = stored.store_id or await self._assign_first_id()
+        owner = await self._mark.claim(self._store_id)
+        _refuse_mismatch(Identity(self._store_id, is_created=False), Host(owner))
 
     async def claim_at_start(self) -> None:
         """Like ``claim``, but only a store that was just created needs an answer. ``run_once`` checks the others later."""
@@ -90,49 +103,52 @@ class Ownership:
         """Close the connection."""
         await self._mark.aclose()
 
-    async def _first_id(self) -> str:
+    async def _assign_first_id(self) -> str:
         host = await look_at_host(self._url)
-        _refuse(await self._store.read(identity.get), host)
+        _refuse_mismatch(await self._store.read(identity.get), host)
         return await self._store.write(lambda tx: identity.propose(tx, host.owner or new_id()))
 
 
 async def refuse_other_host(store: Store, amqp_url: str) -> None:
-    """Check that a store with an id is not at the host of another. Change nothing.
+    """Check that a store with an ID is not at the host of another. Change nothing.
 
     Raises:
         MarkRefused: it is.
     """
     ours = await store.read(identity.get)
     if ours.store_id:
-        _refuse(ours, await look_at_host(amqp_url))
+        _refuse_mismatch(ours, await look_at_host(amqp_url))
 
 
 async def note_creation_if_in_use(store: Store, amqp_url: str) -> Finding | None:
-    """Treat tables that a command made like those of a start, unless the host is unused. Return why no process will start."""
+    """Flag a database that a command has just created as possibly the wrong one, unless the virtual host is unused.
+
+    Return the reason why no process will start with this database, if it is known.
+    """
     host = None
     with suppress(BrokerAway, Misconfigured):
         host = await look_at_host(amqp_url)
-    found = None if host is None else mismatch(Identity(), host)
-    if host is None or found is not None:
+    problem = None if host is None else mismatch(Identity(), host)
+    if host is None or problem is not None:
         await store.write(identity.note_creation)
-    return found
+    return problem
 
 
 async def move_host(store: Store, amqp_url: str, *, operator: Operator, why: str, now: datetime) -> str:
-    """Give the host to this store, whoever had it. Return the id of the store.
+    """Give the host to this store, whoever had it. Return the ID of the store.
 
     Raises:
         MarkRefused: a process of another database has marked the host meanwhile.
     """
 
-    async def unit(tx: Transaction) -> str:
+    async def record_claim(tx: Transaction) -> str:
         store_id = await identity.propose(tx, new_id())
         if not (await identity.get(tx)).is_used:
             await identity.begin(tx, now)
         await record_act(tx, "host claimed", f"database {store_id}", operator=operator, why=why, now=now)
         return store_id
 
-    store_id = await store.write(unit)  # first, so that no move lacks its audit entry
+    store_id = await store.write(record_claim)  # first, so that no move lacks its audit entry
     async with aclosing(Mark(amqp_url)) as mark:
         await mark.remove()
         if await mark.claim(store_id) != store_id:
@@ -140,6 +156,6 @@ async def move_host(store: Store, amqp_url: str, *, operator: Operator, why: str
     return store_id
 
 
-def _refuse(ours: Identity, host: Host) -> None:
-    if found := mismatch(ours, host):
-        raise MarkRefused(found.sentence)
+def _refuse_mismatch(ours: Identity, host: Host) -> None:
+    if problem := mismatch(ours, host):
+        raise MarkRefused(problem.sentence)

@@ -23,7 +23,8 @@ from tests.unit.workers.processing import BEGIN, bench, registration, threads, t
 from workers.backlog.sender_batches import Turns
 from workers.consumer.attempt import Attempt
 from workers.consumer.quarantine import Quarantine
-from workers.recovery.change_records import Chain, NotedStore, NoteWriter
+from workers.recovery.change_records import NotedStore, NoteWriter
+from workers.recovery.recovery_chain import Chain
 
 KEYS = {"old": b"o" * 32}
 

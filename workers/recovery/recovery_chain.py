@@ -1,0 +1,235 @@
+"""Bring a restored backup up to date from the change records in the journal.
+
+The journal is a RabbitMQ stream. A change record (a note) holds the database rows that changed since the previous record, as
+compressed lines of text, and names that previous record in ``after``. A box is an encrypted record. A backup's head names the
+newest record that the backup already contains.
+
+For example, if the head is B and the journal has A, B, C and D, each naming the one before it, then C and D are restored. If C
+is missing, D does not descend from the backup, so nothing is restored and a finding reports the gap.
+"""
+
+from __future__ import annotations
+
+import tempfile
+import zlib
+from collections import deque
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from datetime import datetime
+from functools import partial
+from typing import IO, NamedTuple, Self
+
+from store.contract import Store, Transaction
+from store.recovery import changes, coverage, journal
+from store.recovery.journal import Finding, Head
+from workers.recovery.change_records import Note
+
+_DUPLICATE_WINDOW = 10_000
+"""How many records back a duplicate can be. Only records that were just unconfirmed are published again."""
+
+
+class _SpooledNote(NamedTuple):
+    """A change record without its rows, and where its box is in the temporary file."""
+
+    note: Note
+    offset: int
+    size: int
+
+
+@dataclass(slots=True)
+class Chain:
+    """The change records that follow a backup.
+
+    Add the journal's records in their order, and then restore them. Meanwhile they wait in a temporary file, still
+    encrypted.
+    """
+
+    store: Store
+    keys: Mapping[str, bytes] = field(repr=False)
+    backup: Head
+    """The head of the restored backup: the newest record that it already contains."""
+    _file: IO[bytes]
+    restored: int = 0
+    """The number of change records that were restored."""
+    reaches_backup: bool = False
+    """Whether the journal has the backup's newest change record, or the next one."""
+    _following: dict[str, _SpooledNote] = field(default_factory=dict)
+    """Each record that descends from the backup's, by ID. They branch if two databases have continued the backup."""
+    _tip: str = ""
+    """The ID of the last descendant that completes a set of changes. Its branch is the one that is restored."""
+    _strays: dict[str, datetime] = field(default_factory=dict)
+    """The times of records that have higher numbers than the backup's but do not descend from it. They show a gap."""
+    _earlier: deque[str] = field(default_factory=lambda: deque(maxlen=_DUPLICATE_WINDOW))
+    """The IDs of the last change records before the backup's."""
+    _foreign: dict[str, datetime] = field(default_factory=dict)
+    """The times of records that arrived after the backup's, have lower numbers, and are not duplicates.
+
+    Another database wrote them.
+    """
+    _unreadable: int = 0
+    """How many records none of the keys could decrypt."""
+
+    @classmethod
+    async def after(cls, store: Store, keys: Mapping[str, bytes]) -> Self:
+        """Return an empty chain for a restored backup."""
+        return cls(store, keys, await store.read(journal.head), tempfile.TemporaryFile())
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self._file.close()
+
+    @property
+    def has_notes(self) -> bool:
+        """Return whether there is something to restore."""
+        return bool(self._tip)
+
+    def has_strays(self, after: datetime | None, until: datetime) -> bool:
+        """Return whether change records with higher numbers, which do not follow the backup's, were made in this period."""
+        return any((after is None or after < noted_at) and noted_at <= until for noted_at in self._strays.values())
+
+    def add(self, box: bytes) -> None:
+        """Take the next change record of the journal. A change record may come more than once."""
+        if not box:
+            return
+        note = Note.opened(box, self.keys)
+        if note is None:
+            self._unreadable += 1
+        elif note.note_id in self._following:
+            return
+        elif note.note_id == self.backup.note_id:
+            self._reach_backup()
+        elif self._descends_from_backup(note):
+            self._reach_backup()
+            self._spool(note, box)
+        elif note.no > self.backup.note_no:
+            self._strays[note.note_id] = note.noted_at
+        elif not self.reaches_backup:
+            self._earlier.append(note.note_id)
+        elif note.after in self._foreign or note.note_id not in self._earlier:
+            self._foreign[note.note_id] = note.noted_at
+
+    def _descends_from_backup(self, note: Note) -> bool:
+        follows_backup = bool(note.after) and note.after == self.backup.note_id
+        return follows_backup or note.after in self._following
+
+    def _spool(self, note: Note, box: bytes) -> None:
+        offset = self._file.tell()
+        size = self._file.write(box)
+        self._following[note.note_id] = _SpooledNote(replace(note, rows=b""), offset, size)
+        if note.is_last:
+            self._tip = note.note_id
+
+    def _reach_backup(self) -> None:
+        if not self.reaches_backup:  # whatever came before is older than the backup
+            self.reaches_backup = True
+            self._unreadable = 0
+            self._strays.clear()
+
+    async def restore(self) -> list[Finding]:
+        """Write the rows of the change records into the store, and return what is missing. All are written, or none."""
+        path: list[Note] = []
+        note_id = self._tip
+        while note_id in self._following:  # Walk back from the tip to the backup.
+            note = self._following[note_id].note
+            path.append(note)
+            note_id = note.after
+        path.reverse()
+        findings = self._describe_losses(path)
+        if not path:
+            return findings
+        tables = await self.store.read(changes.tables)
+        unrecorded_changes = await self.store.write(partial(self._apply, tables=tables, path=path))
+        self.restored = len(path)
+        if unrecorded_changes:
+            text = "The backup was changed before the recovery. Restore it again, and run `pmp recover` before any other command."
+            findings.append(Finding("backup_changed", text))
+        return findings
+
+    async def _apply(self, tx: Transaction, tables: Mapping[str, changes.Table], path: Sequence[Note]) -> int:
+        """Write the rows that the backup does not have yet. Return how many of the backup's own changes are in no record.
+
+        A backup can contain captured changes that were put into a record only after it was made. Any others were made
+        after the restore, which the caller reports.
+        """
+        # A backup is recorded in the database only after it is complete, so the restored copy lacks that entry.
+        backup_coverage = await coverage.read_if_kept(tx) if self.backup.noted_at else None
+        if self.backup.noted_at and backup_coverage:
+            await coverage.record_backup(tx, backup_coverage, self.backup.noted_at)
+            await coverage.forget_mark(tx)
+        in_backup: set[str] = set()
+        while lines := await changes.take(tx):
+            in_backup.update(lines)
+        await changes.stop_capturing(tx)
+        for lines in self._read_lines(path):
+            new_lines = [line for line in lines if line not in in_backup]
+            in_backup.difference_update(lines)
+            await changes.apply(tx, tables, new_lines)
+        await changes.advance_sequences(tx, tables)
+        await changes.start_capturing(tx)
+        last = path[-1]
+        await journal.forget_notes(tx, last.no)
+        await journal.move_head(tx, replace(self.backup, note_no=last.no, note_id=last.note_id, noted_at=last.noted_at))
+        return len(in_backup)
+
+    def _read_lines(self, path: Sequence[Note]) -> Iterator[list[str]]:
+        """Yield the complete lines of each record. A line can continue in the next record."""
+        decompressor = zlib.decompressobj()
+        partial_line = b""
+        for header in path:
+            spooled = self._following[header.note_id]
+            self._file.seek(spooled.offset)
+            note = Note.opened(self._file.read(spooled.size), self.keys)
+            assert note is not None
+            text = partial_line + decompressor.decompress(note.rows)
+            *lines, partial_line = text.split(b"\n")
+            yield [line.decode() for line in lines]
+            if note.is_last:
+                decompressor = zlib.decompressobj()
+
+    def _describe_losses(self, path: Sequence[Note]) -> list[Finding]:
+        """Return a finding for each reason why the records in ``path`` do not restore everything."""
+        findings = []
+        since = _format_time(path[-1].noted_at if path else self.backup.noted_at)
+        if not self.backup.note_id:
+            text = "The backup was made before the journal had notes, so nothing after it can be restored exactly."
+            findings.append(Finding("no_notes", text))
+        elif self._strays:
+            until = _format_time(min(self._strays.values()))
+            text = (
+                f"The notes from {since} to {until} are missing, or the database was upgraded then. "
+                f"So nothing after {since} can be restored exactly."
+            )
+            findings.append(Finding("gap", text))
+        elif not self.reaches_backup:
+            findings.append(
+                Finding("gap", f"The journal does not reach back to the backup. What came after {since} is unknown.")
+            )
+        if self._unreadable:
+            text = f"Notes that no key in PMP_SEALING_KEYS opens: {self._unreadable:,}. Add the key and restore again."
+            findings.append(Finding("unreadable_notes", text))
+        restored_ids = {note.note_id for note in path}
+        skipped = [spooled.note for spooled in self._following.values() if spooled.note.note_id not in restored_ids]
+        other_branch_times = [note.noted_at for note in skipped if note.is_last]
+        if other_branch_times:
+            text = (
+                "Two databases have continued this backup. The one that wrote last was restored. "
+                f"The other one's work {_format_period(other_branch_times)} was not."
+            )
+            findings.append(Finding("other_branch", text))
+        if foreign_times := self._foreign.values():
+            text = (
+                f"Another database worked on this virtual host {_format_period(foreign_times)}. "
+                "Its changes were not restored."
+            )
+            findings.append(Finding("other_database", text))
+        return findings
+
+
+def _format_time(timestamp: datetime | None) -> str:
+    return "the backup" if timestamp is None else f"{timestamp:%Y-%m-%d %H:%M:%S} UTC"
+
+
+def _format_period(times: Collection[datetime]) -> str:
+    return f"from {_format_time(min(times))} to {_format_time(max(times))}"
