@@ -565,6 +565,7 @@ MOVED = {
     "workers.portal.unsent": "workers.portal.unsent_forms",
     "workers.portal.visit": "workers.portal.request_context",
     "workers.portal_role": "workers.startup.portal_role",
+    "workers.recovery.change_records:Chain": "workers.recovery.recovery_chain",
     "workers.recovery.journal_marks": "workers.recovery.journal_checkpoints",
     "workers.recovery.journal_notes": "workers.recovery.journal_publisher",
     "workers.recovery.notes": "workers.recovery.change_records",

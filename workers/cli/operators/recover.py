@@ -24,9 +24,9 @@ from workers.consumer.deferred import DeferredProcessor
 from workers.consumer.processor import Processor
 from workers.consumer.quarantine import Quarantine
 from workers.factory import now, operator_of, use_patient_secret
-from workers.recovery.change_records import Chain
 from workers.recovery.journal import Replay, Survey
 from workers.recovery.ownership import refuse_other_host
+from workers.recovery.recovery_chain import Chain
 from workers.scheduler.scheduler import Scheduler
 from workers.settings import Settings
 from workers.startup.process import processor_of
