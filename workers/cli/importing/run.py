@@ -1,37 +1,36 @@
-"""Run one import: read, send, count, and keep what is refused."""
+"""Connect an ``ImportJob`` to the command line: read its options, show its progress, and print its results.
+
+An import brings one table from the state's previous system. Its profile holds statistics on the columns and validation
+errors. A stop is a column that looks wrongly mapped, and prevents the import.
+"""
 
 from __future__ import annotations
 
 import sys
 import time
-from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Sequence
-from concurrent.futures import ThreadPoolExecutor
+from collections.abc import AsyncIterator, Callable, Iterable, Sequence
 from contextlib import asynccontextmanager
-from dataclasses import asdict, dataclass, field
+from dataclasses import asdict, dataclass
 from pathlib import Path
 from typing import Annotated, Final
 
 from cyclopts import Parameter
 from pydantic import ValidationError
 
-from messages.import_ import ImportedRows, ImportStarted
+from messages.import_ import ImportStarted
 from workers.cli.app import AT_FAULT, GOOD, AsJson, Seconds, Why, WrongUse, broker_url, decision
 from workers.cli.importing.profile_output import print_profile
-from workers.cli.output import hint, print_json, progress_bar, say
+from workers.cli.output import Bar, hint, print_json, progress_bar, say
 from workers.client import Publisher
-from workers.command_support.files import APP_ID, refuse_unreadable
+from workers.command_support.files import APP_ID
 from workers.data_import.batches import ReadBatch, Survey
-from workers.data_import.profile import Profile
-from workers.data_import.refused import RefusedRows, WarnedRows
+from workers.data_import.job import ImportJob
 from workers.data_import.sending import BatchSender
 from workers.data_import.snapshot import Snapshot
-from workers.data_import.stops import Stop, stops_of
 from workers.settings import Settings
 
 _PROGRESS_SECONDS: Final = 30.0
 """How often a log gets a line. A terminal has a bar instead."""
-_TABLES_OF_PEOPLE: Final = ("accounts", "licenses", "dispensers")
-"""Their warnings are also listed row by row, because somebody must follow up each."""
 
 
 @Parameter(name="*")
@@ -53,59 +52,6 @@ class Options:
     ] = ()
 
 
-@dataclass(slots=True)
-class Counts:
-    """What became of the rows. In a dry run, ``stored`` counts those that would be sent."""
-
-    read: int = 0
-    stored: int = 0
-    repeated: int = 0
-    refused: int = 0
-
-    def __str__(self) -> str:
-        return f"{self.read:,} read = {self.stored:,} stored + {self.repeated:,} repeated + {self.refused:,} refused"
-
-
-@dataclass(slots=True)
-class _Outcome:
-    """All that a run has found so far."""
-
-    what: str
-    refused: RefusedRows
-    warned: WarnedRows
-    counts: Counts = field(default_factory=Counts)
-    profile: Profile = field(default_factory=Profile)
-    stops: list[Stop] = field(default_factory=list)
-    snapshot: Snapshot | None = None
-
-    def judge(self, file: Path, survey: Survey, options: Options) -> None:
-        """Judge the mapping of a file. An import that stops shows the profile of the sample."""
-        sample = Profile(is_sample=True)
-        sample.expect(survey)
-        for batch in survey.sample:
-            sample.add(batch)
-        self.profile.expect(survey)
-        self.stops += stops_of(file, survey, sample, options.accept_column)
-        if self.stops and not options.dry_run:
-            self.profile = sample
-
-    def add(self, batch: ReadBatch, result: ImportedRows | None) -> None:
-        """Count a batch with the workers' result, which is None if nothing was sent."""
-        rows = list(batch.refused)
-        if result is None:
-            self.counts.stored += len(batch.origins)
-        else:
-            rows += [(batch.origins[one.row], batch.reason(one.field, one.text)) for one in result.refused]
-            self.counts.stored += result.stored
-            self.counts.repeated += result.repeated
-        self.counts.read += len(batch.origins) + len(batch.refused)
-        self.counts.refused += len(rows)
-        self.refused.add(batch, rows)
-        warnings = self.profile.add(batch, result)
-        if self.what in _TABLES_OF_PEOPLE:
-            self.warned.add(batch, [(origin, batch.reason(fault.field, fault.text)) for origin, fault in warnings])
-
-
 async def run_import(
     what: str,
     files: Sequence[Path],
@@ -117,64 +63,52 @@ async def run_import(
     snapshot: Snapshot | None = None,
     survey: Callable[[Path], Survey] | None = None,
 ) -> int:
-    """Import some files and print their profile and the counts. Return the exit code.
+    """Import some files, print their profile and the row counts, and return the exit code.
 
     Args:
-        what: the name of the table.
-        files: the files.
-        options: the options.
-        settings: the site's settings.
-        check_header: refuses a file that cannot be read at all. It sees every file before anything is sent.
-        batches: reads a file.
-        snapshot: compares an extract of fills with earlier ones, after its last row.
-        survey: does the same as ``check_header``, and returns a sample by which the mapping is judged.
+        what: The name of the table, such as ``fills``.
+        files: The files to import.
+        options: The command's options.
+        settings: The site's settings.
+        check_header: Raises an error for a file that cannot be read at all. It sees every file before anything is sent.
+        batches: Reads and validates the rows of one file.
+        snapshot: Compares an extract of fills with earlier extracts, after its last row.
+        survey: Checks a file like ``check_header``, and returns a sample by which the column mapping is checked.
     """
     if not files:
         raise WrongUse("Name at least one file.")
-    started = start_of(what, options.why, settings)
-    refuse_unreadable(files)
-    folder = options.refused_to or files[0].parent
-    outcome = _Outcome(what, RefusedRows(folder, what), WarnedRows(folder, what), snapshot=snapshot)
-    outcome.refused.check_folder()
-    for file in files:
-        check_header(file)
-        if survey is not None:
-            outcome.judge(file, survey(file), options)
-        if outcome.stops and not options.dry_run:
-            _report(outcome, options)
-            return AT_FAULT
+    start_message = start_of(what, options.why, settings)
+    output_folder = options.refused_to or files[0].parent
+    job = ImportJob(what, output_folder, dry_run=options.dry_run, snapshot=snapshot)
+    job.check_files(files, check_header=check_header, survey_file=survey, accepted_columns=options.accept_column)
+    if job.is_blocked:
+        _print_results(job, json=options.json)
+        return AT_FAULT
     if settings.programme.begins_on is None:
         hint(
             "warning: PMP_PROGRAMME__BEGINS_ON is not set for this command. "
             "If the workers lack it too, imported data leads to reminders and missed duties."
         )
-    counts, sizes = outcome.counts, [file.stat().st_size for file in files]
-    async with _sender(started, options, settings) as sender:
+    file_sizes = [file.stat().st_size for file in files]
+    async with _open_sender(start_message, options, settings) as sender:
         try:
-            with progress_bar(f"Importing {what}", sum(sizes), quiet=options.json) as bar:
-                told_at = time.monotonic()
-                for place, file in enumerate(files):
-                    for batch in _read_ahead(batches(file)):
-                        outcome.add(batch, await sender.send(batch.message) if sender and batch.message else None)
-                        bar.move_to(done := sum(sizes[:place]) + batch.bytes_read)
-                        if not sys.stderr.isatty() and time.monotonic() - told_at >= _PROGRESS_SECONDS:
-                            told_at = time.monotonic()
-                            hint(f"{done / sum(sizes):.0%}: {counts.read:,} rows read")
-            if snapshot:
-                await snapshot.settle(sender, read=counts.read, stored=counts.stored, refused=counts.refused)
+            with progress_bar(f"Importing {what}", sum(file_sizes), quiet=options.json) as bar:
+                display = _ProgressDisplay(job, file_sizes, bar)
+                await job.import_files(files, batches, sender, on_progress=display.update)
+            await job.finish(sender)
         except BaseException:
             if not options.dry_run:
-                hint(f"Stopped after {counts}. The same command continues, and doubles nothing.")
+                hint(f"Stopped after {job.counts}. The same command continues, and doubles nothing.")
             raise
-    _report(outcome, options)
-    return AT_FAULT if counts.refused or outcome.stops or (snapshot and snapshot.result.is_stopped) else GOOD
+    _print_results(job, json=options.json)
+    return AT_FAULT if job.has_problems else GOOD
 
 
 def start_of(what: str, why: str, settings: Settings) -> ImportStarted:
-    """Return the message that puts an import on record.
+    """Return the message that records the start of an import, with the table, the operator and the reason.
 
     Raises:
-        WrongUse: there is no reason, or it cannot be stored.
+        WrongUse: The reason is empty or cannot be stored.
     """
     operator = decision(settings, why).operator
     try:
@@ -184,7 +118,10 @@ def start_of(what: str, why: str, settings: Settings) -> ImportStarted:
 
 
 @asynccontextmanager
-async def _sender(started: ImportStarted, options: Options, settings: Settings) -> AsyncIterator[BatchSender | None]:
+async def _open_sender(
+    started: ImportStarted, options: Options, settings: Settings
+) -> AsyncIterator[BatchSender | None]:
+    """Connect to the broker, record the start of the import, and yield the sender of batches. A dry run gets None."""
     if options.dry_run:
         yield None
         return
@@ -194,48 +131,71 @@ async def _sender(started: ImportStarted, options: Options, settings: Settings) 
         yield sender
 
 
-def _read_ahead(batches: Iterable[ReadBatch]) -> Iterator[ReadBatch]:
-    """Read and check the next batch while the workers store this one."""
-    remaining = iter(batches)
-    with ThreadPoolExecutor(max_workers=1) as reader:
-        coming = reader.submit(lambda: next(remaining, None))
-        while (batch := coming.result()) is not None:
-            coming = reader.submit(lambda: next(remaining, None))
-            yield batch
+class _ProgressDisplay:
+    """Moves the progress bar on a terminal, or prints a line at intervals if standard error goes to a log."""
+
+    def __init__(self, job: ImportJob, file_sizes: Sequence[int], bar: Bar) -> None:
+        self._job = job
+        self._file_sizes = file_sizes
+        self._bar = bar
+        self._logged_at = time.monotonic()
+
+    def update(self, file_index: int, bytes_read: int) -> None:
+        bytes_done = sum(self._file_sizes[:file_index]) + bytes_read
+        self._bar.move_to(bytes_done)
+        if not sys.stderr.isatty() and time.monotonic() - self._logged_at >= _PROGRESS_SECONDS:
+            self._logged_at = time.monotonic()
+            hint(f"{bytes_done / sum(self._file_sizes):.0%}: {self._job.counts.read:,} rows read")
 
 
-def _report(outcome: _Outcome, options: Options) -> None:
-    if options.json:
-        print_json(
-            {
-                "what": outcome.what,
-                "dry_run": options.dry_run,
-                **asdict(outcome.counts),
-                "refused_files": list(map(str, outcome.refused.files)),
-                "warning_files": list(map(str, outcome.warned.files)),
-                "stops": outcome.stops,
-                "profile": outcome.profile.summary(),
-            }
-            | ({"snapshot": asdict(outcome.snapshot.result)} if outcome.snapshot else {})
-        )
+def _print_results(job: ImportJob, *, json: bool) -> None:
+    if json:
+        print_json(_build_json(job))
         return
-    print_profile(outcome.profile.summary())
-    for stop in outcome.stops:
-        hint(f"{'The import would stop' if options.dry_run else 'Stopped'}: {stop}")
-    if outcome.stops and not options.dry_run:
+    print_profile(job.profile.summary())
+    for stop in job.stops:
+        hint(f"{'The import would stop' if job.dry_run else 'Stopped'}: {stop}")
+    if job.is_blocked:
         say("Nothing was sent. --dry-run shows the profile of all rows.")
         return
-    for file in outcome.warned.files:
+    for file in job.warned_rows.files:
         say(f"Rows with a warning: {file}.")
-    advice = "Import your own file, not this list" if options.dry_run else "Correct them there, and import that file"
-    if outcome.refused.has_broken_rows:
-        advice = "Some are shifted or cut, so correct all of them in a copy of the original file, and import that"
-    for file in outcome.refused.files:
-        say(f"Refused rows, with line and reason: {file}. {advice}.")
-    counts, warned = outcome.counts, outcome.profile.warned_rows
-    if options.dry_run:
-        say("Nothing was sent. Conflicts with other rows and with stored data show only in the import.")
-        taken = f"{counts.stored - warned:,} without a fault" + (f" + {warned:,} with warnings" if warned else "")
-        say(f"{counts.read:,} read = {taken} + {counts.refused:,} refused")
+    for file in job.refused_rows.files:
+        say(f"Refused rows, with line and reason: {file}. {_choose_repair_advice(job)}.")
+    if job.dry_run:
+        _print_dry_run_counts(job)
     else:
-        say(str(counts))
+        say(str(job.counts))
+
+
+def _build_json(job: ImportJob) -> dict[str, object]:
+    document: dict[str, object] = {
+        "what": job.table_name,
+        "dry_run": job.dry_run,
+        **asdict(job.counts),
+        "refused_files": [str(file) for file in job.refused_rows.files],
+        "warning_files": [str(file) for file in job.warned_rows.files],
+        "stops": job.stops,
+        "profile": job.profile.summary(),
+    }
+    if job.snapshot is not None:
+        document["snapshot"] = asdict(job.snapshot.result)
+    return document
+
+
+def _choose_repair_advice(job: ImportJob) -> str:
+    if job.refused_rows.has_broken_rows:
+        return "Some are shifted or cut, so correct all of them in a copy of the original file, and import that"
+    if job.dry_run:
+        return "Import your own file, not this list"
+    return "Correct them there, and import that file"
+
+
+def _print_dry_run_counts(job: ImportJob) -> None:
+    counts = job.counts
+    warned_count = job.profile.warned_rows
+    accepted = f"{counts.stored - warned_count:,} without a fault"
+    if warned_count:
+        accepted += f" + {warned_count:,} with warnings"
+    say("Nothing was sent. Conflicts with other rows and with stored data show only in the import.")
+    say(f"{counts.read:,} read = {accepted} + {counts.refused:,} refused")

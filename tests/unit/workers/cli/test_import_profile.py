@@ -26,11 +26,12 @@ from tests.helpers.records import OPIOID, know_drugs
 from tests.helpers.vendor import PHARMACY, account, rows_in, spreadsheet
 from tests.unit.workers.cli.test_importing import state  # noqa: F401 - a fixture
 from workers.cli.app import WrongUse
-from workers.cli.importing import commands, run
+from workers.cli.importing import commands
 from workers.cli.importing.run import Options
 from workers.data_import import batches, profile
 from workers.data_import.batches import SheetReader
 from workers.data_import.fills import FillReader
+from workers.data_import.job import ImportJob
 
 DATES = ("written_on", "filled_on", "patient.date_of_birth")
 OWNERS = ("Quillfeather", "Marsh", "Tolliver")
@@ -241,8 +242,8 @@ def test_warnings_of_the_command_and_of_the_workers_are_counted_and_listed(tmp_p
         seq=1, stored=2, repeated=0, refused=(RefusedRow(row=2, field="email", text="is taken"),),
         warnings=(RefusedRow(row=0, field="csp_number", text="matches no license"),),
     )  # fmt: skip
-    outcome = run._Outcome("accounts", run.RefusedRows(tmp_path, "accounts"), run.WarnedRows(tmp_path, "accounts"))
-    outcome.add(batch, result)
+    outcome = ImportJob("accounts", tmp_path)
+    outcome.record_batch(batch, result)
     assert [(row["warning_line"], row["warning"]) for row in rows_in(tmp_path / "warnings-accounts-1.csv")] == [
         ("2", "csp_number: matches no license"), ("3", "phone: is left out"),
     ]  # fmt: skip

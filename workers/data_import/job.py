@@ -1,0 +1,169 @@
+"""Run one import of a table: check its files, send their rows in batches, and keep track of the results.
+
+Before anything is sent, a sample of each file shows whether the vendor's columns are mapped correctly. A column that
+looks wrong is a ``Stop``, which prevents the import. A dry run reads all rows despite any stops, and sends nothing.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Final
+
+from messages.import_ import ImportedRows
+from workers.command_support.files import refuse_unreadable
+from workers.data_import.batches import ReadBatch, Survey
+from workers.data_import.profile import Profile
+from workers.data_import.refused import RefusedRows, WarnedRows
+from workers.data_import.sending import BatchSender
+from workers.data_import.snapshot import Snapshot
+from workers.data_import.stops import Stop, stops_of
+
+_TABLES_WITH_WARNING_FILES: Final = ("accounts", "licenses", "dispensers")
+"""The warnings of these tables are also listed row by row, because somebody must follow up on each one."""
+
+
+@dataclass(slots=True)
+class Counts:
+    """The number of rows with each outcome."""
+
+    read: int = 0
+    stored: int = 0
+    """In a dry run, this counts the rows that would be sent."""
+    repeated: int = 0
+    """The rows that changed nothing, because the database already has them or has newer data."""
+    refused: int = 0
+
+    def __str__(self) -> str:
+        return f"{self.read:,} read = {self.stored:,} stored + {self.repeated:,} repeated + {self.refused:,} refused"
+
+
+class ImportJob:
+    """One import and its results so far. Check the files, import them, and then finish the job.
+
+    Args:
+        table_name: The table to import, such as ``fills``.
+        output_folder: The folder for the files that list refused rows and warnings.
+        dry_run: Whether the rows are only checked.
+        snapshot: Compares an extract of fills with earlier extracts, after its last row. None for other tables.
+    """
+
+    def __init__(
+        self, table_name: str, output_folder: Path, *, dry_run: bool = False, snapshot: Snapshot | None = None
+    ) -> None:
+        self.table_name = table_name
+        self.dry_run = dry_run
+        self.snapshot = snapshot
+        self.refused_rows = RefusedRows(output_folder, table_name)
+        self.warned_rows = WarnedRows(output_folder, table_name)
+        self.counts = Counts()
+        self.profile = Profile()
+        """The statistics of columns and validation errors that the operator sees at the end."""
+        self.stops: list[Stop] = []
+
+    @property
+    def is_blocked(self) -> bool:
+        """Return whether a column that looks wrongly mapped prevents the import."""
+        return bool(self.stops) and not self.dry_run
+
+    @property
+    def has_problems(self) -> bool:
+        """Return whether rows were refused, a column looks wrongly mapped, or a requested withdrawal was not made."""
+        if self.counts.refused or self.stops:
+            return True
+        return self.snapshot is not None and self.snapshot.result.is_stopped
+
+    def check_files(
+        self,
+        files: Sequence[Path],
+        *,
+        check_header: Callable[[Path], None],
+        survey_file: Callable[[Path], Survey] | None,
+        accepted_columns: Collection[str],
+    ) -> None:
+        """Check the files and the output folder. Stop at the first file that blocks the import.
+
+        Args:
+            files: The files to import.
+            check_header: Raises an error for a file that cannot be read at all.
+            survey_file: Returns a file's columns and a sample of its rows. Without it, the mapping is not checked.
+            accepted_columns: The columns to import even if they are unusable in most rows.
+        """
+        refuse_unreadable(files)
+        self.refused_rows.check_folder()
+        for file in files:
+            check_header(file)
+            if survey_file is not None:
+                self._check_mapping(file, survey_file(file), accepted_columns)
+            if self.is_blocked:
+                return
+
+    def _check_mapping(self, file: Path, survey: Survey, accepted_columns: Collection[str]) -> None:
+        sample_profile = Profile(is_sample=True)
+        sample_profile.expect(survey)
+        for batch in survey.sample:
+            sample_profile.add(batch)
+        self.profile.expect(survey)
+        self.stops += stops_of(file, survey, sample_profile, accepted_columns)
+        if self.is_blocked:  # No other rows will be read, so the operator sees the profile of the sample.
+            self.profile = sample_profile
+
+    async def import_files(
+        self,
+        files: Sequence[Path],
+        read_batches: Callable[[Path], Iterable[ReadBatch]],
+        sender: BatchSender | None,
+        *,
+        on_progress: Callable[[int, int], None],
+    ) -> None:
+        """Send the rows of all files, one batch at a time.
+
+        Args:
+            files: The files to import.
+            read_batches: Reads and validates the rows of one file.
+            sender: Sends a batch to the workers. None in a dry run.
+            on_progress: Called after each batch with the index of the current file and the bytes read from that file.
+        """
+        for file_index, file in enumerate(files):
+            for batch in _read_ahead(read_batches(file)):
+                result = None
+                if sender is not None and batch.message is not None:
+                    result = await sender.send(batch.message)
+                self.record_batch(batch, result)
+                on_progress(file_index, batch.bytes_read)
+
+    def record_batch(self, batch: ReadBatch, result: ImportedRows | None) -> None:
+        """Count a batch, and write its refused rows and warnings to their files. ``result`` is None if nothing was sent."""
+        refused = list(batch.refused)  # These rows failed validation here, and were not sent.
+        if result is None:
+            self.counts.stored += len(batch.origins)
+        else:
+            for refusal in result.refused:
+                refused.append((batch.origins[refusal.row], batch.reason(refusal.field, refusal.text)))
+            self.counts.stored += result.stored
+            self.counts.repeated += result.repeated
+        self.counts.read += len(batch.origins) + len(batch.refused)
+        self.counts.refused += len(refused)
+        self.refused_rows.add(batch, refused)
+        warnings = self.profile.add(batch, result)
+        if self.table_name in _TABLES_WITH_WARNING_FILES:
+            warned = [(origin, batch.reason(warning.field, warning.text)) for origin, warning in warnings]
+            self.warned_rows.add(batch, warned)
+
+    async def finish(self, sender: BatchSender | None) -> None:
+        """Compare an extract of fills with earlier ones, and withdraw the fills that it lacks if that was requested."""
+        if self.snapshot is not None:
+            counts = self.counts
+            await self.snapshot.settle(sender, read=counts.read, stored=counts.stored, refused=counts.refused)
+
+
+def _read_ahead(batches: Iterable[ReadBatch]) -> Iterator[ReadBatch]:
+    """Yield the batches. A thread reads and validates the next one while the workers store the current one."""
+    remaining = iter(batches)
+    with ThreadPoolExecutor(max_workers=1) as reader:
+        next_batch = reader.submit(lambda: next(remaining, None))
+        while (batch := next_batch.result()) is not None:
+            next_batch = reader.submit(lambda: next(remaining, None))
+            yield batch
