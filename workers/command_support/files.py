@@ -1,4 +1,8 @@
-"""Read, write and send the files that commands name. Every fault names the file and the cause."""
+"""Read, write and send the files that commands name. Every error names the file and the cause.
+
+``Malformed`` and ``Invalid`` are the errors for bad input, and ``Permanent`` is their base class. The command line prints
+their text without a traceback. ASAP is the file format in which pharmacies report dispensed prescriptions.
+"""
 
 from __future__ import annotations
 
@@ -20,6 +24,7 @@ from workers.client import Publisher
 from workers.command_support.terminal import hint
 
 APP_ID = "pmp-cli"
+"""The AMQP ``app_id`` of the messages that commands send."""
 _ASAP_KIND = "dispensation.file_submitted"
 _SILENT_SECONDS = 5.0
 
@@ -32,8 +37,8 @@ class Body:
     content_encoding: str | None = None
 
 
-class _FileFault(Malformed, Invalid):
-    """Released functions raise either of the two for a file."""
+class _FileError(Malformed, Invalid):
+    """An error in accessing a file. It has both base classes because callers of earlier releases catch either one."""
 
 
 @contextmanager
@@ -42,7 +47,7 @@ def explaining(name: Path | str, verb: str = "read") -> Iterator[None]:
     try:
         yield
     except OSError as error:
-        raise _FileFault(f"{name} cannot be {verb}: {error.strerror or 'it is no ordinary file'}.") from None
+        raise _FileError(f"{name} cannot be {verb}: {error.strerror or 'it is no ordinary file'}.") from None
 
 
 @contextmanager
@@ -52,7 +57,7 @@ def naming(file: Path) -> Iterator[None]:
         try:
             yield
         except Permanent as error:
-            raise _FileFault(f"{file}: {error.text}", faults=error.faults, field=error.field) from None
+            raise _FileError(f"{file}: {error.text}", faults=error.faults, field=error.field) from None
 
 
 @contextmanager
@@ -65,20 +70,22 @@ def reading(file: Path) -> Iterator[IO[bytes]]:
 @contextmanager
 def writing(file: Path, mode: str = "w", *, encoding: str = "utf-8", permissions: int = 0o600) -> Iterator[IO[str]]:
     """Provide a text file. By default only its owner can read a new one, because it may get patient data."""
-    with explaining(file, "written"), open(
-        file, mode, encoding=encoding, errors="replace", newline="", opener=partial(os.open, mode=permissions)
-    ) as out:  # fmt: skip
+    opener = partial(os.open, mode=permissions)
+    with (
+        explaining(file, "written"),
+        open(file, mode, encoding=encoding, errors="replace", newline="", opener=opener) as out,
+    ):
         yield out
 
 
 def refuse_unwritable(file: Path, *, must_be_new: bool = False) -> None:
-    """Try an output file before anything is sent or released. It stays as it is, or absent."""
+    """Check that an output file can be written, before anything is sent or disclosed. The check leaves the file unchanged."""
     if not os.path.lexists(file):
         with writing(file, "x") as probe:
             file.unlink()
             probe.write("x")  # A full disk may still have room for a name.
     elif must_be_new:
-        raise _FileFault(f"{file} exists. This command replaces no file.")
+        raise _FileError(f"{file} exists. This command replaces no file.")
     elif not (os.path.exists(file) and file.is_fifo()):  # noqa: PTH110 - it never raises. A probe would end a pipe.
         with writing(file, "a") as probe:
             os.write(probe.fileno(), b"")
@@ -103,10 +110,10 @@ def read(file: Path) -> bytes:
     """
     bytes_max = Limits().file_unpacked_bytes_max
     with reading(file) as stream:
-        found = stream.read(bytes_max + 1)  # a device may have no end
-    if len(found) > bytes_max:
+        content = stream.read(bytes_max + 1)  # a device may have no end
+    if len(content) > bytes_max:
         raise Malformed(f"{file} has more than {bytes_max} bytes.")
-    return found
+    return content
 
 
 def packed(file: Path, *, use_gzip: bool | None, bytes_max: int) -> Body:
@@ -127,12 +134,17 @@ def packed(file: Path, *, use_gzip: bool | None, bytes_max: int) -> Body:
 
 
 async def ask_about(publisher: Publisher, file: Path, body: Body, *, message_id: str, timeout_seconds: float) -> Answer:
-    """Send a file and return its answer."""
+    """Send an ASAP file to the workers and return their reply."""
     with telling_of_silence(file.name, timeout_seconds):
         return await publisher.ask_body(
-            _ASAP_KIND, body.wire, content_type=ASAP, content_encoding=body.content_encoding, message_id=message_id,
-            file_name=file.name, timeout_seconds=timeout_seconds,
-        )  # fmt: skip
+            _ASAP_KIND,
+            body.wire,
+            content_type=ASAP,
+            content_encoding=body.content_encoding,
+            message_id=message_id,
+            file_name=file.name,
+            timeout_seconds=timeout_seconds,
+        )
 
 
 @contextmanager

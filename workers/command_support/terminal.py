@@ -10,18 +10,21 @@ import textwrap
 
 def clean(text: object) -> str:
     """Return text that is safe for a terminal: without the control characters that a message may contain."""
-    plain = str(text).replace("\u00a0", " ").replace("\u2007", " ")  # spaces that keep words together on a page
-    return "".join(sign if sign.isprintable() or sign == "\n" else "�" for sign in plain)
+    normalized = str(text).replace("\u00a0", " ").replace("\u2007", " ")  # spaces that keep words together on a page
+    return "".join(character if character.isprintable() or character == "\n" else "�" for character in normalized)
 
 
 def hint(line: str) -> None:
-    """Print a sentence on standard error, which no program reads."""
+    """Print a notice for the user on standard error, so that it stays out of the output that programs read."""
     lines = wrap_text(line, shutil.get_terminal_size().columns) if sys.stderr.isatty() else [clean(line)]
     sys.stderr.writelines(f"{wrapped_line}\n" for wrapped_line in lines)
 
 
 def wrap_text(text: str, width: int, *, first: str = "", rest: str = "") -> list[str]:
-    """Break a text between words, but not inside a command in backticks: people copy it."""
-    whole = re.sub("`[^`]*`", lambda command: command[0].replace(" ", "\0"), clean(text))
-    lines = textwrap.wrap(whole, width, initial_indent=first, subsequent_indent=rest, break_on_hyphens=False)
+    """Wrap text between words, but not inside a command in backticks, because people copy it.
+
+    ``first`` and ``rest`` are the indents of the first line and of the other lines.
+    """
+    protected = re.sub("`[^`]*`", lambda command: command[0].replace(" ", "\0"), clean(text))
+    lines = textwrap.wrap(protected, width, initial_indent=first, subsequent_indent=rest, break_on_hyphens=False)
     return [line.replace("\0", " ") for line in lines]

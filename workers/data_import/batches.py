@@ -1,4 +1,9 @@
-"""Read spreadsheets as a stream of batches. The same file always gives the same batches."""
+"""Read the spreadsheets of an import as a stream of batches. The same file always yields the same batches.
+
+A ``Sheet`` defines one of our import tables: its columns, and the message that carries a batch of its rows. A column map
+translates the vendor's column names, dates and values into ours. A survey is a first pass over a file, which checks the
+header and draws a sample of the rows before anything is sent.
+"""
 
 from __future__ import annotations
 
@@ -28,18 +33,18 @@ from workers.command_support.files import naming, read, reading
 from workers.command_support.terminal import hint
 
 LIMITS: Final = ArchiveLimits(64 * 1024**3)
-"""Six years of a large state's fills. Nothing is held in memory."""
+"""Enough for six years of a large state's fills. Files are streamed, so their size does not affect memory."""
 OWN_COLUMNS: Final = ("refused_file", "refused_line", "refused_reason")
-"""What the file of refused rows adds. An import ignores these."""
+"""The columns that we add to a file of refused rows. They are ignored when that file is imported again."""
 BATCH_BYTES: Final = 800_000
-"""With one more row, this is still within the workers' limit for JSON."""
+"""A batch ends at this size. Even with one more row, it is within the workers' limit for JSON."""
 NOT_WHOLE: Final = (
     "The row has too many or too few cells, or is cut off. Repair it in a copy of the original file. "
     "A value with a separator or a line break needs quotation marks, and a complete last line needs a line break"
 )
 _SAMPLE_ROWS: Final = 1000
-"""So many rows show the share of a fault in a file of any size, to within three percent."""
-_DAY_FIRST: Final = (
+"""A sample of this size shows the share of rows with an error to within three percent, in a file of any size."""
+_DAY_FIRST_ERROR: Final = (
     "has the day before the month, so a date like 04/03/2021 in this file could mean two days. Nothing was imported. "
     'Write date_format = "%d/%m/%Y" into a file, and name it with --columns. If only this cell is wrong, write "%m/%d/%Y".'
 )
@@ -48,31 +53,32 @@ _T = TypeVar("_T")
 
 
 class Origin(NamedTuple):
-    """Where a row stands in its file, and its cells as they are written there."""
+    """A source row: its line in the file, and its cells as they are written there."""
 
     line: int
     cells: Sequence[str]
     is_whole: bool = True
+    """False if the row has too many or too few cells, or is cut off."""
 
 
 @dataclass(slots=True)
 class ReadBatch:
-    """Some rows of one file.
+    """Some rows of one file, after validation.
 
     Args:
-        file: the file.
-        header: the names of the cells in each origin.
-        message: the rows that can be sent; None if there are none.
-        origins: the origin of each row of the message.
-        refused: the rows that cannot be sent, each with its reason.
-        bytes_read: how far the file is read.
-        name_of: gives the file's name for one of our columns.
-        warnings: what an operator should know about rows of the message.
-        faults: the columns and causes for which rows are refused, as far as that shows without the store.
-        empty: for each of our columns, how many of the other rows have no value in it.
-        cell_of: gives a row's cell in one of our columns, in our words.
-        fills: the other rows as the workers read them, if they are fills.
-        pharmacies: those of the fills.
+        file: The file that contains the rows.
+        header: The column names for the cells of each source row.
+        message: The message with the rows that can be sent, or None if there are none.
+        origins: The source row of each row in the message.
+        refused: The rows that cannot be sent, each with its reason.
+        bytes_read: How much of the file has been read.
+        name_of: Returns the vendor's name for one of our columns.
+        warnings: The warnings about rows in the message.
+        faults: The validation errors that refuse rows, as far as they can be found without the database.
+        empty: For each of our columns, how many of the valid rows have no value in it.
+        cell_of: Returns a row's cell in one of our columns, translated by the column map.
+        fills: The valid rows as the workers will parse them, if they are fills.
+        pharmacies: The pharmacies of these fills.
     """
 
     file: Path
@@ -90,21 +96,21 @@ class ReadBatch:
     pharmacies: Sequence[Pharmacy] = ()
 
     def reason(self, column: str, text: str) -> str:
-        """Return the reason for a refusal in the words of the file."""
+        """Return the text of an error, prefixed with the vendor's name for its column."""
         return f"{self.name_of(column)}: {text}" if column else text
 
 
 @dataclass(frozen=True, slots=True)
 class Survey:
-    """What a first pass over a file has found.
+    """The result of a first pass over a file.
 
     Args:
-        sheet: the table.
-        column_map: the vendor's way to write it. None for ASAP files, which no map changes.
-        sample: rows from all over the file.
-        present: our names of the columns that the file or the map's defaults have.
-        ignored: the file's other columns, each with the missing column of ours that it resembles, or None.
-        has_refused_rows: whether an import has written the file.
+        sheet: The definition of our table.
+        column_map: How the vendor writes the table. None for ASAP files, to which no map applies.
+        sample: Random rows from all over the file.
+        present: Our names of the columns that the file has, or for which the map has a default.
+        ignored: The file's other columns, each with the missing column of ours that it resembles, or None.
+        has_refused_rows: Whether this is a file of refused rows that an earlier import wrote.
     """
 
     sheet: Sheet
@@ -120,12 +126,12 @@ class SheetReader:
     """Reads the files of one table.
 
     Args:
-        sheet: the table.
-        column_map: the vendor's way to write it.
-        zone: the time zone of moments that name none.
-        batch_rows: the most rows in a batch. Its transaction should take well under a second.
-        check: returns the faults of a row that show without the store.
-        warn: returns the warnings that the workers would give a row. A dry run needs it.
+        sheet: The definition of our table.
+        column_map: How the vendor writes the table.
+        zone: The time zone of timestamps that have no offset.
+        batch_rows: The maximum number of rows in a batch. Its transaction should take well under a second.
+        check: Returns the validation errors of a row that can be found without the database.
+        warn: Returns the warnings that the workers would give for a row. A dry run needs them.
     """
 
     sheet: Sheet
@@ -136,10 +142,10 @@ class SheetReader:
     warn: Callable[[Any], Sequence[FieldFault]] = lambda _: ()
 
     def check_header(self, file: Path) -> None:
-        """Say what will not be read of a file.
+        """Check a file's header and dates, and print which of its columns and sheets will not be imported.
 
         Raises:
-            Malformed: it cannot be read, lacks a required column, or has the day first without a ``date_format``.
+            Malformed: The file cannot be read, lacks a required column, or has day-first dates without a ``date_format``.
         """
         if ignored := self.survey(file, lambda *_: ()).ignored:
             hint(f"{file}: These columns of the file are not imported: {', '.join(ignored)}. --columns can map them.")
@@ -149,13 +155,16 @@ class SheetReader:
 
         ``read_rows`` replaces this reader's way to read the sample.
         """
-        with self._opened(file) as (stream, found):
-            table = found.table
-            unknown = [name for name in table.unknown if name not in OWN_COLUMNS]
-            if found.left_out:
-                hint(f"{file}: These parts are not imported: {'; '.join(found.left_out)}.")
-            rows = sample_of(table if self.column_map.date_format else self._with_month_first(table))
-            sample = list(read_rows(table, rows) if read_rows else self._batches(file, rows, stream))
+        with self._open_table(file) as (stream, opened):
+            table = opened.table
+            unknown_columns = [name for name in table.unknown if name not in OWN_COLUMNS]
+            if opened.left_out:  # other sheets of a workbook, or other files of an archive
+                hint(f"{file}: These parts are not imported: {'; '.join(opened.left_out)}.")
+            all_rows = table if self.column_map.date_format else self._reject_day_first_dates(table)
+            sample_rows = sample_of(all_rows)
+            batches = read_rows(table, sample_rows) if read_rows else self._read_batches(file, sample_rows, stream)
+            sample = list(batches)
+        # The layout has the vendor's names for our columns, in the same order.
         layout, columns = self.column_map.layout_of(self.sheet)
         absent = [column.name for title, column in zip(layout.columns, columns, strict=True) if title in table.absent]
         return Survey(
@@ -163,21 +172,23 @@ class SheetReader:
             self.column_map,
             sample,
             present=[name for name in self.sheet.header if name not in absent or name in self.column_map.defaults],
-            ignored={name: _twin_of(name, absent) for name in unknown},
+            ignored={name: _find_similar_column(name, absent) for name in unknown_columns},
             has_refused_rows=any(name in OWN_COLUMNS for name in table.unknown),
         )
 
-    def _with_month_first(self, table: Table) -> Iterator[Row]:
-        """Check every row, because the last may show that the dates of the first would be misread."""
+    def _reject_day_first_dates(self, table: Table) -> Iterator[Row]:
+        """Yield the rows, checking each one: even the last row may show that the dates of the first would be misread."""
         layout, columns = self.column_map.layout_of(self.sheet)
-        places = [
-            place for place, one in enumerate(columns) if one.has_dates and layout.columns[place] not in table.absent
+        date_indexes = [
+            index
+            for index, column in enumerate(columns)
+            if column.has_dates and layout.columns[index] not in table.absent
         ]
         for row in table:
             line, cells, is_whole = row
-            for place in places:
-                if is_whole and has_day_first(cells[place]):
-                    raise Malformed(f"line {line}, {layout.columns[place]}: {_DAY_FIRST}")
+            for index in date_indexes:
+                if is_whole and has_day_first(cells[index]):
+                    raise Malformed(f"line {line}, {layout.columns[index]}: {_DAY_FIRST_ERROR}")
             yield row
 
     def batches(self, file: Path) -> Iterator[ReadBatch]:
@@ -186,33 +197,41 @@ class SheetReader:
         Raises:
             Malformed: the file is damaged. The batches before the damage have been yielded.
         """
-        with self._opened(file) as (stream, found):
-            yield from self._batches(file, found.table, stream)
+        with self._open_table(file) as (stream, opened):
+            yield from self._read_batches(file, opened.table, stream)
 
-    def _batches(self, file: Path, table: Iterable[Row], stream: IO[bytes]) -> Iterator[ReadBatch]:
+    def _read_batches(self, file: Path, table: Iterable[Row], stream: IO[bytes]) -> Iterator[ReadBatch]:
         layout, columns = self.column_map.layout_of(self.sheet)
         reader = RowReader(self.sheet, columns, Calendar(self.column_map.date_format, self.zone))
-        batch, rows, size = self._empty(file, layout.columns), [], 0
+        batch = self._start_batch(file, layout.columns)
+        valid_rows = []
+        batch_bytes = 0
         for line, cells, is_whole in table:
             origin = Origin(line, cells, is_whole)
             try:
-                row, warnings = self._row(reader, columns, origin)
+                row, warnings = self._parse_row(reader, columns, origin)
             except Invalid as error:
-                batch.refused.append((origin, "; ".join(batch.reason(one.field, one.text) for one in error.faults)))
+                reasons = [batch.reason(fault.field, fault.text) for fault in error.faults]
+                batch.refused.append((origin, "; ".join(reasons)))
                 batch.faults = [*batch.faults, *((origin, fault) for fault in error.faults)]
-                size += sum(map(len, cells))
+                batch_bytes += sum(map(len, cells))
             else:
-                rows.append(row)
+                valid_rows.append(row)
                 batch.origins.append(origin)
                 if warnings:
                     batch.warnings = [*batch.warnings, *((origin, warning) for warning in warnings)]
-                size += len(row.__pydantic_serializer__.to_json(row, exclude_none=True))
-            if len(rows) + len(batch.refused) >= self.batch_rows or size >= BATCH_BYTES:
-                yield self._filled(batch, rows, stream)
-                batch, rows, size = self._empty(file, layout.columns), [], 0
-        yield self._filled(batch, rows, stream)
+                batch_bytes += len(row.__pydantic_serializer__.to_json(row, exclude_none=True))
+            if len(valid_rows) + len(batch.refused) >= self.batch_rows or batch_bytes >= BATCH_BYTES:
+                yield self._finish_batch(batch, valid_rows, stream)
+                batch = self._start_batch(file, layout.columns)
+                valid_rows = []
+                batch_bytes = 0
+        yield self._finish_batch(batch, valid_rows, stream)
 
-    def _row(self, reader: RowReader, columns: Sequence[Column], origin: Origin) -> tuple[BaseModel, list[FieldFault]]:
+    def _parse_row(
+        self, reader: RowReader, columns: Sequence[Column], origin: Origin
+    ) -> tuple[BaseModel, list[FieldFault]]:
+        """Return a row as a model, with its warnings. Raise ``Invalid`` if it fails validation."""
         if not origin.is_whole:
             raise Invalid(NOT_WHOLE, faults=(FieldFault("", "not_valid", NOT_WHOLE),))
         row, warnings = reader.read_with_warnings(self.column_map.translated(columns, origin.cells))
@@ -220,50 +239,61 @@ class SheetReader:
             raise Invalid("The row does not fit.", faults=tuple(faults))
         return row, [*warnings, *self.warn(row)]
 
-    def _empty(self, file: Path, header: Sequence[str]) -> ReadBatch:
+    def _start_batch(self, file: Path, header: Sequence[str]) -> ReadBatch:
         return ReadBatch(file, header, name_of=self.column_map.name_of)
 
-    def _filled(self, batch: ReadBatch, rows: Sequence[Any], stream: IO[bytes]) -> ReadBatch:
+    def _finish_batch(self, batch: ReadBatch, rows: Sequence[Any], stream: IO[bytes]) -> ReadBatch:
+        """Give the batch its message, which needs no second validation, and count its empty cells."""
         batch.message = self.sheet.batch.model_construct(rows=tuple(rows)) if rows else None
         batch.bytes_read = stream.tell()
         _, columns = self.column_map.layout_of(self.sheet)
-        texts = [self.column_map.translated(columns, origin.cells) for origin in batch.origins]
-        batch.empty = {column.name: [row[place] for row in texts].count("") for place, column in enumerate(columns)}
+        translated_rows = [self.column_map.translated(columns, origin.cells) for origin in batch.origins]
+        batch.empty = {
+            column.name: [row[index] for row in translated_rows].count("") for index, column in enumerate(columns)
+        }
         batch.cell_of = cell_reader(self.column_map, columns)
         return batch
 
     @contextmanager
-    def _opened(self, file: Path) -> Iterator[tuple[IO[bytes], FoundTable]]:
+    def _open_table(self, file: Path) -> Iterator[tuple[IO[bytes], FoundTable]]:
         layout, _ = self.column_map.layout_of(self.sheet)
-        with reading(file) as stream, naming(file), open_table(stream, [layout], LIMITS) as found:
-            yield stream, found
+        with reading(file) as stream, naming(file), open_table(stream, [layout], LIMITS) as opened:
+            yield stream, opened
 
 
 def sample_of(rows: Iterable[_T]) -> list[_T]:
     """Return a random sample in the order of the rows. The beginning of a sorted file says little about the rest."""
-    draw = Random(0).random  # noqa: S311 - a dry run and the import must judge the same rows
-    drawn = heapq.nsmallest(_SAMPLE_ROWS, enumerate(rows), key=lambda _: draw())
-    return [row for _, row in sorted(drawn)]
+    random_number = Random(0).random  # noqa: S311 - a dry run and the import must judge the same rows
+    sampled = heapq.nsmallest(_SAMPLE_ROWS, enumerate(rows), key=lambda _: random_number())
+    return [row for _, row in sorted(sampled)]
 
 
 def cell_reader(column_map: ColumnMap, columns: Sequence[Column]) -> Callable[[Origin, str], str]:
     """Return ``ReadBatch.cell_of`` for rows with these columns. A column that they lack is empty."""
-    places = {column.name: place for place, column in enumerate(columns)}
-    return lambda origin, name: column_map.translated(columns, origin.cells)[places[name]] if name in places else ""
+    indexes = {column.name: index for index, column in enumerate(columns)}
+
+    def read_cell(origin: Origin, column_name: str) -> str:
+        if column_name not in indexes:
+            return ""
+        return column_map.translated(columns, origin.cells)[indexes[column_name]]
+
+    return read_cell
 
 
-def _twin_of(name: str, ours: Sequence[str]) -> str | None:
+def _find_similar_column(name: str, our_columns: Sequence[str]) -> str | None:
     """Return the column of ours whose name is most like this one, with or without a prefix such as ``patient.``."""
-    spellings = {spelling: column for column in reversed(ours) for spelling in (column, column.rpartition(".")[2])}
-    close = get_close_matches(name.casefold().replace(" ", "_"), spellings, n=1, cutoff=0.8)
-    return spellings[close[0]] if close else None
+    spellings = {
+        spelling: column for column in reversed(our_columns) for spelling in (column, column.rpartition(".")[2])
+    }
+    matches = get_close_matches(name.casefold().replace(" ", "_"), spellings, n=1, cutoff=0.8)
+    return spellings[matches[0]] if matches else None
 
 
 def load_column_map(file: Path | None, sheet: Sheet) -> ColumnMap:
-    """Return the map in a file. Without a file, the columns have our names.
+    """Load a column map from a TOML file. Without a file, the vendor's columns have our names.
 
     Raises:
-        Malformed: it cannot be read, or does not fit the table.
+        Malformed: The file cannot be read, or does not fit the table.
     """
     if file is None:
         return ColumnMap()

@@ -1,4 +1,9 @@
-"""Run the workers' checks on a batch of fills, and say by column what they find."""
+"""Run the workers' validation on a batch of imported fills, and attribute each result to a column of the import table.
+
+A fill is the record of one dispensed prescription. The workers validate it in ASAP, the industry's file format, where it
+consists of segments (PHA for the pharmacy, PAT for the patient, and so on) with numbered fields. Each check has a code
+such as ``R09``, and may have cases such as ``R09.hyphens``. A warning leaves its cell understood, empty or unusable.
+"""
 
 from __future__ import annotations
 
@@ -22,109 +27,128 @@ from messages.record_layout import JSON_NAMES
 from workers.data_import.batches import Origin, ReadBatch
 from workers.data_import.profile import EMPTY, UNDERSTOOD, UNUSABLE
 
-_REMARKS: Final = frozenset(
+_HARMLESS_CASES: Final = frozenset(
     "R02.length R07.age R08.refills R09.hyphens R10.ingredients R12.year R15 R16 R24.pairs R26.human".split()
 )
 """These checks warn of a value that is nevertheless stored with its meaning."""
 _NO_INGREDIENTS: Final = "R10"
 """This check names DSP07, which marks the fill as a compound. In a table, the column to repair is ``ingredients``."""
 _SEGMENTS: Final = ("PHA", "PAT", "DSP", "PRE", "AIR")
-_PLACES: Final = {column: (_SEGMENTS.index(field[:3]), int(field[3:])) for column, field in FIELDS.items()}
+
+_INGREDIENT_SEGMENT: Final = "CDI"
+_SPECIES_FIELD: Final = 20
+"""PAT20."""
+_SPECIES_WARNING: Final = "R26.species"
+_FIELD_POSITIONS: Final = {column: (_SEGMENTS.index(field[:3]), int(field[3:])) for column, field in FIELDS.items()}
+"""For each column, the index of its segment in ``_SEGMENTS`` and its field number. For example, PAT07 is ``(1, 7)``."""
 
 _Segments = tuple[Sequence[str], ...]
 
 
 @dataclass(frozen=True, slots=True)
-class _Case(Fault):
-    """A fault that also has the case of its check, such as ``R09.hyphens``."""
+class _FaultWithCase(Fault):
+    """A validation error that also has the case of its check, such as ``R09.hyphens``."""
 
     case: str = ""
 
 
-class _CaseLedger(Ledger):
-    """Words each kind of fault once instead of once a row, and without anything that was found."""
+class _CachingLedger(Ledger):
+    """Builds each kind of validation error once instead of once per row, and leaves the row's values out of its text."""
 
     def __init__(self, rules: CheckRules) -> None:
         super().__init__(rules)
-        self._cases: dict[tuple[str, str], _Case | None] = {}
+        self._cache: dict[tuple[str, str], _FaultWithCase | None] = {}
 
     def note(self, finding: Finding, line: int, *, of: Subject = "record", **_: Any) -> Fault | None:
-        """Return the fault of this check and field."""
-        if (kind := (finding.check, finding.field)) not in self._cases:
-            fault = super().note(Finding(*kind), line, of=of)
-            self._cases[kind] = _Case(**asdict(fault), case=finding.check) if fault else None
-        return self._cases[kind]
+        """Return the validation error for this check and field, or None if the site has turned the check off."""
+        key = (finding.check, finding.field)
+        if key not in self._cache:
+            fault = super().note(Finding(finding.check, finding.field), line, of=of)
+            self._cache[key] = _FaultWithCase(**asdict(fault), case=finding.check) if fault else None
+        return self._cache[key]
 
 
 def checked(batch: ReadBatch, message: ImportFills, now: datetime, policy: Policy) -> ReadBatch:
-    """Return the batch with its message, and with all that the workers will find in it before they ask the store."""
-    records, pharmacies, refused = check_fills(message, now, policy, _CaseLedger)
-    faults = [(batch.origins[row.row], FieldFault(row.field, "not_valid", row.text)) for row in refused]
+    """Return the batch with its message, and with the errors and warnings that can be found without the database."""
+    records, pharmacies, refused = check_fills(message, now, policy, _CachingLedger)
+    faults = [(batch.origins[refusal.row], FieldFault(refusal.field, "not_valid", refusal.text)) for refusal in refused]
     return replace(
         batch,
         message=message,
         fills=records,
         pharmacies=pharmacies,
         faults=[*batch.faults, *faults],
-        warnings=[*batch.warnings, *_warnings(batch, records, pharmacies)],
-        empty=_empty_cells(batch, records, pharmacies),
+        warnings=[*batch.warnings, *_iter_warnings(batch, records, pharmacies)],
+        empty=_count_empty_cells(batch, records, pharmacies),
     )
 
 
-def _segments_of(record: Record, pharmacies: Sequence[Pharmacy]) -> _Segments:
+def _list_segments(record: Record, pharmacies: Sequence[Pharmacy]) -> _Segments:
     return pharmacies[record.pharmacy].fields, record.pat, record.dsp, record.pre, record.air
 
 
-def _warnings(
+def _iter_warnings(
     batch: ReadBatch, records: Sequence[Record], pharmacies: Sequence[Pharmacy]
 ) -> Iterator[tuple[Origin, FieldFault]]:
     for record in records:
+        origin = batch.origins[record.line]  # In an import, a record's "line" is its index in the message.
         for fault in pharmacies[record.pharmacy].faults + record.faults:
-            column, case = _column_of(fault.segment, fault.field), cast("_Case", fault).case
-            if case == "R26.species" and not record.pat[20]:
-                column = "patient.animal_name"  # It alone has decided.
+            column = _find_column(fault.segment, fault.field)
+            case = cast("_FaultWithCase", fault).case
+            if case == _SPECIES_WARNING and not record.pat[_SPECIES_FIELD]:
+                column = "patient.animal_name"  # Without a species, the name alone made this an animal's fill.
             elif case == _NO_INGREDIENTS:
                 column = INGREDIENTS
-            yield batch.origins[record.line], _warning(column, case, _verdict(column, case, record, pharmacies))
+            cell_state = _classify_cell(column, case, record, pharmacies)
+            yield origin, _build_warning(column, case, cell_state)
 
 
 @cache
-def _column_of(segment: str | None, field: str | None) -> str:
-    return INGREDIENTS if segment == "CDI" else JSON_NAMES.get(field or "", "")
+def _find_column(segment: str | None, field: str | None) -> str:
+    return INGREDIENTS if segment == _INGREDIENT_SEGMENT else JSON_NAMES.get(field or "", "")
 
 
-def _verdict(column: str, case: str, record: Record, pharmacies: Sequence[Pharmacy]) -> str:
+def _classify_cell(column: str, case: str, record: Record, pharmacies: Sequence[Pharmacy]) -> str:
+    """Return whether the cell that caused a warning counts as understood, empty or unusable."""
     if case == _NO_INGREDIENTS:
         return EMPTY
-    if column in _PLACES:
-        segment, place = _PLACES[column]
-        if not (value := _segments_of(record, pharmacies)[segment][place]):
+    if column in _FIELD_POSITIONS:
+        segment_index, field_number = _FIELD_POSITIONS[column]
+        value = _list_segments(record, pharmacies)[segment_index][field_number]
+        if not value:
             return EMPTY
-        if case == "R26.species" and (column != "patient.species" or species_of(value, "") == ANIMAL):
+        if case == _SPECIES_WARNING and (column != "patient.species" or species_of(value, "") == ANIMAL):
             return UNDERSTOOD
-    return UNDERSTOOD if case in _REMARKS else UNUSABLE
+    return UNDERSTOOD if case in _HARMLESS_CASES else UNUSABLE
 
 
 @cache
-def _warning(column: str, case: str, verdict: str) -> FieldFault:
+def _build_warning(column: str, case: str, cell_state: str) -> FieldFault:
+    """Return a warning with the check's text, without the placeholder for the cell's value."""
     problem = CHECKS[case].problem.replace(": {found}", "").format_map(defaultdict(str, field_name="The value"))
-    return FieldFault(column, verdict, problem.removesuffix("."))
+    return FieldFault(column, cell_state, problem.removesuffix("."))
 
 
-def _empty_cells(batch: ReadBatch, records: Sequence[Record], pharmacies: Sequence[Pharmacy]) -> Mapping[str, int]:
-    empty = dict.fromkeys(COLUMNS, len(records))
+def _count_empty_cells(
+    batch: ReadBatch, records: Sequence[Record], pharmacies: Sequence[Pharmacy]
+) -> Mapping[str, int]:
+    """Return for each column how many of the records have no value in it."""
+    empty_counts = dict.fromkeys(COLUMNS, len(records))
     if not records:
-        return empty
-    segments = zip(*(_segments_of(record, pharmacies) for record in records), strict=True)
+        return empty_counts
+    # Transpose twice, first by segment and then by field, so that ``count`` does the work for each cell.
     # Older versions of ASAP have fewer fields, and a segment may have too many.
-    counts = [[values.count("") for values in zip(*rows, strict=False)] for rows in segments]
-    for column, (segment, place) in _PLACES.items():
-        if place < len(counts[segment]):
-            empty[column] = counts[segment][place]
-    empty[INGREDIENTS] = sum(not record.cdi for record in records)
-    if batch.header is not COLUMNS:  # a table, whose last columns a record does not show
+    by_segment = zip(*(_list_segments(record, pharmacies) for record in records), strict=True)
+    empty_by_field = [[values.count("") for values in zip(*segments, strict=False)] for segments in by_segment]
+    for column, (segment_index, field_number) in _FIELD_POSITIONS.items():
+        if field_number < len(empty_by_field[segment_index]):
+            empty_counts[column] = empty_by_field[segment_index][field_number]
+    empty_counts[INGREDIENTS] = sum(not record.cdi for record in records)
+    is_spreadsheet = batch.header is not COLUMNS
+    if is_spreadsheet:  # The columns after the ingredients have no ASAP field, so count them in the source rows.
         for column in COLUMNS[COLUMNS.index(INGREDIENTS) + 1 :]:
-            if (title := batch.name_of(column)) in batch.header:
-                place = batch.header.index(title)
-                empty[column] = sum(not batch.origins[record.line].cells[place] for record in records)
-    return empty
+            vendor_name = batch.name_of(column)
+            if vendor_name in batch.header:
+                index = batch.header.index(vendor_name)
+                empty_counts[column] = sum(not batch.origins[record.line].cells[index] for record in records)
+    return empty_counts

@@ -1,4 +1,9 @@
-"""Read tables and ASAP files of fills as a stream of batches."""
+"""Read spreadsheets and ASAP files of fills as a stream of batches.
+
+A fill is the record of one dispensed prescription, and ASAP is the industry's file format for fills. Every row is sent to
+the workers as ASAP text, so the rows of a spreadsheet are converted first. An extract is what the state's previous system
+exported at one time. That time decides which of two versions of a fill wins.
+"""
 
 from __future__ import annotations
 
@@ -49,11 +54,12 @@ from workers.factory import now
 
 _BATCH_ROWS: Final = 2500
 _TOO_LONG: Final = f"The row has more than {FILL_CHARS_MAX:,} characters"
-_LIMITS: Final = replace(LIMITS, members_max=10_000)
+_ASAP_ARCHIVE_LIMITS: Final = replace(LIMITS, members_max=10_000)
 """An archive may have the daily files of many years."""
 _ALL_BATCHES: Final = (BatchRange(first_seq=0, last_seq=SEQ_MAX),)
 """A file of refused rows continues an earlier import. Without a time, any stored batch may belong to its extract."""
-_EXEMPTION_AT, _EXTRACTED_AT = COLUMNS.index(EXEMPTION), COLUMNS.index(EXTRACTED_AT)
+_EXEMPTION_INDEX: Final = COLUMNS.index(EXEMPTION)
+_EXTRACTED_AT_INDEX: Final = COLUMNS.index(EXTRACTED_AT)
 
 
 class _FillSheet(Sheet):
@@ -69,36 +75,42 @@ class _FillSheet(Sheet):
 FILLS: Final = _FillSheet("fills", ImportFills)
 
 
-class _Form(NamedTuple):
-    """What the rows of one batch have in common."""
+class _BatchHeader(NamedTuple):
+    """The fields of an ``ImportFills`` message that all its rows share."""
 
     version: str
+    """The ASAP version."""
     separator: str
     terminator: str
     extracted_at: datetime | None
     earlier_batches: tuple[BatchRange, ...] | None = None
+    """The batches that belong to the same extract, if no time identifies the extract."""
 
 
-class _Fill(NamedTuple):
-    """A row on its way into a batch. One with a ``reason`` is refused, for the sake of ``column`` if it has one."""
+class _FillRow(NamedTuple):
+    """One fill that has been read, but is not in a batch yet."""
 
-    form: _Form
+    batch_header: _BatchHeader
     origin: Origin
+    """The source row, with its line number."""
     text: str = ""
+    """The fill as ASAP text."""
     exemption: Exempt | None = None
     reason: str = ""
+    """Why the row is refused. Empty if it can be sent."""
     column: str = ""
+    """The column that caused the refusal, if any."""
 
 
 @dataclass(frozen=True, slots=True)
 class FillReader:
-    """Reads files of fills. The content of a file says whether it is ASAP or a table.
+    """Reads files of fills. A file's content shows whether it is ASAP or a spreadsheet.
 
     Args:
-        column_map: the vendor's way to write a table.
-        policy: the program's time zone and numbers.
-        extracted_at: when the files were made. Without it, an ASAP header or a column may say so.
-        checks_rows: whether to list the rows that the workers would refuse as refused, for a dry run.
+        column_map: Translates the vendor's column names, dates and values into ours.
+        policy: The program's rules, including its time zone.
+        extracted_at: When the files were made. If it is None, an ASAP header or a column may give the time.
+        checks_rows: Whether rows that the workers would refuse count as refused already. A dry run sets this.
     """
 
     column_map: ColumnMap
@@ -107,26 +119,28 @@ class FillReader:
     checks_rows: bool = False
 
     def check_header(self, file: Path) -> None:
-        """Say what will not be read of a file.
+        """Check a file's header, and print which of its columns and sheets will not be imported.
 
         Raises:
-            Malformed: it cannot be read, lacks a required column, or is no ASAP file that can be imported.
+            Malformed: The file cannot be read, lacks a required column, or is an ASAP file that cannot be imported.
         """
-        with reading(file) as stream, naming(file), _asap_files(stream) as members:
+        with reading(file) as stream, naming(file), _open_asap_files(stream) as members:
             for member in members:
-                next(_records_in(member), None)
+                next(_read_records(member), None)
         if not members:
             SheetReader(FILLS, self.column_map, self.policy.zone).check_header(file)
 
     def survey(self, file: Path) -> Survey:
-        """Do what ``check_header`` does, and read a sample."""
+        """Check a file's header, and return its columns with a random sample of its rows."""
         with reading(file) as stream:
-            with naming(file), _asap_files(stream) as members:
+            with naming(file), _open_asap_files(stream) as members:
                 if members:
-                    fills = sample_of(fill for member in members for fill in self._up_to_damage(member))
-                    return Survey(FILLS, None, list(self._cut(fills, _asap_batch(file), stream)))
+                    fills = sample_of(fill for member in members for fill in self._read_until_damage(member))
+                    return Survey(
+                        FILLS, None, list(self._split_into_batches(fills, _build_asap_template(file), stream))
+                    )
             reader = SheetReader(FILLS, self.column_map, self.policy.zone)
-            return reader.survey(file, lambda table, rows: self._of_table(file, table, rows, stream))
+            return reader.survey(file, lambda table, rows: self._read_table(file, table, rows, stream))
 
     def batches(self, file: Path) -> Iterator[ReadBatch]:
         """Yield the fills of a file.
@@ -135,178 +149,210 @@ class FillReader:
             Malformed: the file is damaged. The batches before the damage have been yielded.
         """
         with reading(file) as stream, naming(file):
-            with _asap_files(stream) as members:
+            with _open_asap_files(stream) as members:
                 for member in members:
-                    yield from self._cut(self._of_asap(member), _asap_batch(file / member.name.lstrip("/")), stream)
+                    template = _build_asap_template(file / member.name.lstrip("/"))
+                    yield from self._split_into_batches(self._read_asap(member), template, stream)
             if not members:
-                with open_table(stream, [self.column_map.layout_of(FILLS)[0]], LIMITS) as found:
-                    yield from self._of_table(file, found.table, found.table, stream)
+                layout, _ = self.column_map.layout_of(FILLS)
+                with open_table(stream, [layout], LIMITS) as opened:
+                    yield from self._read_table(file, opened.table, opened.table, stream)
 
-    def _of_table(self, file: Path, table: Table, rows: Iterable[Row], stream: IO[bytes]) -> Iterator[ReadBatch]:
-        fills = _TableRows(table, rows, self, cache(partial(self._may_have_decimal_commas, file)))
+    def _read_table(self, file: Path, table: Table, rows: Iterable[Row], stream: IO[bytes]) -> Iterator[ReadBatch]:
+        may_have_decimal_commas = cache(partial(self._may_have_decimal_commas, file))
+        fills = _TableRows(table, rows, self, may_have_decimal_commas)
         cell_of = cell_reader(self.column_map, fills.columns)
-        empty = ReadBatch(file, fills.header, name_of=self.column_map.name_of, cell_of=cell_of)
-        return self._cut(fills, empty, stream)
+        template = ReadBatch(file, fills.header, name_of=self.column_map.name_of, cell_of=cell_of)
+        return self._split_into_batches(fills, template, stream)
 
-    def _up_to_damage(self, member: Member) -> Iterator[_Fill]:
+    def _read_until_damage(self, member: Member) -> Iterator[_FillRow]:
         """Yield the fills of a file that has a usable header. The import reports later damage when it gets there."""
-        next(_records_in(member), None)
+        next(_read_records(member), None)
         member.stream.seek(0)
         with suppress(Malformed):
-            yield from self._of_asap(member)
+            yield from self._read_asap(member)
 
     def _may_have_decimal_commas(self, file: Path) -> bool:
         """Read the file once more, because its last quantity may show what the comma of the first one means."""
         layout, columns = self.column_map.layout_of(FILLS)
-        place = [column.name for column in columns].index("quantity")
-        with reading(file) as stream, open_table(stream, [layout], LIMITS) as found:
+        quantity_index = [column.name for column in columns].index("quantity")
+        with reading(file) as stream, open_table(stream, [layout], LIMITS) as opened:
             # Semicolons go with decimal commas, and a file of refused rows lacks the rows that showed them.
-            is_likely = found.table.separator == ";" or OWN_COLUMNS[0] in found.table.unknown
-            return shows_decimal_commas((row.cells[place] for row in found.table if row.is_whole), is_likely=is_likely)
+            is_likely = opened.table.separator == ";" or OWN_COLUMNS[0] in opened.table.unknown
+            return shows_decimal_commas(
+                (row.cells[quantity_index] for row in opened.table if row.is_whole), is_likely=is_likely
+            )
 
-    def _of_asap(self, member: Member) -> Iterator[_Fill]:
-        for (header, separator, terminator), records in groupby(_records_in(member), attrgetter("transaction")):
+    def _read_asap(self, member: Member) -> Iterator[_FillRow]:
+        for (header, separator, terminator), records in groupby(_read_records(member), attrgetter("transaction")):
             made_at, dated_records = date_transaction(header, records, self.policy.zone)
             made_at = self.extracted_at or made_at
             if made_at is None:
                 raise Malformed("TH05 and TH06 do not say when it was made. Say that with --extracted-at.")
-            form = _Form(header.version, separator, terminator, made_at)
+            batch_header = _BatchHeader(header.version, separator, terminator, made_at)
             for record in dated_records:
-                origin = Origin(record.line, _CellsOfRecord(record, made_at), not record.fault)
-                yield _Fill(form, origin, record.text, None, record.fault)
+                origin = Origin(record.line, _CellsOfRecord(record, made_at), is_whole=not record.fault)
+                yield _FillRow(batch_header, origin, record.text, exemption=None, reason=record.fault)
 
-    def _cut(self, fills: Iterable[_Fill], empty: ReadBatch, stream: IO[bytes]) -> Iterator[ReadBatch]:
-        for _, of_form in groupby(fills, attrgetter("form")):
-            some, size = list[_Fill](), 0
-            for fill in of_form:
+    def _split_into_batches(
+        self, fills: Iterable[_FillRow], template: ReadBatch, stream: IO[bytes]
+    ) -> Iterator[ReadBatch]:
+        """Yield batches of limited size. A new batch also begins wherever the shared header fields change."""
+        for _, similar_fills in groupby(fills, attrgetter("batch_header")):
+            pending: list[_FillRow] = []
+            pending_bytes = 0
+            for fill in similar_fills:
                 is_too_long = len(fill.text) > FILL_CHARS_MAX
-                some.append(fill._replace(reason=_TOO_LONG, column="") if is_too_long else fill)
-                size += len(to_json(fill.text))
-                if len(some) >= _BATCH_ROWS or size >= BATCH_BYTES:
-                    yield self._batch(some, replace(empty, bytes_read=stream.tell()))
-                    some, size = [], 0
-            if some:
-                yield self._batch(some, replace(empty, bytes_read=stream.tell()))
+                pending.append(fill._replace(reason=_TOO_LONG, column="") if is_too_long else fill)
+                pending_bytes += len(to_json(fill.text))
+                if len(pending) >= _BATCH_ROWS or pending_bytes >= BATCH_BYTES:
+                    yield self._build_batch(pending, replace(template, bytes_read=stream.tell()))
+                    pending = []
+                    pending_bytes = 0
+            if pending:
+                yield self._build_batch(pending, replace(template, bytes_read=stream.tell()))
 
-    def _batch(self, fills: Sequence[_Fill], empty: ReadBatch) -> ReadBatch:
-        good = [one for one in fills if not one.reason]
-        faults = [(one.origin, FieldFault(one.column, "not_valid", one.reason)) for one in fills if one.reason]
-        batch = replace(empty, origins=[one.origin for one in good], faults=faults)
-        if good:
-            exemptions = tuple(one.exemption for one in good)
+    def _build_batch(self, fills: Sequence[_FillRow], template: ReadBatch) -> ReadBatch:
+        """Return a copy of the empty ``template`` batch with these fills, validated as the workers will validate them."""
+        sendable = [fill for fill in fills if not fill.reason]
+        errors = [(fill.origin, FieldFault(fill.column, "not_valid", fill.reason)) for fill in fills if fill.reason]
+        batch = replace(template, origins=[fill.origin for fill in sendable], faults=errors)
+        if sendable:
+            exemptions = tuple(fill.exemption for fill in sendable)
             message = ImportFills.model_construct(
-                **good[0].form._asdict(),
-                rows=tuple(one.text for one in good),
+                **sendable[0].batch_header._asdict(),
+                rows=tuple(fill.text for fill in sendable),
                 exemptions=exemptions if any(exemptions) else (),
             )
             batch = checked(batch, message, now(), self.policy)
-        if self.checks_rows:
-            faults, batch.origins = list(batch.faults), [batch.origins[record.line] for record in batch.fills]
-        batch.refused = [(origin, batch.reason(fault.field, fault.text)) for origin, fault in faults]
+        if self.checks_rows:  # No worker will reply, so apply the errors that validation has just added.
+            errors = list(batch.faults)
+            # ``batch.fills`` has the valid records, and a record's "line" is its index in the message.
+            batch.origins = [batch.origins[record.line] for record in batch.fills]
+        batch.refused = [(origin, batch.reason(error.field, error.text)) for origin, error in errors]
         return batch
 
 
-def _asap_batch(file: Path) -> ReadBatch:
+def _build_asap_template(file: Path) -> ReadBatch:
     return ReadBatch(file, COLUMNS, cell_of=cell_reader(ColumnMap(), FILLS.columns))
 
 
 class _TableRows:
-    """The rows of one table. Only the columns that it has are looked at, because most tables have few of them."""
+    """Converts the rows of one spreadsheet to ASAP text. For speed, it handles only the columns that the file has."""
 
     def __init__(
         self, table: Table, rows: Iterable[Row], reader: FillReader, may_have_decimal_commas: Callable[[], bool]
     ) -> None:
-        self._table, self._map, self._extracted_at = rows, reader.column_map, reader.extracted_at
-        self._has_refused_rows = any(name in OWN_COLUMNS for name in table.unknown)
-        layout, columns = self._map.layout_of(FILLS)
-        places = [
-            place
-            for place, (title, column) in enumerate(zip(layout.columns, columns, strict=True))
-            if title not in table.absent or column.name in (AS_IS, *self._map.defaults)
+        self._rows = rows
+        self._column_map = reader.column_map
+        self._extracted_at = reader.extracted_at
+        self._is_file_of_refused_rows = any(name in OWN_COLUMNS for name in table.unknown)
+
+        # The layout has the vendor's names for our columns, in the same order. A column that the file lacks is kept if it
+        # has a default. So is AS_IS, which says that a row's numbers have not lost their leading zeros in a spreadsheet.
+        layout, all_columns = self._column_map.layout_of(FILLS)
+        always_kept = (AS_IS, *self._column_map.defaults)
+        kept_indexes = [
+            index
+            for index, (vendor_name, column) in enumerate(zip(layout.columns, all_columns, strict=True))
+            if vendor_name not in table.absent or column.name in always_kept
         ]
-        self.header = [layout.columns[place] for place in places]
-        self.columns, self._present = [columns[place] for place in places], itemgetter(*places)
-        at = {column.name: place for place, column in enumerate(self.columns)}
-        self._in_our_order = itemgetter(*(at.get(name, len(at)) for name in COLUMNS))
-        self._calendar = Calendar(self._map.date_format, reader.policy.zone)
-        self._rows = FillRows(
+        self.header = [layout.columns[index] for index in kept_indexes]
+        self.columns = [all_columns[index] for index in kept_indexes]
+        self._select_present_cells = itemgetter(*kept_indexes)
+
+        # Each row gets an empty cell at its end, which stands in for all the columns that were not kept.
+        index_by_name = {column.name: index for index, column in enumerate(self.columns)}
+        empty_cell_index = len(index_by_name)
+        self._reorder_cells = itemgetter(*(index_by_name.get(name, empty_cell_index) for name in COLUMNS))
+
+        self._calendar = Calendar(self._column_map.date_format, reader.policy.zone)
+        self._converter = FillRows(
             self._calendar.date_of,
             reader.policy.ndc_digits,
             read_birth_day=self._calendar.birth_date_of,
-            read_amount=lambda text: plain_amount(text, self._map.decimal_mark, may_have_decimal_commas),
+            read_amount=lambda text: plain_amount(text, self._column_map.decimal_mark, may_have_decimal_commas),
         )
 
-    def __iter__(self) -> Iterator[_Fill]:
-        form = usual = self._build_form(self._extracted_at)
-        for line, all_cells, is_whole in self._table:
-            origin = Origin(line, self._present(all_cells), is_whole)
+    def __iter__(self) -> Iterator[_FillRow]:
+        default_header = self._build_batch_header(self._extracted_at)
+        batch_header = (
+            default_header  # A refused row keeps the previous row's header, so that it does not split a batch.
+        )
+        for line, all_cells, is_whole in self._rows:
+            origin = Origin(line, self._select_present_cells(all_cells), is_whole)
             if not is_whole:
-                yield _Fill(form, origin, reason=NOT_WHOLE)
+                yield _FillRow(batch_header, origin, reason=NOT_WHOLE)
                 continue
-            cells = self._in_our_order([*self._map.translated(self.columns, origin.cells), ""])
+            cells = self._reorder_cells([*self._column_map.translated(self.columns, origin.cells), ""])
             try:
-                form = self._build_form(self._moment(cells[_EXTRACTED_AT])) if cells[_EXTRACTED_AT] else usual
-                yield _Fill(form, origin, self._rows.text_of(cells), _exemption(cells[_EXEMPTION_AT]))
-            except WrongCell as wrong:
-                yield _Fill(form, origin, reason=wrong.cause, column=wrong.column)
+                if time_text := cells[_EXTRACTED_AT_INDEX]:
+                    batch_header = self._build_batch_header(self._parse_extract_time(time_text))
+                else:
+                    batch_header = default_header
+                asap_text = self._converter.text_of(cells)
+                yield _FillRow(batch_header, origin, asap_text, _parse_exemption(cells[_EXEMPTION_INDEX]))
+            except WrongCell as error:
+                yield _FillRow(batch_header, origin, reason=error.cause, column=error.column)
 
-    def _build_form(self, extracted_at: datetime | None) -> _Form:
-        earlier_batches = _ALL_BATCHES if self._has_refused_rows and extracted_at is None else None
-        return _Form(VERSION, fill_columns.SEPARATOR, fill_columns.TERMINATOR, extracted_at, earlier_batches)
+    def _build_batch_header(self, extracted_at: datetime | None) -> _BatchHeader:
+        earlier_batches = _ALL_BATCHES if self._is_file_of_refused_rows and extracted_at is None else None
+        return _BatchHeader(VERSION, fill_columns.SEPARATOR, fill_columns.TERMINATOR, extracted_at, earlier_batches)
 
-    def _moment(self, text: str) -> datetime:
+    def _parse_extract_time(self, text: str) -> datetime:
         try:
             return moment_of(text, self._calendar)
         except ValueError as error:
             raise WrongCell(EXTRACTED_AT, str(error)) from None
 
 
-def _exemption(text: str) -> Exempt | None:
+def _parse_exemption(text: str) -> Exempt | None:
     if text and text not in get_args(Exempt):
         raise WrongCell(EXEMPTION, f"must be empty or one of {', '.join(get_args(Exempt))}")
     return cast("Exempt", text) if text else None
 
 
 def moment_of(text: str, calendar: Calendar) -> datetime:
-    """Return when an extract was made.
+    """Parse the time at which an extract was made.
 
     Raises:
-        ValueError: the text is no moment that has passed.
+        ValueError: The text is not a time in the past.
     """
-    moment = datetime.fromisoformat(calendar.moment(text))
-    if moment.year < FIRST_YEAR or moment > now():
+    extracted_at = datetime.fromisoformat(calendar.moment(text))
+    if extracted_at.year < FIRST_YEAR or extracted_at > now():
         raise ValueError(f"must be between the year {FIRST_YEAR} and now")
-    return moment
+    return extracted_at
 
 
 class _CellsOfRecord(Sequence[str]):
     """A record of an ASAP file as a row of a table. Only refused records need that, so it is made on demand."""
 
     def __init__(self, record: CutRecord, made_at: datetime) -> None:
-        self._record, self._made_at = record, made_at
+        self._record = record
+        self._made_at = made_at
 
     @cached_property
     def _cells(self) -> list[str]:
         return cells_in(self._record, min(self._made_at, now()))
 
-    def __getitem__(self, place: Any) -> Any:
-        return self._cells[place]
+    def __getitem__(self, index: Any) -> Any:
+        return self._cells[index]
 
     def __len__(self) -> int:
         return len(COLUMNS)
 
 
 @contextmanager
-def _asap_files(stream: IO[bytes]) -> Iterator[Sequence[Member]]:
-    """Provide the files in a stream if one of them is ASAP, and otherwise none."""
+def _open_asap_files(stream: IO[bytes]) -> Iterator[Sequence[Member]]:
+    """Yield the files in a stream, which may be an archive, if any of them is ASAP. Otherwise yield an empty sequence."""
     if is_workbook(stream):
         yield ()
         return
-    with members_of(stream, _LIMITS) as members:
+    with members_of(stream, _ASAP_ARCHIVE_LIMITS) as members:
         yield members if any(is_asap(member.stream) for member in members) else ()
 
 
-def _records_in(member: Member) -> Iterator[CutRecord]:
+def _read_records(member: Member) -> Iterator[CutRecord]:
     try:
         yield from records_of(member.stream)
     except Malformed as error:

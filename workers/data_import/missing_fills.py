@@ -1,4 +1,8 @@
-"""Show where an extract lacks fills, and find the gaps that suggest an incomplete extract (rule 130)."""
+"""Show where an extract lacks fills, and find the gaps that suggest an incomplete extract (rule 130).
+
+A fill is the record of one dispensed prescription. An extract is what the state's previous system exported at one time.
+A fill is missing if an older extract had it and the current one does not.
+"""
 
 from __future__ import annotations
 
@@ -71,7 +75,7 @@ class MissingFills:
         months = [f"{month}: {counts}" for month, counts in sorted(self._months.items()) if counts.missing]
         yield from _format_list("Missing fills by month:", months, limit=len(months))
         by_missing = sorted(self._pharmacies.items(), key=lambda item: (-item[1].missing, item[0]))
-        pharmacies = [f"{number}: {counts}" for number, counts in by_missing if counts.missing]
+        pharmacies = [f"{pharmacy_number}: {counts}" for pharmacy_number, counts in by_missing if counts.missing]
         yield from _format_list("Missing fills by pharmacy:", pharmacies, limit=_PHARMACIES_SHOWN)
 
     def describe_gaps(self) -> list[str]:
@@ -91,16 +95,21 @@ class MissingFills:
 
     def _list_pharmacy_gaps(self) -> list[str]:
         by_missing = sorted(self._pharmacy_months.items(), key=lambda item: (-item[1].missing, item[0]))
-        return [f"{number} in {month}: {counts}" for (number, month), counts in by_missing if counts.is_gap]
+        return [
+            f"{pharmacy_number} in {month}: {counts}"
+            for (pharmacy_number, month), counts in by_missing
+            if counts.is_gap
+        ]
 
     def _list_early_ends(self) -> list[str]:
+        """Describe the pharmacies whose newest missing fill is later than all their fills in this extract."""
         lines = []
-        for number, counts in sorted(self._pharmacies.items()):
+        for pharmacy_number, counts in sorted(self._pharmacies.items()):
             if counts.last_missing_on <= counts.last_present_on:
                 continue
             extent = "has none of its fills" if counts.missing == counts.total else f"ends on {counts.last_present_on}"
             lines.append(
-                f"{number}: this extract {extent}, but an older one has fills through {counts.last_missing_on}"
+                f"{pharmacy_number}: this extract {extent}, but an older one has fills through {counts.last_missing_on}"
             )
         return lines
 

@@ -1,4 +1,9 @@
-"""Count what an import has understood of its rows. The counts have no patient's data, and their memory has a limit."""
+"""Build the profile of an import: statistics on its columns, its validation errors and its fills.
+
+A fill is the record of one dispensed prescription. Each cell of a row counts as understood, empty or unusable. A
+``FieldFault`` is a validation error or a warning, and an ``Origin`` is the source row that it belongs to. The profile
+contains no patient data, and its memory is bounded.
+"""
 
 from __future__ import annotations
 
@@ -16,13 +21,23 @@ from messages.fill_columns import INGREDIENTS
 from messages.import_ import ImportedRows, RefusedRow
 from workers.data_import.batches import Origin, ReadBatch, Survey
 
-UNDERSTOOD, EMPTY, UNUSABLE = _VERDICTS = "understood", "empty", "unusable"
-"""What a cell can be. A fault whose code is none of these makes its cell unusable, unless that is empty."""
+UNDERSTOOD: Final = "understood"
+EMPTY: Final = "empty"
+UNUSABLE: Final = "unusable"
+_CELL_STATES: Final = (UNDERSTOOD, EMPTY, UNUSABLE)
+"""A fault may have one of these as its code. Any other fault makes its cell unusable, unless the cell is empty."""
 _HASHES_MAX: Final = 20_000
 """About 2 MB. Beyond that, an estimate is within three percent."""
 _HASH_BYTES: Final = 8
 
-_Noted = tuple[Origin, FieldFault]
+# The numbers of fields in PAT, the patient segment of an ASAP record.
+_LAST_NAME: Final = 7
+_FIRST_NAME: Final = 8
+_ALL_NAMES: Final = slice(7, 12)
+_SPECIES: Final = 20
+_ANIMAL_NAME: Final = 23
+
+_RowFault = tuple[Origin, FieldFault]
 
 
 @dataclass(frozen=True, slots=True)
@@ -50,7 +65,7 @@ class FaultCount:
 
 @dataclass(frozen=True, slots=True)
 class Amount:
-    """A number of different things."""
+    """A count of distinct values, which is an estimate if there are very many."""
 
     number: int
     is_estimate: bool
@@ -67,6 +82,7 @@ class FillSummary:
     for_animals: int
     unknown_drugs: int | None
     months: Mapping[str, int]
+    """The number of fills in each month, such as ``2026-01``, including months without any."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -89,45 +105,40 @@ class Profile:
     """
 
     def __init__(self, *, is_sample: bool = False) -> None:
-        self.rows = self.warned_rows = 0
+        self.rows = 0
+        self.warned_rows = 0
         self.lacking = Counter[str]()
         self._is_sample = is_sample
-        self._cells = defaultdict[str, Counter[str]](Counter)
-        self._names: dict[str, str] = {}
-        self._present: set[str] = set()
+        self._cell_counts = defaultdict[str, Counter[str]](Counter)
+        self._vendor_names: dict[str, str] = {}
+        self._present_columns: set[str] = set()
         self._has_asap = False
         self._ignored: dict[str, str | None] = {}
         self._faults: dict[tuple[str, str, bool], FaultCount] = {}
-        self._fills: _Fills | None = None
+        self._fills: _FillStatistics | None = None
 
     def expect(self, survey: Survey) -> None:
-        """Note the columns of a file."""
+        """Register the columns of a file before its batches are added."""
         name_of = survey.column_map.name_of if survey.column_map else str
-        self._names = {column: name_of(column) for column in survey.sheet.header} | self._names
-        self._present.update(survey.present)
+        self._vendor_names = {column: name_of(column) for column in survey.sheet.header} | self._vendor_names
+        self._present_columns.update(survey.present)
         self._has_asap |= survey.column_map is None
         self._ignored.update(survey.ignored)
         if survey.sheet.name == "fills":
-            self._fills = self._fills or _Fills()
+            self._fills = self._fills or _FillStatistics()
 
-    def add(self, batch: ReadBatch, result: ImportedRows | None = None) -> list[_Noted]:
-        """Count a batch, and the workers' result if it was sent. Return the warnings of the rows that were taken."""
-        unread = {origin.line for origin, _ in (*batch.refused, *batch.faults)}
-        conflicts, remarks = list[_Noted](), list[_Noted]()
-        if result is not None:
-            conflicts = [noted for noted in _noted(batch, result.refused, "not_valid") if noted[0].line not in unread]
-            known = {(origin.line, fault.field, fault.text) for origin, fault in batch.warnings}
-            remarks = [
-                (origin, fault)
-                for origin, fault in _noted(batch, result.warnings, UNDERSTOOD)
-                if (origin.line, fault.field, fault.text) not in known
-            ]
-        refused = unread | {origin.line for origin, _ in conflicts}
-        warnings = [noted for noted in (*batch.warnings, *remarks) if noted[0].line not in refused]
-        rows = len(batch.origins) + len(batch.refused)
-        self.rows += rows
+    def add(self, batch: ReadBatch, result: ImportedRows | None = None) -> list[_RowFault]:
+        """Count a batch, with the workers' result if it was sent. Return the warnings of the accepted rows."""
+        invalid_lines = {origin.line for origin, _ in (*batch.refused, *batch.faults)}
+        conflicts = _find_conflicts(batch, result, invalid_lines)
+        refused_lines = invalid_lines | {origin.line for origin, _ in conflicts}
+        all_warnings = (*batch.warnings, *_find_worker_warnings(batch, result))
+        warnings = [(origin, warning) for origin, warning in all_warnings if origin.line not in refused_lines]
+
+        row_count = len(batch.origins) + len(batch.refused)
+        self.rows += row_count
         self.warned_rows += len({origin.line for origin, _ in warnings})
-        self._count_cells(batch, rows - len(unread), (*warnings, *conflicts))
+        self._count_cells(batch, row_count - len(invalid_lines), (*warnings, *conflicts))
         self.lacking[INGREDIENTS] += sum(fault.field == INGREDIENTS and fault.code == EMPTY for _, fault in warnings)
         self._count_faults(batch, (*batch.faults, *conflicts), is_refused=True)
         self._count_faults(batch, warnings, is_refused=False)
@@ -137,62 +148,91 @@ class Profile:
 
     def summary(self) -> Summary:
         """Return the counts. A column that the files lack is left out, unless that is a fault."""
-        shown = self._present | {fault.column for fault in self._faults.values()}
-        columns = [
-            ColumnCounts(column, name, cells[UNDERSTOOD], cells[EMPTY], cells[UNUSABLE])
-            for column, name in self._names.items()
-            if ((cells := self._cells[column])[UNDERSTOOD] and self._has_asap) or column in shown
-        ]
+        always_shown = self._present_columns | {fault.column for fault in self._faults.values()}
+        columns = []
+        for column, vendor_name in self._vendor_names.items():
+            counts = self._cell_counts[column]
+            # An ASAP file has no header, so only its values show which columns it has.
+            if column in always_shown or (self._has_asap and counts[UNDERSTOOD]):
+                columns.append(ColumnCounts(column, vendor_name, counts[UNDERSTOOD], counts[EMPTY], counts[UNUSABLE]))
         faults = sorted(self._faults.values(), key=lambda fault: (not fault.is_refused, -fault.rows))
         fills = self._fills.summary() if self._fills else None
         return Summary(self.rows, self._is_sample, self.warned_rows, columns, self._ignored, faults, fills)
 
-    def _count_cells(self, batch: ReadBatch, rows: int, faults: Iterable[_Noted]) -> None:
-        """Count the cells of so many rows that were read whole, with their faults, and those that refused the others."""
-        unusable = {
+    def _count_cells(self, batch: ReadBatch, valid_row_count: int, faults: Iterable[_RowFault]) -> None:
+        """Count all cells of the valid rows, which have these ``faults``. Of an invalid row, count only the invalid cells."""
+        unusable_cells = {
             (fault.field, origin.line) for origin, fault in faults if verdict_of(batch, origin, fault) == UNUSABLE
         }
-        by_column = Counter(column for column, _ in unusable)
+        unusable_by_column = Counter(column for column, _ in unusable_cells)
         for column, empty in batch.empty.items():
-            self._cells[column].update(
-                {UNDERSTOOD: rows - empty - by_column[column], EMPTY: empty, UNUSABLE: by_column[column]}
-            )
-        refusing = {(fault.field, origin.line): verdict_of(batch, origin, fault) for origin, fault in batch.faults}
-        for (column, _), verdict in refusing.items():
-            self._cells[column][verdict] += 1
-            self.lacking[column] += verdict == EMPTY
+            unusable = unusable_by_column[column]
+            understood = valid_row_count - empty - unusable
+            self._cell_counts[column].update({UNDERSTOOD: understood, EMPTY: empty, UNUSABLE: unusable})
+        invalid_cells = {(fault.field, origin.line): verdict_of(batch, origin, fault) for origin, fault in batch.faults}
+        for (column, _), cell_state in invalid_cells.items():
+            self._cell_counts[column][cell_state] += 1
+            if cell_state == EMPTY:
+                self.lacking[column] += 1
 
-    def _count_faults(self, batch: ReadBatch, faults: Iterable[_Noted], *, is_refused: bool) -> None:
-        lines = defaultdict[tuple[str, str, bool], set[int]](set)
+    def _count_faults(self, batch: ReadBatch, faults: Iterable[_RowFault], *, is_refused: bool) -> None:
+        lines_by_kind = defaultdict[tuple[str, str, bool], set[int]](set)
         for origin, fault in faults:
-            lines[fault.field, fault.text, is_refused].add(origin.line)
-        for kind, its_lines in lines.items():
-            self._faults.setdefault(kind, FaultCount(*kind, str(batch.file), min(its_lines))).rows += len(its_lines)
+            lines_by_kind[fault.field, fault.text, is_refused].add(origin.line)
+        for kind, lines in lines_by_kind.items():
+            if kind not in self._faults:
+                self._faults[kind] = FaultCount(*kind, file=str(batch.file), first_line=min(lines))
+            self._faults[kind].rows += len(lines)
 
 
 def verdict_of(batch: ReadBatch, origin: Origin, fault: FieldFault) -> str:
-    """Return what a fault makes of its cell."""
-    if fault.code in _VERDICTS:
+    """Return whether the cell that caused a fault counts as understood, empty or unusable."""
+    if fault.code in _CELL_STATES:
         return fault.code
     return UNUSABLE if fault.field and batch.cell_of(origin, fault.field) else EMPTY
 
 
 def is_for_animal(record: Record) -> bool:
     """Return whether a fill is stored as an animal's."""
-    return species_of(record.pat[20], record.pat[23], record.pat[7:12]) == ANIMAL
+    return species_of(record.pat[_SPECIES], record.pat[_ANIMAL_NAME], record.pat[_ALL_NAMES]) == ANIMAL
 
 
 def patient_of(record: Record) -> str:
     """Return the name and date of birth of a fill's patient, or of the animal's owner, however the name is typed."""
-    return f"{name_words(record.pat[7])}{name_words(record.pat[8])}{record.born_on}"
+    return f"{name_words(record.pat[_LAST_NAME])}{name_words(record.pat[_FIRST_NAME])}{record.born_on}"
 
 
-def _noted(batch: ReadBatch, rows: Iterable[RefusedRow], code: str) -> list[_Noted]:
+def _find_conflicts(batch: ReadBatch, result: ImportedRows | None, invalid_lines: set[int]) -> list[_RowFault]:
+    """Return the workers' refusals of rows that passed validation here. They conflict with other rows or stored data."""
+    if result is None:
+        return []
+    refusals = _attach_source_rows(batch, result.refused, "not_valid")
+    return [(origin, fault) for origin, fault in refusals if origin.line not in invalid_lines]
+
+
+def _find_worker_warnings(batch: ReadBatch, result: ImportedRows | None) -> list[_RowFault]:
+    """Return the workers' warnings that validation had not already found here."""
+    if result is None:
+        return []
+    local_warnings = {(origin.line, fault.field, fault.text) for origin, fault in batch.warnings}
+    return [
+        (origin, fault)
+        for origin, fault in _attach_source_rows(batch, result.warnings, UNDERSTOOD)
+        if (origin.line, fault.field, fault.text) not in local_warnings
+    ]
+
+
+def _attach_source_rows(batch: ReadBatch, rows: Iterable[RefusedRow], code: str) -> list[_RowFault]:
     return [(batch.origins[row.row], FieldFault(row.field, code, row.text)) for row in rows]
 
 
 class _Distinct:
-    """Counts different texts by their hashes. When it is full, it keeps only the lower half of the range of hashes."""
+    """Counts distinct strings by their hashes, in bounded memory.
+
+    Whenever it is full, it keeps only the lower half of its range of hashes, so each remaining hash stands for twice
+    as many
+    strings. For example, 12,000 hashes after two halvings mean about 48,000 strings.
+    """
 
     def __init__(self) -> None:
         self._hashes: set[int] = set()
@@ -200,61 +240,81 @@ class _Distinct:
 
     def add(self, texts: set[str]) -> None:
         hashes = [int.from_bytes(blake2b(text.encode(), digest_size=_HASH_BYTES).digest()) for text in texts]
-        self._hashes |= self._in_range(hashes)
+        self._hashes |= self._filter_sampled(hashes)
         while len(self._hashes) > _HASHES_MAX:
             self._halvings += 1
-            self._hashes = self._in_range(self._hashes)
+            self._hashes = self._filter_sampled(self._hashes)
 
     def amount(self, without: _Distinct | None = None) -> Amount:
-        number = len(self._hashes - without._hashes if without else self._hashes) << self._halvings
-        return Amount(int(float(f"{number:.3g}")) if self._halvings else number, is_estimate=self._halvings > 0)
+        """Return the count, leaving out the strings in ``without``. An estimate has three significant digits."""
+        hashes = self._hashes - without._hashes if without else self._hashes
+        if not self._halvings:
+            return Amount(len(hashes), is_estimate=False)
+        estimate = len(hashes) << self._halvings
+        return Amount(int(float(f"{estimate:.3g}")), is_estimate=True)
 
-    def _in_range(self, hashes: Iterable[int]) -> set[int]:
+    def _filter_sampled(self, hashes: Iterable[int]) -> set[int]:
         limit = 256**_HASH_BYTES >> self._halvings
         return {value for value in hashes if value < limit}
 
 
-class _Fills:
+class _FillStatistics:
     def __init__(self) -> None:
-        self._days = Counter[str]()
-        self._pharmacies, self._further_numbers, self._patients = _Distinct(), _Distinct(), _Distinct()
-        self._for_animals = self._unknown_drugs = 0
+        self._fills_by_day = Counter[str]()
+        self._pharmacies = _Distinct()
+        self._alternate_numbers = _Distinct()
+        """The NPI and NCPDP numbers of pharmacies that are already counted under another number."""
+        self._patients = _Distinct()
+        self._for_animals = 0
+        self._unknown_drugs = 0
         self._are_drugs_checked = True
 
     def add(self, batch: ReadBatch, result: ImportedRows | None) -> None:
+        """Count the accepted fills of a batch. ``result`` is None in a dry run."""
         unknown_drugs = result.unknown_drugs if result else None
-        stored_under = result.contained.stored_under if result and result.contained else {}
         refused_rows = {refusal.row for refusal in result.refused} if result else set()
+        # A record's "line" is its index in the batch.
         fills = [record for record in batch.fills if record.status != "void" and record.line not in refused_rows]
-        of_people = [fill for fill in fills if not is_for_animal(fill)]
-        self._days.update([fill.filled_on for fill in fills])
-        named = [batch.pharmacies[place] for place in {fill.pharmacy for fill in fills}]
-        self._pharmacies.add({stored_under.get(pharmacy.dispenser, pharmacy.dispenser) for pharmacy in named})
-        # Without the register, only a row with several numbers shows that they are one pharmacy's.
-        self._further_numbers.add(
-            {number for pharmacy in named for number in (pharmacy.npi, pharmacy.ncpdp) if number != pharmacy.dispenser}
-        )
-        self._patients.add(set(map(patient_of, of_people)))
-        self._for_animals += len(fills) - len(of_people)
+        human_fills = [fill for fill in fills if not is_for_animal(fill)]
+        self._fills_by_day.update([fill.filled_on for fill in fills])
+        self._count_pharmacies(batch, fills, result)
+        self._patients.add(set(map(patient_of, human_fills)))
+        self._for_animals += len(fills) - len(human_fills)
         self._unknown_drugs += unknown_drugs or 0
         self._are_drugs_checked &= unknown_drugs is not None
 
+    def _count_pharmacies(self, batch: ReadBatch, fills: Sequence[Record], result: ImportedRows | None) -> None:
+        # The workers translate each number of a registered pharmacy to the one under which its fills are stored.
+        main_numbers = result.contained.stored_under if result and result.contained else {}
+        pharmacies = [batch.pharmacies[index] for index in {fill.pharmacy for fill in fills}]
+        self._pharmacies.add({main_numbers.get(pharmacy.dispenser, pharmacy.dispenser) for pharmacy in pharmacies})
+        # Without that translation, only a row with several numbers shows that they belong to one pharmacy.
+        alternate_numbers = {
+            number
+            for pharmacy in pharmacies
+            for number in (pharmacy.npi, pharmacy.ncpdp)
+            if number != pharmacy.dispenser
+        }
+        self._alternate_numbers.add(alternate_numbers)
+
     def summary(self) -> FillSummary:
-        first_day, last_day = min(self._days, default=None), max(self._days, default=None)
-        months = dict.fromkeys(_months(first_day, last_day) if first_day and last_day else (), 0)
-        for day, fills in self._days.items():
+        first_day = min(self._fills_by_day, default=None)
+        last_day = max(self._fills_by_day, default=None)
+        months = dict.fromkeys(_list_months(first_day, last_day) if first_day and last_day else (), 0)
+        for day, fills in self._fills_by_day.items():
             months[day[:7]] += fills
         return FillSummary(
             first_day=first_day,
             last_day=last_day,
-            pharmacies=self._pharmacies.amount(without=self._further_numbers),
+            pharmacies=self._pharmacies.amount(without=self._alternate_numbers),
             patients=self._patients.amount(),
             for_animals=self._for_animals,
-            unknown_drugs=self._unknown_drugs if self._are_drugs_checked and self._days else None,
+            unknown_drugs=self._unknown_drugs if self._are_drugs_checked and self._fills_by_day else None,
             months=months,
         )
 
 
-def _months(first_day: str, last_day: str) -> list[str]:
+def _list_months(first_day: str, last_day: str) -> list[str]:
+    """Return the months from one ISO date to another, such as ``["2025-12", "2026-01"]``."""
     first, last = (int(day[:4]) * 12 + int(day[5:7]) - 1 for day in (first_day, last_day))
     return [f"{month // 12}-{month % 12 + 1:02}" for month in range(first, last + 1)]

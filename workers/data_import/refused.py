@@ -1,4 +1,9 @@
-"""Write the refused rows of an import to a file that can be corrected and imported again."""
+"""Write the refused rows of an import to a CSV file that can be corrected and imported again.
+
+Each row keeps its original cells, and gains its line number, the reason and the name of its source file. Cells are
+escaped
+so that a spreadsheet program does not run them as formulas.
+"""
 
 from __future__ import annotations
 
@@ -20,7 +25,9 @@ class RefusedRows:
     _own_columns: tuple[str, ...] = OWN_COLUMNS
 
     def __init__(self, folder: Path, what: str) -> None:
-        self._folder, self._what = folder, what
+        """Name the files in ``folder`` after ``what``, the imported table."""
+        self._folder = folder
+        self._table_name = what
         self._files: dict[tuple[str, ...], Path] = {}
         self.has_broken_rows = False
         """Whether a row was shifted or cut. Its cells are in the wrong columns, so it must be repaired in its own file."""
@@ -40,38 +47,44 @@ class RefusedRows:
             probe.write(b"x")  # A full disk may still have room for a name.
 
     def add(self, batch: ReadBatch, refused: Sequence[tuple[Origin, str]]) -> None:
-        """Write some rows. They are in the file when this returns, so a killed import loses none.
+        """Append source rows with their reasons. They are in the file when this returns, so a killed import loses none.
 
         Raises:
-            Malformed: the file cannot be written.
+            Malformed: The file cannot be written.
         """
         if not refused:
             return
-        header, rows = tuple(batch.header), []
+        header = tuple(batch.header)
+        rows = []
         self.has_broken_rows |= not all(origin.is_whole for origin, _ in refused)
         with explaining(self._folder, "written"):
             if header not in self._files:
-                self._files[header] = self._create()
+                self._files[header] = self._create_file()
                 # The last column is never empty, because Excel may drop empty cells at the end of a row.
                 file_column, *first_columns = self._own_columns
                 rows.append([*first_columns, *header, file_column])
-            for origin, reason in sorted(refused, key=lambda one: one[0].line):
+            for origin, reason in sorted(refused, key=_get_line_number):
                 # A shifted row gets a cell too many, so that it is not imported before somebody has looked at it.
-                surplus = () if origin.is_whole else ("not imported while this cell has text",)
-                rows.append([str(origin.line), reason, *map(unescaped, origin.cells), batch.file.name, *surplus])
+                extra_cells = () if origin.is_whole else ("not imported while this cell has text",)
+                rows.append([str(origin.line), reason, *map(unescaped, origin.cells), batch.file.name, *extra_cells])
             # Excel reads UTF-8 only behind a byte order mark. Python writes it once, at the beginning.
             with writing(self._files[header], "a", encoding="utf-8-sig") as file:
                 csv.writer(file, quoting=csv.QUOTE_ALL).writerows(map(escaped, row) for row in rows)
 
-    def _create(self) -> Path:
+    def _create_file(self) -> Path:
         for number in count(1):
-            path = self._folder / f"{self._prefix}-{self._what}-{number}.csv"
+            path = self._folder / f"{self._prefix}-{self._table_name}-{number}.csv"
             try:
                 path.touch(mode=0o600, exist_ok=False)
             except FileExistsError:
                 continue
             return path
         raise AssertionError("count has no end")
+
+
+def _get_line_number(refused_row: tuple[Origin, str]) -> int:
+    origin, _reason = refused_row
+    return origin.line
 
 
 class WarnedRows(RefusedRows):

@@ -1,4 +1,10 @@
-"""Send the batches of an import one at a time, so that daily messages get their turn."""
+"""Send the batches of an import one at a time, so that they do not hold up the site's regular messages.
+
+A batch's message ID is the hash of its content. The workers handle each ID once and repeat their first reply for a
+duplicate, so running an interrupted import again continues it. Each reply has ``seq``, the increasing sequence
+number that
+the message got when it was first handled, which shows whether the reply is new.
+"""
 
 from __future__ import annotations
 
@@ -14,27 +20,29 @@ from workers.client import Publisher, new_message_id
 from workers.command_support.files import telling_of_silence
 from workers.data_import.sent_fills import SentFills
 
-_NEEDS_RIGHT = (
+_PERMISSION_ERROR = (
     'This broker user may not import. Add "import.*" to its kinds in PMP_PUBLISHERS: "*" does not include it.'
 )
 
 
 @dataclass(slots=True)
 class BatchSender:
-    """Sends the batches of one run. The id of a batch comes from its content, so a second run continues the first."""
+    """Sends the batches of one run of an import."""
 
     publisher: Publisher
     timeout_seconds: float
     _last_seq: int = 0
-    """The last message that was handled for this run. An answer with no higher number is an old one."""
+    """The sequence number of the last message handled for this run. A reply without a higher number is from an earlier run."""
     started_seq: int = 0
+    """The sequence number of the message that recorded the start of this run."""
     fills: SentFills = field(default_factory=SentFills)
+    """The pharmacies, dates and extract times of the fills that were sent."""
 
     async def start(self, started: ImportStarted) -> None:
-        """Put the import on record.
+        """Record the start of the import.
 
         Raises:
-            NotAuthorised: the broker user may not import.
+            NotAuthorised: The broker user may not import.
         """
         answer = await ask(self.publisher, started, self.timeout_seconds)
         self._last_seq = self.started_seq = StartedImport.model_validate(answer.result).seq
@@ -48,18 +56,18 @@ class BatchSender:
         """
         if isinstance(batch, ImportFills):
             batch = self.fills.link_to_extract(batch)
-        result = await self._result_of(batch)
+        result = await self._send_batch(batch)
         if isinstance(batch, ImportFills) and result.contained is not None:
             self.fills.add(batch, result.contained, result.seq)
         return result
 
-    async def _result_of(self, batch: Batch) -> ImportedRows:
+    async def _send_batch(self, batch: Batch) -> ImportedRows:
         body, content_type = encode(batch)
+        message_id = f"{batch.kind}-{hashlib.sha256(body).hexdigest()}"
         with telling_of_silence(batch.kind, self.timeout_seconds):
             answer = await self.publisher.ask_body(
-                batch.kind, body, content_type=content_type, timeout_seconds=self.timeout_seconds,
-                message_id=f"{batch.kind}-{hashlib.sha256(body).hexdigest()}",
-            )  # fmt: skip
+                batch.kind, body, content_type=content_type, timeout_seconds=self.timeout_seconds, message_id=message_id
+            )
         if answer.status in ("accepted", "partly_accepted"):
             result = ImportedRows.model_validate(answer.result)
             if result.seq > self._last_seq:
@@ -67,8 +75,9 @@ class BatchSender:
                 return result
             if not _is_outdated(batch, result):
                 return result.model_copy(update={"stored": 0, "repeated": result.stored + result.repeated})
-        # The same id would get the old failure for ever. A new one is safe, because a row is never stored twice.
-        result = ImportedRows.model_validate((await ask(self.publisher, batch, self.timeout_seconds)).result)
+        # The same ID would get the failed or outdated reply forever. A new ID is safe: a row is never stored twice.
+        answer = await ask(self.publisher, batch, self.timeout_seconds)
+        result = ImportedRows.model_validate(answer.result)
         self._last_seq = result.seq
         return result
 
@@ -78,23 +87,26 @@ def _is_outdated(batch: Batch, result: ImportedRows) -> bool:
     if isinstance(batch, ImportFills):
         # An earlier release did not say what a batch contained. Without a time of its own it would now count as the newest.
         return result.contained is None and batch.extracted_at is not None
-    return bool((result.refused and batch.can_refusal_lapse) or (result.warnings and batch.can_warning_lapse))
+    # In some tables, a refusal or a warning no longer applies once other data has been imported.
+    if result.refused and batch.can_refusal_lapse:
+        return True
+    return bool(result.warnings and batch.can_warning_lapse)
 
 
 async def ask(publisher: Publisher, message: Message, timeout_seconds: float) -> Answer:
-    """Send a new message of an import, and return its answer if it took effect.
+    """Send an import message under a new ID, and return the reply if the message was accepted.
 
     Raises:
-        NotAuthorised: the broker user may not import.
-        Invalid: it took no effect.
+        NotAuthorised: The broker user may not import.
+        Invalid: The message had no effect.
     """
     try:
         with telling_of_silence(message.kind, timeout_seconds):
             answer = await publisher.ask(message, message_id=new_message_id(), timeout_seconds=timeout_seconds)
     except NotAuthorised:
-        raise NotAuthorised(_NEEDS_RIGHT) from None
+        raise NotAuthorised(_PERMISSION_ERROR) from None
     if answer.code == NotAuthorised.code:
-        raise NotAuthorised(_NEEDS_RIGHT)
+        raise NotAuthorised(_PERMISSION_ERROR)
     if answer.status not in ("accepted", "partly_accepted"):
         raise Invalid(f"{message.kind} is {answer.status}: {answer.text} See `pmp trace {answer.message_id}`.")
     return answer

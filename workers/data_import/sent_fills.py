@@ -1,4 +1,11 @@
-"""Keep what the batches of one run contained, from the workers' answers. A duplicate's answer tells the same."""
+"""Track what the batches of one import of fills contained, from the workers' replies.
+
+A fill is the record of one dispensed prescription. An extract is what the state's previous system exported at one
+time. If
+a batch has no extract time, the workers identify its extract by the sequence numbers (``seq``) of the earlier
+batches. The
+reply to a duplicate has the same data as the first reply, so a resumed run collects the same information.
+"""
 
 from __future__ import annotations
 
@@ -21,13 +28,17 @@ from messages.import_ import (
 
 @dataclass(slots=True)
 class SentFills:
-    """The times of a run's batches, and the pharmacies and days of its tables. An ASAP file has changes, and is no snapshot."""
+    """The extract times of a run's batches, and the pharmacies and dates in its spreadsheets.
+
+    ASAP files add no pharmacies or dates, because they contain changes and are not a complete snapshot.
+    """
 
     periods: tuple[FillPeriod, ...] = ()
     _dispensers: set[str] = field(default_factory=set)
     _times: set[datetime] = field(default_factory=set)
-    """The earliest and the latest."""
+    """The earliest and the latest extract time."""
     _untimed_seqs: list[int] = field(default_factory=list)
+    """The sequence numbers of the spreadsheet batches that had no extract time."""
     _untimed_ranges: list[BatchRange] = field(default_factory=list)
     """The same batches in the compact form that each further batch carries."""
 
@@ -44,8 +55,11 @@ class SentFills:
         """Note a batch that was handled as the message ``seq``."""
         times = {*self._times, contained.extracted_at}
         self._times = {min(times), max(times)}
-        if (batch.separator, batch.terminator) == (fill_columns.SEPARATOR, fill_columns.TERMINATOR):
-            self.periods = joined_periods((one.first_on, one.last_on) for one in (*self.periods, *contained.periods))
+        # Rows that we converted from a spreadsheet have our own delimiters.
+        is_spreadsheet = (batch.separator, batch.terminator) == (fill_columns.SEPARATOR, fill_columns.TERMINATOR)
+        if is_spreadsheet:
+            all_periods = (*self.periods, *contained.periods)
+            self.periods = joined_periods((period.first_on, period.last_on) for period in all_periods)
             self._dispensers.update(contained.dispensers)
             if batch.extracted_at is None:
                 self._untimed_seqs.append(seq)
@@ -56,7 +70,7 @@ class SentFills:
         return self._times <= {extracted_at}
 
     def comparison(self, *, before_seq: int) -> ImportComparison:
-        """Return the question what the store had for the pharmacies and days of the tables."""
+        """Return the message that asks which fills the database already had for the same pharmacies and dates."""
         return ImportComparison(
             extracted_at=max(self._times) if self._untimed_seqs else min(self._times),
             periods=self.periods,

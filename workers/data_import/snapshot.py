@@ -1,4 +1,12 @@
-"""End an import of fills: count what its extract lacks, and withdraw that if the extract is complete (rule 130)."""
+"""Finish an import of fills: count what its extract lacks, and withdraw those fills if the extract is complete (rule 130).
+
+A fill is the record of one dispensed prescription. An extract is what the state's previous system exported at one
+time. The
+workers sort the imported fills by the last extract that contained them: an ``older`` one, the ``same`` one as this
+import,
+or a ``newer`` one. The ``older`` fills are those that this extract lacks. Withdrawing a fill removes it from patient
+reports.
+"""
 
 from __future__ import annotations
 
@@ -37,6 +45,7 @@ class SnapshotResult:
     is_stopped: bool = False
     """Whether a withdrawal was asked for and not made."""
     notes: list[str] = field(default_factory=list)
+    """The sentences that were printed for the operator."""
 
 
 @dataclass(slots=True)
@@ -63,108 +72,128 @@ class Snapshot:
             raise WrongUse("--confirm-withdrawal needs --complete-for.")
 
     async def settle(self, sender: BatchSender | None, *, read: int, stored: int, refused: int) -> None:
-        """Compare a finished run with earlier imports, and withdraw what may be withdrawn. A dry run has no sender."""
+        """Compare a finished run with earlier imports, and withdraw the missing fills if the operator requested it.
+
+        ``read``, ``stored`` and ``refused`` are the run's row counts. A dry run has no sender.
+        """
         if sender is None:
             if self.period is not None:
-                self._note("A dry run withdraws nothing. The import shows how many fills the extract lacks.")
+                self._report("A dry run withdraws nothing. The import shows how many fills the extract lacks.")
             return
-        is_correction = all(map(_has_corrected_rows, self.files))
+        is_correction = all(_is_file_of_refused_rows(file) for file in self.files)
         if sender.fills.periods and not is_correction:
-            found, _ = await _compare(sender, sender.fills.comparison(before_seq=sender.started_seq))
-            self._note_other_runs(found, surplus=found.same + stored - read)
+            counts, _ = await _compare(sender, sender.fills.comparison(before_seq=sender.started_seq))
+            # Earlier runs with the same extract time explain at most the rows that this run did not store.
+            self._report_other_runs(counts, surplus=counts.same - (read - stored))
             if self.period is None:
-                self._note_lacking(found.older, sender.fills.periods, refused)
+                self._report_missing_fills(counts.older, sender.fills.periods, refused)
         if self.period is not None and self.extracted_at is not None:
-            await self._complete(
-                sender, self.period, self.extracted_at, refused, corrected=read if is_correction else 0
+            corrected_count = read if is_correction else 0
+            await self._withdraw_missing_if_safe(
+                sender, self.period, self.extracted_at, refused, corrected_count=corrected_count
             )
 
-    def _note_other_runs(self, found: ComparedFills, surplus: int) -> None:
+    def _report_other_runs(self, counts: ComparedFills, surplus: int) -> None:
         if surplus > 0:
-            self._note(
+            self._report(
                 f"Fills of these pharmacies and days that another run brought with the same time: {surplus:,}. They count "
                 "as part of this extract. If that run had a wrong mapping, repeat this one with a later --extracted-at "
                 "and with --complete-for."
             )
-        if found.withdrawn_later:
-            self._note(
-                f"Fills of these pharmacies and days that a later extract withdrew: {found.withdrawn_later:,}. "
+        if counts.withdrawn_later:
+            self._report(
+                f"Fills of these pharmacies and days that a later extract withdrew: {counts.withdrawn_later:,}. "
                 "To restore those in your files, import them with a later --extracted-at than that extract's."
             )
 
-    def _note_lacking(self, lacking: int, periods: Sequence[FillPeriod], refused: int) -> None:
-        self.result.lacking = lacking
-        if lacking:
+    def _report_missing_fills(self, missing_count: int, periods: Sequence[FillPeriod], refused_count: int) -> None:
+        self.result.lacking = missing_count
+        if missing_count:
             days = FillPeriod(first_on=periods[0].first_on, last_on=periods[-1].last_on)
-            self._note(
-                f"warning: Fills of older extracts that these files lack, for the same pharmacies and days: {lacking:,}. "
+            self._report(
+                f"warning: Fills of older extracts that these files lack, for the same pharmacies and days: {missing_count:,}. "
                 "They stay in the histories, so a fill that was corrected since may be there twice. "
-                f"{'Some may be the refused rows: import those first. ' if refused else ''}"
+                f"{'Some may be the refused rows: import those first. ' if refused_count else ''}"
                 "Once all files of this extract are imported with one --extracted-at, repeat the command with "
                 f"--complete-for and the days that the extract covers for all pharmacies. These files have {days}."
             )
 
-    async def _complete(
-        self, sender: BatchSender, period: FillPeriod, extracted_at: datetime, refused: int, *, corrected: int
+    async def _withdraw_missing_if_safe(
+        self,
+        sender: BatchSender,
+        period: FillPeriod,
+        extracted_at: datetime,
+        refused_count: int,
+        *,
+        corrected_count: int,
     ) -> None:
+        """Report the period's missing fills, and withdraw them unless something suggests that the extract is incomplete.
+
+        ``corrected_count`` is the number of rows read if all files are corrected files of refused rows, and otherwise 0.
+        """
         if not sender.fills.is_all_of(extracted_at):
-            self._stop(
+            self._refuse_withdrawal(
                 "Some rows were stored with another time than --extracted-at. Compare it with the column extracted_at, "
                 "and with the workers' clock."
             )
             return
         comparison = ImportComparison(extracted_at=extracted_at, periods=(period,), by_pharmacy=True)
-        found, missing_fills = await _compare(sender, comparison)
-        lacking = found.older
-        total = found.older + found.same + found.newer
+        counts, missing_fills = await _compare(sender, comparison)
+        missing_count = counts.older
+        total = counts.older + counts.same + counts.newer
         gaps = missing_fills.describe_gaps()
-        self.result.lacking = lacking
-        self._note(f"Imported fills of {period} that this extract lacks: {lacking:,} of {total:,}.")
+        self.result.lacking = missing_count
+        self._report(f"Imported fills of {period} that this extract lacks: {missing_count:,} of {total:,}.")
         for line in (*missing_fills.describe_locations(), *gaps):
-            self._note(line)
-        if found.newer:
-            self._note(
-                f"Fills of these days that came with a later extract, and stay as they are: {found.newer:,}. "
+            self._report(line)
+        if counts.newer:
+            self._report(
+                f"Fills of these days that came with a later extract, and stay as they are: {counts.newer:,}. "
                 "If that import was wrong, give a later --extracted-at than it had. Without one, it had the time of its run."
             )
-        if refused:
-            self._stop("Rows were refused. Import them with the same options when they are corrected.")
-        elif corrected and found.same <= corrected < lacking:
-            self._stop(
+        if refused_count:
+            self._refuse_withdrawal("Rows were refused. Import them with the same options when they are corrected.")
+        elif corrected_count and counts.same <= corrected_count < missing_count:
+            # The corrected rows are all that has this extract time, so the rest of the extract must have another.
+            self._refuse_withdrawal(
                 "Corrected rows alone are no extract. Give the --extracted-at of the extract that they are from."
             )
-        elif self.confirmed != lacking and exceeds_threshold(lacking, total):
-            self._request_confirmation(f"More than {MISSING_PERCENT_MAX}% of the period's fills are missing.", lacking)
-        elif self.confirmed != lacking and gaps:
-            self._request_confirmation("The gaps listed above suggest that the extract is incomplete.", lacking)
-        elif lacking:
-            await self._withdraw(sender, period, extracted_at, lacking)
+        elif self.confirmed != missing_count and exceeds_threshold(missing_count, total):
+            self._request_confirmation(
+                f"More than {MISSING_PERCENT_MAX}% of the period's fills are missing.", missing_count
+            )
+        elif self.confirmed != missing_count and gaps:
+            self._request_confirmation("The gaps listed above suggest that the extract is incomplete.", missing_count)
+        elif missing_count:
+            await self._withdraw(sender, period, extracted_at, missing_count)
 
-    async def _withdraw(self, sender: BatchSender, period: FillPeriod, extracted_at: datetime, lacking: int) -> None:
+    async def _withdraw(
+        self, sender: BatchSender, period: FillPeriod, extracted_at: datetime, missing_count: int
+    ) -> None:
         """Withdraw no more fills than were shown, even if another import adds some meanwhile."""
         after_seq: int | None = 0
         try:
-            while after_seq is not None and self.result.withdrawn < lacking:
-                limit = min(WITHDRAWALS_MAX, lacking - self.result.withdrawn)
+            while after_seq is not None and self.result.withdrawn < missing_count:
+                limit = min(WITHDRAWALS_MAX, missing_count - self.result.withdrawn)
                 message = ImportWithdrawal(extracted_at=extracted_at, period=period, after_seq=after_seq, limit=limit)
                 answer = await ask(sender.publisher, message, sender.timeout_seconds)
                 step = WithdrawnFills.model_validate(answer.result)
                 self.result.withdrawn += step.withdrawn
                 after_seq = step.next_seq
         finally:
-            self._note(f"Withdrawn: {self.result.withdrawn:,} of {lacking:,}.")
+            self._report(f"Withdrawn: {self.result.withdrawn:,} of {missing_count:,}.")
 
-    def _request_confirmation(self, reason: str, lacking: int) -> None:
-        self._stop(
+    def _request_confirmation(self, reason: str, missing_count: int) -> None:
+        self._refuse_withdrawal(
             f"{reason} Check the period, and that no file is missing or cut off. "
-            f"If these fills should be withdrawn, repeat the command with --confirm-withdrawal {lacking}."
+            f"If these fills should be withdrawn, repeat the command with --confirm-withdrawal {missing_count}."
         )
 
-    def _stop(self, reason: str) -> None:
+    def _refuse_withdrawal(self, reason: str) -> None:
         self.result.is_stopped = True
-        self._note(f"Nothing was withdrawn. {reason}")
+        self._report(f"Nothing was withdrawn. {reason}")
 
-    def _note(self, text: str) -> None:
+    def _report(self, text: str) -> None:
         self.result.notes.append(text)
         hint(text)
 
@@ -186,20 +215,23 @@ def period_of(text: str | None) -> FillPeriod | None:
         ) from None
 
 
-async def _compare(sender: BatchSender, asked: ImportComparison) -> tuple[ComparedFills, MissingFills]:
+async def _compare(sender: BatchSender, comparison: ImportComparison) -> tuple[ComparedFills, MissingFills]:
     """Add up the counts of all pages, in total and, if requested, by pharmacy and month."""
     counts = Counter[str]()
     missing_fills = MissingFills()
     while True:
-        page = ComparedFills.model_validate((await ask(sender.publisher, asked, sender.timeout_seconds)).result)
+        answer = await ask(sender.publisher, comparison, sender.timeout_seconds)
+        page = ComparedFills.model_validate(answer.result)
         counts.update(page.model_dump(exclude={"next_seq", "pharmacy_months"}))
         missing_fills.add(page.pharmacy_months)
         if page.next_seq is None:
             return ComparedFills.model_validate({**counts, "next_seq": None}), missing_fills
-        asked = asked.model_copy(update={"after_seq": page.next_seq})
+        comparison = comparison.model_copy(update={"after_seq": page.next_seq})
 
 
-def _has_corrected_rows(file: Path) -> bool:
+def _is_file_of_refused_rows(file: Path) -> bool:
     """Tell whether an import wrote the file for its refused rows. Those say nothing about what an extract lacks."""
     with reading(file) as stream:
-        return OWN_COLUMNS[-1].encode() in stream.read(_HEADER_BYTES).replace(b"\0", b"")
+        header = stream.read(_HEADER_BYTES).replace(b"\0", b"")  # A file in UTF-16 has a zero byte for each letter.
+    *_, reason_column = OWN_COLUMNS
+    return reason_column.encode() in header

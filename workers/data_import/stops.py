@@ -1,4 +1,10 @@
-"""Judge the mapping of a file by a sample of its rows, and say how to repair it. No cell is ever quoted."""
+"""Check a sample of a file's rows for wrongly mapped columns, and suggest how to repair the mapping.
+
+The column map is a TOML file that translates the vendor's column names, dates and values into ours. A stop is a
+column that
+looks wrong in most rows, and prevents the import. A survey has a file's columns and the sample, and a profile has the
+sample's statistics. Cells may contain patient data, so the advice never quotes one.
+"""
 
 from __future__ import annotations
 
@@ -6,7 +12,7 @@ from collections import defaultdict
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Final, get_args
+from typing import Final, NamedTuple, get_args
 
 from messages.asap.fields import ANIMAL, species_of
 from messages.asap.table import named
@@ -23,6 +29,11 @@ _ROWS_MIN: Final = 2
 _OWNERS_MIN: Final = 3
 """The fills of one pet, or of two with the same name, may be most of a small file."""
 _ANIMAL_NAME: Final = "patient.animal_name"
+
+_SPECIES_FIELD: Final = 20
+"""PAT20, in the patient segment of an ASAP record."""
+_ANIMAL_NAME_FIELD: Final = 23
+"""PAT23."""
 _DATE_FORMATS: Final = (
     "%d-%b-%Y", "%d %b %Y", "%d%b%Y", "%d %B %Y", "%B %d, %Y", "%b %d, %Y", "%b %d %Y", "%d.%m.%Y", "%Y.%m.%d", "%m%d%Y",
 )  # fmt: skip
@@ -41,9 +52,17 @@ class Stop:
     def __str__(self) -> str:
         repair = "Ask for a corrected file."
         if self.mapping:
-            lines = (" under ".join(f"`{line}`" for line in reversed(text.splitlines())) for text in self.mapping)
-            repair = f"In the file of --columns, write {', or '.join(lines)}."
+            alternatives = [_describe_snippet(snippet) for snippet in self.mapping]
+            repair = f"In the file of --columns, write {', or '.join(alternatives)}."
         return f"{self.file}: {self.problem}. {repair} To import it as it is, add `--accept-column {self.column}`."
+
+
+class _Suspicion(NamedTuple):
+    """A column that looks wrong, and the TOML snippets that may repair it."""
+
+    column: str
+    problem: str
+    suggestions: list[str]
 
 
 def stops_of(file: Path, survey: Survey, sample: Profile, accepted: Collection[str]) -> list[Stop]:
@@ -52,42 +71,56 @@ def stops_of(file: Path, survey: Survey, sample: Profile, accepted: Collection[s
     Raises:
         WrongUse: an accepted name is no column.
     """
-    name_of = survey.column_map.name_of if survey.column_map else str
-    ours = {spell(column).casefold(): column for spell in (name_of, str) for column in survey.sheet.header}
-    if unknown := [name for name in accepted if name.casefold() not in ours]:
-        raise WrongUse(f"--accept-column: {unknown[0]} is no column of {survey.sheet.name}.")
-    if survey.has_refused_rows:  # These rows were chosen for their faults, from a file whose mapping was judged.
+    vendor_name = survey.column_map.name_of if survey.column_map else str
+    columns_by_name = {vendor_name(column).casefold(): column for column in survey.sheet.header}
+    columns_by_name |= {column.casefold(): column for column in survey.sheet.header}
+    for name in accepted:
+        if name.casefold() not in columns_by_name:
+            raise WrongUse(f"--accept-column: {name} is no column of {survey.sheet.name}.")
+    if survey.has_refused_rows:  # An earlier import selected these rows for their errors, and checked their mapping.
         return []
-    accepted_columns = {ours[name.casefold()] for name in accepted}
-    if (
-        "product_qualifier" in accepted_columns
-    ):  # Scripts written for release 0.5.0 accept missing ingredients this way.
+    accepted_columns = {columns_by_name[name.casefold()] for name in accepted}
+    # Scripts written for release 0.5.0 accept missing ingredients this way.
+    if "product_qualifier" in accepted_columns:
         accepted_columns.add(INGREDIENTS)
+    suspicions = [*_find_unusable_columns(survey, sample), *_find_placeholder_animal_names(survey, sample)]
     return [
-        Stop(str(file), column, f"{name_of(column)} {problem}", mapping if survey.column_map else ())
-        for column, problem, mapping in (*_unusable_columns(survey, sample), *_guessed_animals(survey, sample))
+        Stop(str(file), column, f"{vendor_name(column)} {problem}", suggestions if survey.column_map else ())
+        for column, problem, suggestions in suspicions
         if column not in accepted_columns
     ]
 
 
-def _is_most(rows: int, sample: Profile) -> bool:
+def _describe_snippet(snippet: str) -> str:
+    """Return a TOML snippet as a phrase, such as "`a = 1` under `[columns]`"."""
+    return " under ".join(f"`{line}`" for line in reversed(snippet.splitlines()))
+
+
+def _is_majority(rows: int, sample: Profile) -> bool:
     return rows >= _ROWS_MIN and 2 * rows > sample.rows
 
 
-def _unusable_columns(survey: Survey, sample: Profile) -> Iterator[tuple[str, str, list[str]]]:
+def _find_unusable_columns(survey: Survey, sample: Profile) -> Iterator[_Suspicion]:
+    """Yield the columns that are unusable in most rows, or empty where a value is needed."""
     columns = {column.name: column for column in survey.sheet.columns}
     for counts in sample.summary().columns:
         column = columns[counts.column]
-        lacking = counts.empty if column.is_required else sample.lacking[column.name]
-        if not _is_most(counts.unusable + lacking, sample) or not (example := _example(survey, column.name)):
+        # An optional column counts as missing only in the rows that need it.
+        missing_count = counts.empty if column.is_required else sample.lacking[column.name]
+        bad_count = counts.unusable + missing_count
+        if not _is_majority(bad_count, sample):
+            continue
+        example = _find_example(survey, column.name)
+        if example is None:
             continue
         line, cell, cause = example
         state = "unusable" if counts.unusable else "empty"
-        problem = f"is {state} in {counts.unusable + lacking:,} of {sample.rows:,} rows checked (line {line}: {cause})"
-        yield column.name, problem, [*_lines_for_cell(column, cell, line), _line_for_column(survey, column.name)]
+        problem = f"is {state} in {bad_count:,} of {sample.rows:,} rows checked (line {line}: {cause})"
+        suggestions = [*_suggest_value_mappings(column, cell, line), _suggest_column_mapping(survey, column.name)]
+        yield _Suspicion(column.name, problem, suggestions)
 
 
-def _example(survey: Survey, column: str) -> tuple[int, str, str] | None:
+def _find_example(survey: Survey, column: str) -> tuple[int, str, str] | None:
     """Return the line, cell and cause of a fault. There is none if the rows, such as voids, do not need the column."""
     for batch in survey.sample:
         for origin, fault in (*batch.faults, *batch.warnings):
@@ -96,41 +129,49 @@ def _example(survey: Survey, column: str) -> tuple[int, str, str] | None:
     return None
 
 
-def _guessed_animals(survey: Survey, sample: Profile) -> Iterator[tuple[str, str, list[str]]]:
-    """Find a filler that we do not know: one word that alone makes animals of many people."""
+def _find_placeholder_animal_names(survey: Survey, sample: Profile) -> Iterator[_Suspicion]:
+    """Detect a vendor's placeholder in the animal name column, which would turn many people's fills into animals' fills."""
     by_name = defaultdict[str, list[tuple[int, Record]]](list)
     for batch in survey.sample:
         for fill in batch.fills:
-            if is_for_animal(fill) and species_of(fill.pat[20], "") != ANIMAL:
-                by_name[fill.pat[23].casefold()].append((batch.origins[fill.line].line, fill))
+            if is_for_animal(fill) and species_of(fill.pat[_SPECIES_FIELD], "") != ANIMAL:
+                animal_name = fill.pat[_ANIMAL_NAME_FIELD].casefold()
+                source_row = batch.origins[fill.line]  # A record's "line" is its index in the batch.
+                by_name[animal_name].append((source_row.line, fill))
     for fills in by_name.values():
-        if _is_most(len(fills), sample) and len({patient_of(fill) for _, fill in fills}) >= _OWNERS_MIN:
-            line = fills[0][0]
+        if _is_majority(len(fills), sample) and len({patient_of(fill) for _, fill in fills}) >= _OWNERS_MIN:
+            line, _ = fills[0]
             problem = (
                 f"has the same word in {len(fills):,} of {sample.rows:,} rows checked (line {line}), "
                 "so these fills would count as animals' and be in no person's history"
             )
-            mapping = [f'[values."{_ANIMAL_NAME}"]\n"TEXT IN LINE {line}" = ""', _line_for_column(survey, _ANIMAL_NAME)]
-            yield _ANIMAL_NAME, problem, mapping
+            mapping = [
+                f'[values."{_ANIMAL_NAME}"]\n"TEXT IN LINE {line}" = ""',
+                _suggest_column_mapping(survey, _ANIMAL_NAME),
+            ]
+            yield _Suspicion(_ANIMAL_NAME, problem, mapping)
 
 
-def _lines_for_cell(column: Column, cell: str, line: int) -> list[str]:
+def _suggest_value_mappings(column: Column, cell: str, line: int) -> list[str]:
+    """Return TOML snippets that would make a cell like this one usable: a default, a date format, or a translation."""
     if not cell and column.name == INGREDIENTS:
         return []  # Each compound has its own ingredients, so a default would be wrong.
     if not cell:
         return [f'[defaults]\n"{column.name}" = "OUR VALUE"']
     if column.has_dates:
-        day_format = next((form for form in _DATE_FORMATS if _is_date(cell, form)), "THEIR FORMAT")
+        day_format = next((candidate for candidate in _DATE_FORMATS if _is_date(cell, candidate)), "THEIR FORMAT")
         return [] if _is_date(cell, "") else [f'date_format = "{day_format}"']
-    field = named(FIELDS[column.name]) if column.name in FIELDS else None
-    words = sorted(get_args(column.type) or (field.codes if field else ()))
-    ours = f"ONE OF {', '.join(words)}" if words else "OUR VALUE"
-    return [f'[values."{column.name}"]\n"TEXT IN LINE {line}" = "{ours}"']
+    asap_field = named(FIELDS[column.name]) if column.name in FIELDS else None
+    allowed_values = sorted(get_args(column.type) or (asap_field.codes if asap_field else ()))
+    replacement = f"ONE OF {', '.join(allowed_values)}" if allowed_values else "OUR VALUE"
+    return [f'[values."{column.name}"]\n"TEXT IN LINE {line}" = "{replacement}"']
 
 
-def _line_for_column(survey: Survey, column: str) -> str:
-    theirs = next((name for name, twin in survey.ignored.items() if twin == column), "THEIR COLUMN")
-    return f'[columns]\n"{column}" = "{theirs}"'
+def _suggest_column_mapping(survey: Survey, column: str) -> str:
+    vendor_name = next(
+        (name for name, similar_column in survey.ignored.items() if similar_column == column), "THEIR COLUMN"
+    )
+    return f'[columns]\n"{column}" = "{vendor_name}"'
 
 
 def _is_date(cell: str, day_format: str) -> bool:

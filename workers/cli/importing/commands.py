@@ -1,4 +1,9 @@
-"""The commands of `pmp import`: one for each table."""
+"""The commands of `pmp import`, one for each table that a state brings from its previous system.
+
+A fill is the record of one dispensed prescription. An extract is the set of files that the previous system exported
+at one
+time. A column map (``--columns``) translates the vendor's column names, dates and values into ours.
+"""
 
 from __future__ import annotations
 
@@ -53,21 +58,22 @@ Files = Annotated[Path, Parameter(help="CSV or Excel files. They may be in a ZIP
 @app.command(sort_key=1)
 async def dispensers(*files: Files, options: Options) -> int:
     """Import pharmacies and other dispensers, with their closing days and exemptions."""
-    return await _import(tables.DISPENSERS, files, options, site_settings())
+    return await _import_table(tables.DISPENSERS, files, options, site_settings())
 
 
 @app.command(sort_key=2)
 async def licenses(*files: Files, options: Options) -> int:
     """Import the holders of controlled-substance registrations."""
-    return await _import(tables.LICENSES, files, options, site_settings())
+    return await _import_table(tables.LICENSES, files, options, site_settings())
 
 
 @app.command(sort_key=3)
 async def accounts(*files: Files, options: Options) -> int:
     """Import approved accounts, without passwords. An account that exists is never changed."""
     settings = site_settings()
-    roles, today = load_roles(settings.roles_file), settings.programme.local_date(now())
-    return await _import(
+    roles = load_roles(settings.roles_file)
+    today = settings.programme.local_date(now())
+    return await _import_table(
         tables.ACCOUNTS,
         files,
         options,
@@ -80,7 +86,7 @@ async def accounts(*files: Files, options: Options) -> int:
 @app.command(sort_key=4)
 async def delegates(*files: Files, options: Options) -> int:
     """Import the links of delegates to their supervisors."""
-    return await _import(tables.DELEGATES, files, options, site_settings())
+    return await _import_table(tables.DELEGATES, files, options, site_settings())
 
 
 @app.command(sort_key=5)
@@ -96,12 +102,16 @@ async def fills(
 ) -> int:
     """Import fills. What a pharmacy has sent here wins over them, and a later extract wins over an earlier one."""
     settings = site_settings()
-    try:
-        made_at = None if extracted_at is None else moment_of(extracted_at, Calendar(zone=settings.programme.zone))
-    except ValueError as error:
-        raise WrongUse(f"--extracted-at {error}.") from None
-    snapshot = Snapshot(files, made_at, period_of(complete_for), confirm_withdrawal)
-    reader = FillReader(load_column_map(options.columns, FILLS), settings.programme, made_at, options.dry_run)
+    extract_time = None
+    if extracted_at is not None:
+        try:
+            extract_time = moment_of(extracted_at, Calendar(zone=settings.programme.zone))
+        except ValueError as error:
+            raise WrongUse(f"--extracted-at {error}.") from None
+    # After the last row, the snapshot finds the fills of older extracts that this one lacks.
+    snapshot = Snapshot(files, extract_time, period=period_of(complete_for), confirmed=confirm_withdrawal)
+    column_map = load_column_map(options.columns, FILLS)
+    reader = FillReader(column_map, settings.programme, extract_time, checks_rows=options.dry_run)
     return await run_import(
         FILLS.name, files, options, settings, survey=reader.survey, batches=reader.batches, snapshot=snapshot
     )
@@ -110,7 +120,7 @@ async def fills(
 @app.command(sort_key=6)
 async def reviews(*files: Files, options: Options) -> int:
     """Import past reviews of patients' records. Import the fills first."""
-    return await _import(tables.REVIEWS, files, options, site_settings())
+    return await _import_table(tables.REVIEWS, files, options, site_settings())
 
 
 @app.command(sort_key=7)
@@ -126,31 +136,33 @@ async def invite(
 ) -> None:
     """E-mail each imported, active user once how to set a password. The first e-mails leave now, the others on the next days."""
     settings = site_settings()
-    started = start_of("invitations", why, settings)
+    start_message = start_of("invitations", why, settings)
     async with Publisher(broker_url(settings), app_id=APP_ID) as publisher:
-        await ask(publisher, started, timeout_seconds)
-        plan = await _invite_in_steps(publisher, per_day, timeout_seconds)
+        await ask(publisher, start_message, timeout_seconds)
+        invitations = await _invite_in_steps(publisher, per_day, timeout_seconds)
     if json:
-        print_json(plan.as_json())
-    elif plan.waiting:
-        say(f"Invited now: {plan.sent:,}. Waiting: {plan.waiting:,}, of whom {per_day:,} follow each morning.")
+        print_json(invitations.as_json())
+    elif invitations.waiting:
+        say(
+            f"Invited now: {invitations.sent:,}. Waiting: {invitations.waiting:,}, of whom {per_day:,} follow each morning."
+        )
     else:
-        say(f"Invited now: {plan.sent:,}. No further invitations are planned.")
+        say(f"Invited now: {invitations.sent:,}. No further invitations are planned.")
 
 
 async def _invite_in_steps(publisher: Publisher, per_day: int, timeout_seconds: float) -> PlannedInvitations:
-    """Line the users up, and send today's share part by part. Each message is one short transaction."""
+    """Queue the imported users, then send today's invitations in steps, so that each database transaction stays short."""
     await ask(publisher, ImportInvitations(per_day=per_day, step="line_up"), timeout_seconds)
     sent = 0
     while True:
-        answer = await ask(publisher, ImportInvitations(per_day=per_day, step="send"), timeout_seconds)
-        part = PlannedInvitations.model_validate(answer.result)
-        if not part.sent:
-            return PlannedInvitations(sent=sent, waiting=part.waiting)
-        sent += part.sent
+        reply = await ask(publisher, ImportInvitations(per_day=per_day, step="send"), timeout_seconds)
+        step_result = PlannedInvitations.model_validate(reply.result)
+        if not step_result.sent:
+            return PlannedInvitations(sent=sent, waiting=step_result.waiting)
+        sent += step_result.sent
 
 
-async def _import(
+async def _import_table(
     sheet: Sheet,
     files: Sequence[Path],
     options: Options,
@@ -159,6 +171,7 @@ async def _import(
     check: Callable[[Any], Sequence[FieldFault]] = lambda _: (),
     warn: Callable[[Any], Sequence[FieldFault]] = lambda _: (),
 ) -> int:
+    """Import any table but the fills. ``check`` returns a row's validation errors, and ``warn`` returns its warnings."""
     reader = SheetReader(
         sheet, load_column_map(options.columns, sheet), settings.programme.zone, check=check, warn=warn
     )
