@@ -1,4 +1,9 @@
-"""Refuse to start without the key of the audit trail, and raise the alert ``key_unusable`` for any other key."""
+"""Check that this process has usable encryption keys.
+
+A process refuses to start without the key of the audit trail. For any other key that is missing or wrong, it raises the
+operator alert ``key_unusable``. Senders seal (encrypt) passwords to the site's public key, and the vault, which holds the
+private keys, counts for each sender the secrets that it could not open.
+"""
 
 from __future__ import annotations
 
@@ -20,8 +25,8 @@ from workers.settings.warnings import IF_KEY_LOST
 
 _UNOPENED_MIN: Final = 2
 """One secret that does not open may be a damaged message."""
-_UNOPENED_COUNTS: Final = timedelta(minutes=10)
-"""After a repair, the sender's next secret may go to another worker, or never come."""
+_UNOPENED_ALERT_DURATION: Final = timedelta(minutes=10)
+"""The alert must expire, because after a repair the sender's next secret may go to another worker, or never come."""
 
 
 async def refuse_unusable_audit_key(store: Store, settings: Settings) -> None:
@@ -30,8 +35,8 @@ async def refuse_unusable_audit_key(store: Store, settings: Settings) -> None:
     Raises:
         Misconfigured: the key that the audit trail uses is missing or has another value.
     """
-    if why := await store.read(lambda tx: key_uses.why_trail_cannot_continue(tx, settings)):
-        raise Misconfigured(f"{why} Restore the setting from another machine or your copy. {IF_KEY_LOST}")
+    if reason := await store.read(lambda tx: key_uses.why_trail_cannot_continue(tx, settings)):
+        raise Misconfigured(f"{reason} Restore the setting from another machine or your copy. {IF_KEY_LOST}")
 
 
 @dataclass(slots=True)
@@ -41,40 +46,50 @@ class KeyCheck:
     settings: Settings
     vault: Vault
     failures: Failures
+    """Stores and clears this process's operator alerts. It also provides the database and the clock."""
     _ids: set[tuple[str, str]] | None = None
+    """The keys that were in use at the last check of the stored data."""
     _faults: list[str] = field(default_factory=list)
+    """The problems that this check found, as sentences."""
     _unopened: dict[str, tuple[int, datetime]] = field(default_factory=dict)
     """For each sender: its number of unopened secrets, and when that number was first seen."""
 
     async def run_once(self) -> int:
-        """Report what is wrong with the keys."""
-        await self.failures.store.read(self._examine)
-        host, text = socket.gethostname(), " ".join([*self._faults, *self._of_senders()])
-        # The part has no process id, so that the restart with the right key ends the alert at once.
-        key = AlertKey("key_unusable", machine=host)
-        await self.failures.report(key.text, f"On {host}: {text.removesuffix('.')}" if text else None)
+        """Raise or clear the alert. Return 0, which tells the service loop that no more work is waiting."""
+        await self.failures.store.read(self._check_stored_data)
+        host = socket.gethostname()
+        problems = " ".join([*self._faults, *self._describe_sender_problems()])
+        # The alert's key has no process ID, so that a restart with the right encryption key clears the alert at once.
+        alert_key = AlertKey("key_unusable", machine=host)
+        alert_text = f"On {host}: {problems.removesuffix('.')}" if problems else None
+        await self.failures.report(alert_key.text, alert_text)
         return 0
 
-    async def _examine(self, tx: Transaction) -> None:
+    async def _check_stored_data(self, tx: Transaction) -> None:
         """Try the keys. That reads much, so it is repeated only after a fault, or when another process began to use a key."""
-        ids = await ids_in_use(tx)
-        if ids == self._ids and not self._faults:
+        key_ids = await ids_in_use(tx)
+        if key_ids == self._ids and not self._faults:
             return
-        faults = await key_uses.unusable(tx, self.settings)
-        if not faults and (why := await key_uses.why_trail_cannot_continue(tx, self.settings)):
-            faults = [why]  # a key that has begun, but has no entry yet
-        for sentence in faults:
-            if sentence not in self._faults:
-                key_uses.log.error("key_missing", reason=sentence)
-        self._ids, self._faults = ids, faults
+        problems = await key_uses.unusable(tx, self.settings)
+        if not problems:  # The audit trail may have switched to a key that no entry uses yet.
+            reason = await key_uses.why_trail_cannot_continue(tx, self.settings)
+            problems = [reason] if reason else []
+        for problem in problems:
+            if problem not in self._faults:
+                key_uses.log.error("key_missing", reason=problem)
+        self._ids = key_ids
+        self._faults = problems
 
-    def _of_senders(self) -> Iterator[str]:
-        now, before, self._unopened = self.failures.clock(), self._unopened, {}
-        for sender, number in sorted(self.vault.unopened.items()):
-            number_before, seen_at = before.get(sender, (0, now))
-            seen_at = seen_at if number == number_before else now
-            self._unopened[sender] = number, seen_at
-            if number >= _UNOPENED_MIN and now - seen_at < _UNOPENED_COUNTS:
+    def _describe_sender_problems(self) -> Iterator[str]:
+        """Yield a sentence for each sender whose number of unopened secrets has grown recently."""
+        now = self.failures.clock()
+        previous = self._unopened
+        self._unopened = {}
+        for sender, count in sorted(self.vault.unopened.items()):
+            previous_count, changed_at = previous.get(sender, (0, now))
+            changed_at = changed_at if count == previous_count else now
+            self._unopened[sender] = count, changed_at
+            if count >= _UNOPENED_MIN and now - changed_at < _UNOPENED_ALERT_DURATION:
                 yield (
                     f"The broker user {sender} seals passwords to a key that is not in {key_uses.SEALING}. "
                     "Compare its public key with `pmp keys public`."

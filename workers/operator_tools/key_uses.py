@@ -1,10 +1,18 @@
-"""Tell what still needs each key of the site, and which keys are missing or open nothing (rules 38, 60, 112)."""
+"""Find which stored data needs each of the site's keys, and which keys are missing or wrong (rules 38, 60, 112).
+
+There are three kinds of keys, each in its own setting:
+
+- Sealing keys encrypt message bodies, passwords, links in emails and MFA seeds (second factors). An encrypted value is a
+  "box" of the form ``KEY_ID.CIPHERTEXT``.
+- Report keys encrypt the stored copies of patient reports. A report key can also be derived from a sealing key.
+- Audit keys authenticate the entries of the audit trail. The first one has its own setting and an empty ID.
+"""
 
 from __future__ import annotations
 
 import json
 from collections import Counter, defaultdict
-from collections.abc import AsyncIterator, Callable, Mapping, Sequence
+from collections.abc import AsyncIterator, Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
@@ -25,11 +33,18 @@ from workers.settings import Settings
 
 log = structlog.get_logger("pmp.keys")
 
-SEALING, REPORT, AUDIT, FIRST_AUDIT = "PMP_SEALING_KEYS", "PMP_REPORT_KEYS", "PMP_AUDIT_KEYS", "PMP_AUDIT_KEY"
+# The settings that hold keys.
+SEALING = "PMP_SEALING_KEYS"
+REPORT = "PMP_REPORT_KEYS"
+AUDIT = "PMP_AUDIT_KEYS"
+FIRST_AUDIT = "PMP_AUDIT_KEY"
 DERIVED: Final = "sealing-"
 """Begins the id of a report key that is derived from a sealing key."""
-REPORTS, TRAIL, FACTORS = "stored_reports", "audit_trail", "second_factors"
-_NAMES: Final = {
+# Kinds of data that need a key.
+REPORTS = "stored_reports"
+TRAIL = "audit_trail"
+FACTORS = "second_factors"
+_DATA_LABELS: Final = {
     REPORTS: "stored reports",
     "dead_letters": "dead letters",
     "waiting_messages": "waiting messages",
@@ -37,8 +52,8 @@ _NAMES: Final = {
     FACTORS: "second factors",
     TRAIL: "audit trail",
 }
-_IN_LOST_KEYS: Final = {SEALING: "sealing", REPORT: "report", AUDIT: "audit", FIRST_AUDIT: "audit"}
-_TRIED: Final = 3
+_LOST_KEY_PREFIXES: Final = {SEALING: "sealing", REPORT: "report"}
+_SAMPLE_SIZE: Final = 3
 """So many items of each kind are tried, so that one damaged item is not blamed on its key."""
 _SIX_YEARS = timedelta(days=2191)
 _Item = TypeVar("_Item")
@@ -52,7 +67,7 @@ class KeyUse:
     key_id: str
     is_set: bool
     needed_by: Mapping[str, int] | None
-    """None if the store could not be read."""
+    """The number of items that need the key, by kind of data. None if the database could not be read."""
     does_not_open: tuple[str, ...] = ()
     """The kinds of data that have the key's id, but were made with another value."""
     is_lost: bool = False
@@ -71,8 +86,10 @@ class KeyUse:
         if not self.is_set:
             absent = f"The key {self.key_id} is not in {self.setting}" if self.key_id else f"{self.setting} is not set"
             return f"{absent}. It is needed by {self.needs}."
-        closed = ", ".join(_NAMES[what] for what in self.does_not_open)
-        text = f"The {self.name} does not open the {closed} of that key. It had another value, or they were changed."
+        unreadable = ", ".join(_DATA_LABELS[data_kind] for data_kind in self.does_not_open)
+        text = (
+            f"The {self.name} does not open the {unreadable} of that key. It had another value, or they were changed."
+        )
         if self.setting == SEALING and REPORTS in self.does_not_open:
             text += f" Its derived key {DERIVED}{self.key_id} does not open the reports."
         return text
@@ -82,112 +99,155 @@ class KeyUse:
         """Return what needs the key, in words."""
         if self.needed_by is None:
             return "unknown"
-        found = (f"{_NAMES[what]}: {n:,}" if what != TRAIL else "the audit trail" for what, n in self.needed_by.items())
-        return ", ".join(found) or "nothing in the database"
+        descriptions = [
+            "the audit trail" if data_kind == TRAIL else f"{_DATA_LABELS[data_kind]}: {count:,}"
+            for data_kind, count in self.needed_by.items()
+        ]
+        return ", ".join(descriptions) or "nothing in the database"
 
 
 def configured(settings: Settings) -> list[KeyUse]:
     """Return the keys that are set, in their order, without asking the store."""
-    ids = {SEALING: settings.sealing_keys, REPORT: settings.report_keys, AUDIT: settings.audit_keys}
-    found = [KeyUse(setting, key_id, True, None) for setting, keys in ids.items() for key_id in keys]
-    return [*found, KeyUse(FIRST_AUDIT, "", True, None)] if settings.audit_key.get_secret_value() else found
+    keys_by_setting = {SEALING: settings.sealing_keys, REPORT: settings.report_keys, AUDIT: settings.audit_keys}
+    key_list = [
+        KeyUse(setting, key_id, is_set=True, needed_by=None)
+        for setting, keys in keys_by_setting.items()
+        for key_id in keys
+    ]
+    if settings.audit_key.get_secret_value():
+        key_list.append(KeyUse(FIRST_AUDIT, "", is_set=True, needed_by=None))
+    return key_list
 
 
 async def uses(tx: Transaction, settings: Settings) -> list[KeyUse]:
-    """Return the keys that are set, then those that stored data needs in vain. Each is tried on a few stored items."""
-    needs = defaultdict[tuple[str, str], Counter[str]](Counter)
-    for key_id, number in (await report_keys.reports(tx)).items():
-        needs[_key_of_reports(key_id, settings)][REPORTS] += number
-    async for what, key_id in _sealed(tx, Vault(settings.private_keys())):
-        needs[SEALING, key_id][what] += 1
-    for key_id, number in (await factors.per_key(tx)).items():
-        needs[SEALING, key_id][FACTORS] = number
+    """Return the keys that are set, followed by those that are needed but missing. Each is tried on a few stored items."""
+    counts_by_key = await _count_items_by_key(tx, settings)
+    key_list = []
+    for use in configured(settings):
+        counts = counts_by_key.pop((use.setting, use.key_id), None)
+        key_list.append(replace(use, needed_by=dict(counts or {})))
+    for (setting, key_id), counts in sorted(counts_by_key.items()):
+        key_list.append(KeyUse(setting, key_id, is_set=False, needed_by=dict(counts)))
+    return [await _test_key(tx, use, settings) for use in key_list]
+
+
+async def _count_items_by_key(tx: Transaction, settings: Settings) -> dict[tuple[str, str], Counter[str]]:
+    """Return for each setting and key ID how many items of each kind of data need that key."""
+    counts = defaultdict[tuple[str, str], Counter[str]](Counter)
+    for key_id, count in (await report_keys.reports(tx)).items():
+        counts[_identify_report_key(key_id, settings)][REPORTS] += count
+    async for data_kind, key_id in _iter_sealing_key_uses(tx, Vault(settings.private_keys())):
+        counts[SEALING, key_id][data_kind] += 1
+    for key_id, count in (await factors.per_key(tx)).items():
+        counts[SEALING, key_id][FACTORS] = count
     for key_id in await key_uses.audit_keys(tx):
-        # A trail may have begun without any key.
-        if key_id or settings.audit_key.get_secret_value() or not await _verifies_trail(tx, "", b""):
-            needs[AUDIT if key_id else FIRST_AUDIT, key_id][TRAIL] = 1
-    found = [
-        KeyUse(one.setting, one.key_id, True, dict(needs.pop((one.setting, one.key_id), {})))
-        for one in configured(settings)
-    ]
-    found += [KeyUse(*key, False, dict(needed_by)) for key, needed_by in sorted(needs.items())]
-    return [await _tried(tx, use, settings) for use in found]
+        if key_id:
+            counts[AUDIT, key_id][TRAIL] = 1
+        elif settings.audit_key.get_secret_value() or not await _began_without_key(tx):
+            counts[FIRST_AUDIT, ""][TRAIL] = 1
+    return counts
 
 
-def _key_of_reports(key_id: str, settings: Settings) -> tuple[str, str]:
+def _identify_report_key(key_id: str, settings: Settings) -> tuple[str, str]:
+    """Return the setting and the ID of the key that a stored report with this key ID needs."""
     is_derived = key_id.startswith(DERIVED) and key_id not in settings.report_keys
     return (SEALING, key_id.removeprefix(DERIVED)) if is_derived else (REPORT, key_id)
 
 
-async def _tried(tx: Transaction, use: KeyUse, settings: Settings) -> KeyUse:
-    closed = [what for what in use.needed_by or () if use.is_set and not await _opens_any(tx, use, what, settings)]
-    is_lost = f"{_IN_LOST_KEYS[use.setting]}:{use.key_id}" in settings.lost_keys
+async def _test_key(tx: Transaction, use: KeyUse, settings: Settings) -> KeyUse:
+    """Return the key with ``does_not_open`` and ``is_lost`` filled in."""
+    unreadable = []
+    if use.is_set:
+        for data_kind in use.needed_by or ():
+            if not await _can_open_sample(tx, use, data_kind, settings):
+                unreadable.append(data_kind)
     if use.setting in (AUDIT, FIRST_AUDIT):
         is_lost = use.key_id in settings.keys_of_audit().lost
-    return replace(use, does_not_open=tuple(closed), is_lost=is_lost)
+    else:
+        is_lost = f"{_LOST_KEY_PREFIXES[use.setting]}:{use.key_id}" in settings.lost_keys
+    return replace(use, does_not_open=tuple(unreadable), is_lost=is_lost)
 
 
-async def _opens_any(tx: Transaction, use: KeyUse, what: str, settings: Settings) -> bool:
+async def _can_open_sample(tx: Transaction, use: KeyUse, data_kind: str, settings: Settings) -> bool:
     """Return whether the key opens one of its first items of this kind, or has none that it could be tried on."""
-    key_id, vault = use.key_id, Vault(settings.private_keys())
-    if what == TRAIL:
+    key_id = use.key_id
+    vault = Vault(settings.private_keys())
+    if data_kind == TRAIL:
         return await _verifies_trail(tx, key_id, settings.keys_of_audit().by_id[key_id])
-    if what == REPORTS:
-        copies = await report_keys.oldest_reports(
-            tx, DERIVED + key_id if use.setting == SEALING else key_id, limit=_TRIED
-        )
-        opened = [_opens(partial(open_copy, keys=settings.keys_of_reports()), copy) for copy in copies]
-    elif what == FACTORS:
-        first = await anext(factors.with_key(tx, key_id, page=_TRIED))
-        opened = [_opens(vault.decrypt, factor.seed) for factor in first]
-    elif what == "links":
+    if data_kind == REPORTS:
+        report_key_id = DERIVED + key_id if use.setting == SEALING else key_id
+        copies = await report_keys.oldest_reports(tx, report_key_id, limit=_SAMPLE_SIZE)
+        results = [_can_open(partial(open_copy, keys=settings.keys_of_reports()), copy) for copy in copies]
+    elif data_kind == FACTORS:
+        first_page = await anext(factors.with_key(tx, key_id, page=_SAMPLE_SIZE))
+        results = [_can_open(vault.decrypt, factor.seed) for factor in first_page]
+    elif data_kind == "links":
         boxes = [box for box in await key_uses.links(tx) if box.startswith(f"{key_id}.")]
-        opened = [_opens(vault.decrypt, box) for box in boxes[:_TRIED]]
+        results = [_can_open(vault.decrypt, box) for box in boxes[:_SAMPLE_SIZE]]
     else:  # Only the boxes that we made count: a sender's may never have been right.
-        kept: key_uses.Kept = "dead_letters" if what == "dead_letters" else "waiting_messages"
-        bodies = await key_uses.sealed_bodies(tx, kept, key_id, limit=_TRIED)
-        opened = [_opens(partial(vault.open_bytes, key_id), body) for body in bodies]
-    return any(opened) or not opened
+        table: key_uses.Kept = "dead_letters" if data_kind == "dead_letters" else "waiting_messages"
+        bodies = await key_uses.sealed_bodies(tx, table, key_id, limit=_SAMPLE_SIZE)
+        results = [_can_open(partial(vault.open_bytes, key_id), body) for body in bodies]
+    return any(results) or not results
 
 
 async def _verifies_trail(tx: Transaction, key_id: str, key: bytes) -> bool:
-    first = next((start for start in await audit.key_starts(tx) if start.key_id == key_id), None)
-    return first is None or await audit.is_key_of(tx, key, first, rows=_TRIED)
+    """Return whether a key verifies the first audit entries with its ID, or there are none."""
+    first_entry = next((start for start in await audit.key_starts(tx) if start.key_id == key_id), None)
+    return first_entry is None or await audit.is_key_of(tx, key, first_entry, rows=_SAMPLE_SIZE)
+
+
+async def _began_without_key(tx: Transaction) -> bool:
+    return await _verifies_trail(tx, key_id="", key=b"")
 
 
 async def why_trail_cannot_continue(tx: Transaction, settings: Settings) -> str | None:
-    """Return why these settings cannot add an entry that verifies, or None. Every message needs one."""
+    """Return why these settings cannot add a verifiable entry to the audit trail, or None. Every message needs an entry.
+
+    The trail consists of several hash chains, and a chain's head is its newest entry.
+    """
     keys = settings.keys_of_audit().by_id
-    for key_id, ends in (await audit.keys_in_use(tx)).items():
+    for key_id, chain_heads in (await audit.keys_in_use(tx)).items():
         if key_id not in keys:
             return f"The audit trail uses the key {key_id}, which is not in {AUDIT}."
         # An earlier release may have gone on with another value. That is a fault of the past, and no reason to stop.
-        is_newest = [await audit.is_key_of(tx, keys[key_id], end, rows=1) for end in ends]
-        if not ends or any(is_newest) or await _verifies_trail(tx, key_id, keys[key_id]):
+        head_results = [await audit.is_key_of(tx, keys[key_id], head, rows=1) for head in chain_heads]
+        if not chain_heads or any(head_results) or await _verifies_trail(tx, key_id, keys[key_id]):
             continue
         if key_id:
             return f"The key {key_id} in {AUDIT} is not the one with which the audit trail was written."
-        if await _verifies_trail(tx, "", b""):
+        if await _began_without_key(tx):
             return f"The audit trail began without a key, so {FIRST_AUDIT} must stay empty. Put the key into {AUDIT}."
         return f"{FIRST_AUDIT} is not the key with which the audit trail was written."
     return None
 
 
-async def _sealed(tx: Transaction, vault: Vault) -> AsyncIterator[tuple[str, str]]:
-    """Yield for each unfinished thing what it is, once with each sealing key that it needs."""
-    secrets = {kind: sealed_fields(model) for kind, model in kinds().items()}
-    for kept in get_args(key_uses.Kept):
-        async for kind, outer, body in key_uses.messages(tx, kept, lambda kind: bool(secrets.get(kind))):
-            key_ids = {outer} if outer else set()
-            with suppress(ValueError):  # the body is no JSON, or its key is missing
-                fields = json.loads(vault.open_bytes(outer, body) if outer and body else body)
-                boxes = [fields.get(name) for name in secrets.get(kind, ())] if isinstance(fields, dict) else []
-                named = {box.partition(".")[0] for box in boxes if isinstance(box, str) and is_sealed(box)}
-                key_ids |= set(filter(vault.has_key, named))  # a sender may name a key that never existed
+async def _iter_sealing_key_uses(tx: Transaction, vault: Vault) -> AsyncIterator[tuple[str, str]]:
+    """Yield the kind of data and the key ID for each sealing key that an unfinished message or an unsent link needs."""
+    secret_fields = {kind: sealed_fields(model) for kind, model in kinds().items()}
+
+    def has_secrets(kind: str) -> bool:
+        return bool(secret_fields.get(kind))
+
+    for table in get_args(key_uses.Kept):  # dead letters and waiting messages
+        async for kind, body_key_id, body in key_uses.messages(tx, table, wants_body=has_secrets):
+            key_ids = {body_key_id} if body_key_id else set()
+            with suppress(ValueError):  # The body is not JSON, or its key is missing.
+                plain_body = vault.open_bytes(body_key_id, body) if body_key_id and body else body
+                field_key_ids = _read_field_key_ids(json.loads(plain_body), secret_fields.get(kind, ()))
+                key_ids |= set(filter(vault.has_key, field_key_ids))  # A sender may name a key that never existed.
             for key_id in key_ids:
-                yield kept, key_id
+                yield table, key_id
     for box in await key_uses.links(tx):
         yield "links", box.partition(".")[0]
+
+
+def _read_field_key_ids(document: object, field_names: Iterable[str]) -> set[str]:
+    """Return the IDs of the keys that seal these fields of a message."""
+    if not isinstance(document, dict):
+        return set()
+    boxes = [document.get(name) for name in field_names]
+    return {box.partition(".")[0] for box in boxes if isinstance(box, str) and is_sealed(box)}
 
 
 def missing(found: Sequence[KeyUse]) -> list[str]:
@@ -207,33 +267,52 @@ async def warn_of_missing_keys(store: Store, settings: Settings) -> None:
 
 
 async def faults(tx: Transaction, settings: Settings, now: datetime) -> list[str]:
-    """Open every stored report and second factor, and return what is wrong with them and with the keys."""
-    found = await uses(tx, settings)
-    usable = {(use.setting, use.key_id) for use in found if not (use.fault or use.is_lost)}
-    open_report, closed = partial(open_copy, keys=settings.keys_of_reports()), Counter[tuple[str, str]]()
-    erased = 0
-    async for copy in report_keys.every_report(tx, kept_since=now - _SIX_YEARS):
-        if not copy.key_id:
-            erased += 1
-        elif _key_of_reports(copy.key_id, settings) in usable and not _opens(open_report, copy):
-            closed[REPORTS, copy.key_id] += 1
+    """Decrypt every stored report and MFA seed, and return a sentence for each problem with them or with the keys."""
+    key_list = await uses(tx, settings)
+    usable_keys = {(use.setting, use.key_id) for use in key_list if not (use.fault or use.is_lost)}
+    unreadable_reports, erased_count = await _check_reports(tx, settings, usable_keys, now)
+    unreadable_factors = await _check_factors(tx, settings, usable_keys)
+    # The check of the audit trail reports a missing audit key itself.
+    problems = [use.fault for use in key_list if use.fault and (use.is_set or use.setting != AUDIT)]
+    for data_kind, unreadable in ((REPORTS, unreadable_reports), (FACTORS, unreadable_factors)):
+        for key_id, count in unreadable.items():
+            problems.append(
+                f"{_DATA_LABELS[data_kind].capitalize()} that the key {key_id} does not open: {count:,}. "
+                "They were changed, or another key had this id."
+            )
+    if erased_count:
+        problems.append(f"Stored reports that were erased before they were six years old: {erased_count:,}.")
+    return problems
+
+
+async def _check_reports(
+    tx: Transaction, settings: Settings, usable_keys: set[tuple[str, str]], now: datetime
+) -> tuple[Counter[str], int]:
+    """Return how many reports each usable key fails to decrypt, and how many reports were erased too early."""
+    open_report = partial(open_copy, keys=settings.keys_of_reports())
+    unreadable = Counter[str]()
+    erased_count = 0
+    async for report in report_keys.every_report(tx, kept_since=now - _SIX_YEARS):
+        if not report.key_id:  # Erasing a report also removes its key ID.
+            erased_count += 1
+        elif _identify_report_key(report.key_id, settings) in usable_keys and not _can_open(open_report, report):
+            unreadable[report.key_id] += 1
+    return unreadable, erased_count
+
+
+async def _check_factors(tx: Transaction, settings: Settings, usable_keys: set[tuple[str, str]]) -> Counter[str]:
+    """Return how many MFA seeds each usable sealing key fails to decrypt."""
     vault = Vault(settings.private_keys())
-    for key_id in (key_id for key_id in settings.sealing_keys if (SEALING, key_id) in usable):
+    unreadable = Counter[str]()
+    for key_id in settings.sealing_keys:
+        if (SEALING, key_id) not in usable_keys:
+            continue
         async for page in factors.with_key(tx, key_id):
-            closed.update((FACTORS, key_id) for factor in page if not _opens(vault.decrypt, factor.seed))
-    return [
-        # The check of the trail names a missing audit key itself.
-        *(use.fault for use in found if use.fault and (use.is_set or use.setting != AUDIT)),
-        *(
-            f"{_NAMES[what].capitalize()} that the key {key_id} does not open: {number:,}. "
-            "They were changed, or another key had this id."
-            for (what, key_id), number in closed.items()
-        ),
-        *([f"Stored reports that were erased before they were six years old: {erased:,}."] if erased else []),
-    ]
+            unreadable.update(key_id for factor in page if not _can_open(vault.decrypt, factor.seed))
+    return unreadable
 
 
-def _opens(open_item: Callable[[_Item], object], item: _Item) -> bool:
+def _can_open(open_item: Callable[[_Item], object], item: _Item) -> bool:
     try:
         open_item(item)
     except (Misconfigured, ValueError):

@@ -1,4 +1,8 @@
-"""Read the filters that an operator typed, and find the messages. The console and `pmp messages` share this."""
+"""Parse the filters that an operator typed, and find the matching messages. The console and `pmp messages` share this.
+
+A message's kind is its type, such as ``ticket.opened``, and its sender is the broker user that published it. The filter
+``before`` is the paging cursor: the sequence number of a message.
+"""
 
 from __future__ import annotations
 
@@ -29,6 +33,8 @@ CUT_SHORT: Final = (
 _NAME_LENGTH_MAX = 255  # the longest name of a user that AMQP can carry
 _YEARS = range(1970, 9999)
 
+_CURSOR_DIGITS_MAX = 18  # Any such number fits into a 64-bit column.
+
 
 async def find_messages(store: Store, typed: Mapping[str, str], zone: tzinfo, *, limit: int) -> Found:
     """Return one page of the messages that the filters select. A time without an offset is in ``zone``.
@@ -37,16 +43,18 @@ async def find_messages(store: Store, typed: Mapping[str, str], zone: tzinfo, *,
         WrongFilter: the first filter that cannot be used.
     """
 
-    async def unit(tx: Transaction) -> Found:
+    async def search_messages(tx: Transaction) -> Found:
         search = await read_filters(tx, typed, zone)
-        return await message_search.find(tx, search, before=_number(typed.get("before", "")), limit=limit)
+        return await message_search.find(tx, search, before=_parse_cursor(typed.get("before", "")), limit=limit)
 
-    return await store.read(unit)
+    return await store.read(search_messages)
 
 
 async def read_filters(tx: Transaction, typed: Mapping[str, str], zone: tzinfo) -> Search:
     """Return the search that the filters describe. A misspelled name is an error, so it never reads as "none found"."""
-    kind, sender, state, since, until = (typed.get(name, "") for name in FIELDS[:-1])
+    kind = typed.get("kind", "")
+    sender = typed.get("sender", "")
+    state = typed.get("state", "")
     if kind not in ("", UNKNOWN_KIND) and kind not in kinds():
         raise WrongFilter("kind", "There is no such kind. `pmp kinds` lists them.")
     if sender and not await _is_sender(tx, sender):
@@ -54,7 +62,8 @@ async def read_filters(tx: Transaction, typed: Mapping[str, str], zone: tzinfo) 
     if state and state not in (*STATES, *STATES.values()):
         raise WrongFilter("state", f"Choose one of {', '.join(STATES)}.")
     # On the night that the clocks go back, an hour occurs twice. The period then includes both.
-    begins_at, ends_at = _moment("since", since, zone, fold=0), _moment("until", until, zone, fold=1)
+    begins_at = _parse_time("since", typed.get("since", ""), zone, fold=0)
+    ends_at = _parse_time("until", typed.get("until", ""), zone, fold=1)
     if begins_at and ends_at and ends_at <= begins_at:
         raise WrongFilter("until", "The period must end after it begins.")
     return Search(kind, sender, STATES.get(state, state), begins_at, ends_at)
@@ -66,26 +75,26 @@ async def _is_sender(tx: Transaction, name: str) -> bool:
     return await message_search.is_sender(tx, name)
 
 
-def _moment(field: str, text: str, zone: tzinfo, *, fold: int) -> datetime | None:
+def _parse_time(field: str, text: str, zone: tzinfo, *, fold: int) -> datetime | None:
     if not text:
         return None
     try:
-        moment = datetime.fromisoformat(text)
+        parsed = datetime.fromisoformat(text)
     except ValueError:
         raise WrongFilter(field, "Write a time as 2026-01-31T14:30, or a day as 2026-01-31.") from None
-    if moment.year not in _YEARS:
+    if parsed.year not in _YEARS:
         raise WrongFilter(field, f"The year must be from {_YEARS[0]} to {_YEARS[-1]}.")
-    if moment.tzinfo is not None:
-        return moment.astimezone(UTC)
-    found = moment.replace(tzinfo=zone, fold=fold).astimezone(UTC)
-    if found.astimezone(zone).replace(tzinfo=None) != moment:
+    if parsed.tzinfo is not None:
+        return parsed.astimezone(UTC)
+    utc_time = parsed.replace(tzinfo=zone, fold=fold).astimezone(UTC)
+    if utc_time.astimezone(zone).replace(tzinfo=None) != parsed:
         raise WrongFilter(field, f"This time does not exist in {zone}, because the clocks went forward.")
-    return found
+    return utc_time
 
 
-def _number(text: str) -> int | None:
+def _parse_cursor(text: str) -> int | None:
     if not text:
         return None
-    if not (text.isascii() and text.isdigit() and len(text) < 19 and int(text) > 0):
+    if not (text.isascii() and text.isdigit() and len(text) <= _CURSOR_DIGITS_MAX and int(text) > 0):
         raise WrongFilter("before", "Give the number of a message.")
     return int(text)

@@ -1,7 +1,10 @@
 """The actions of an operator: replay or discard dead letters, send or discard outgoing messages, read protected data.
 
 The command line and the console call these functions. Nothing here prints, and nothing here reads a setting.
-Each action is stored with the operator's name and reason.
+Each action is recorded in the audit trail with the operator's name and reason.
+
+A dead letter is a stored message that failed permanently. The outbox holds outgoing emails, events and replies. Rows of both
+are identified by their number, in the column ``no``. A sweep is a scheduled job.
 """
 
 from __future__ import annotations
@@ -28,8 +31,8 @@ if TYPE_CHECKING:  # most commands need no sweeps
     from handlers.sweeps import AnySweep
     from workers.scheduler.scheduler import Scheduler
 
-_PAGE = 200
-_ACTS_MAX = 20  # in one transaction, which then takes some milliseconds
+_PAGE_SIZE = 200
+_ROWS_PER_TRANSACTION = 20  # Such a transaction takes a few milliseconds.
 
 Extra = Callable[[int], Mapping[str, datetime]]
 """Return more arguments for the action on the first, second, … row."""
@@ -44,7 +47,7 @@ class Decision:
     now: Callable[[], datetime]
 
     async def record(self, tx: Transaction, act: str, about: str) -> None:
-        """Store what the operator did, with the reason."""
+        """Record in the audit trail what the operator did (``act``), to what (``about``), and why."""
         await record_act(tx, act, about, operator=self.operator, why=self.why, now=self.now())
 
 
@@ -69,31 +72,38 @@ class Action:
     async def possible(self, store: Store, numbers: Sequence[int]) -> list[int]:
         """Return the rows on which the action is possible now. Change nothing."""
 
-        async def unit(tx: Transaction) -> list[int]:
-            rows = [(no, await self.read(tx, no)) for no in numbers]
-            return [no for no, row in rows if row is not None and row["state"] in self.states]
+        async def find_eligible_rows(tx: Transaction) -> list[int]:
+            rows = [(number, await self.read(tx, number)) for number in numbers]
+            return [number for number, row in rows if row is not None and row["state"] in self.states]
 
         with long_reads():
-            return await store.read(unit)
+            return await store.read(find_eligible_rows)
 
     async def perform(
         self, store: Store, numbers: Sequence[int], decision: Decision, extra: Extra = lambda _: {}
     ) -> AsyncIterator[tuple[int, bool]]:
-        """Act on the rows in short transactions, so that workers can write in between. Yield whether it was possible."""
+        """Change the rows, and yield each row's number and whether it changed.
 
-        async def unit(tx: Transaction, places: range) -> list[tuple[int, bool]]:
-            act = partial(self.write, tx, operator=decision.operator, why=decision.why, now=decision.now())
-            return [(numbers[place], await act(no=numbers[place], **extra(place))) for place in places]
+        The transactions are short, so that workers can write in between.
+        """
 
-        for first in range(0, len(numbers), _ACTS_MAX):
-            results = await store.write(partial(unit, places=range(len(numbers))[first : first + _ACTS_MAX]))
-            for result in results:
+        async def change_rows(tx: Transaction, indexes: range) -> list[tuple[int, bool]]:
+            write = partial(self.write, tx, operator=decision.operator, why=decision.why, now=decision.now())
+            results = []
+            for index in indexes:
+                was_changed = await write(no=numbers[index], **extra(index))
+                results.append((numbers[index], was_changed))
+            return results
+
+        for start in range(0, len(numbers), _ROWS_PER_TRANSACTION):
+            end = min(start + _ROWS_PER_TRANSACTION, len(numbers))
+            for result in await store.write(partial(change_rows, indexes=range(start, end))):
                 yield result
 
 
 REPLAY = Action("replay", frozenset({"open"}), frozenset(), dead_letters.get, dead_letters.replay)
 DISCARD = Action("discard", frozenset({"open"}), frozenset(), dead_letters.get, dead_letters.discard)
-# A held e-mail may have arrived, and a second one could do harm.
+# A held email may have arrived, and a second one could do harm.
 SEND_AGAIN = Action("release", outbox.RELEASABLE, frozenset({"held"}), outbox.get, outbox.release)
 # A due message only waits for its turn.
 NEVER_SEND = Action("discard", outbox.DISCARDABLE, frozenset({"due"}), outbox.get, outbox.discard)
@@ -102,24 +112,26 @@ NEVER_SEND = Action("discard", outbox.DISCARDABLE, frozenset({"due"}), outbox.ge
 def spaced(begins_at: datetime, *, per_second: float, defer_days: int) -> Extra:
     """Return when each replayed message is due. The pauses leave time for new messages."""
 
-    def times(place: int) -> Mapping[str, datetime]:
-        due_at = begins_at + timedelta(seconds=place / per_second)
+    def schedule_replay(index: int) -> Mapping[str, datetime]:
+        due_at = begins_at + timedelta(seconds=index / per_second)
         return {"due_at": due_at, "gives_up_at": due_at + timedelta(days=defer_days)}
 
-    return times
+    return schedule_replay
 
 
 async def matching_dead_letters(store: Store, which: Filter) -> list[Row]:
     """Return all dead letters that match, oldest first, without their bodies."""
 
-    async def unit(tx: Transaction) -> list[Row]:
-        found: list[Row] = []
-        while page := await dead_letters.listed(tx, which, most=_PAGE, after=found[-1]["no"] if found else 0):
-            found += page
-        return found
+    async def read_all_pages(tx: Transaction) -> list[Row]:
+        rows: list[Row] = []
+        last_number = 0
+        while page := await dead_letters.listed(tx, which, most=_PAGE_SIZE, after=last_number):
+            rows += page
+            last_number = rows[-1]["no"]
+        return rows
 
     with long_reads():
-        return await store.read(unit)
+        return await store.read(read_all_pages)
 
 
 async def matching_outgoing(store: Store, action: Action, *, channel: str, name: str, state: str) -> list[int]:
@@ -130,31 +142,31 @@ async def matching_outgoing(store: Store, action: Action, *, channel: str, name:
 
 
 async def hurry_mails(store: Store, decision: Decision) -> int:
-    """Make all e-mails due now that wait for their next attempt, in short transactions. Return how many."""
-    hurry = partial(outbox.hurry_these, operator=decision.operator, why=decision.why, now=decision.now())
+    """Make all emails that are waiting for a retry due now, in short transactions. Return their number."""
+    make_due = partial(outbox.hurry_these, operator=decision.operator, why=decision.why, now=decision.now())
     with long_reads():
         numbers = await store.read(lambda tx: outbox.awaiting_attempt(tx, decision.now()))
-        pages = (numbers[first : first + _PAGE] for first in range(0, len(numbers), _PAGE))
-        return sum([await store.write(partial(hurry, numbers=page)) for page in pages])
+        pages = (numbers[start : start + _PAGE_SIZE] for start in range(0, len(numbers), _PAGE_SIZE))
+        return sum([await store.write(partial(make_due, numbers=page)) for page in pages])
 
 
 async def read_dead_letter(store: Store, no: int, reveal: Decision | None = None) -> Row | None:
     """Return one dead letter. With a decision, store first that the operator sees its body."""
 
-    async def unit(tx: Transaction) -> Row | None:
+    async def read_and_audit(tx: Transaction) -> Row | None:
         row = await dead_letters.get(tx, no)
         if row is not None and reveal is not None:
             await reveal.record(tx, "dead letter revealed", f"dead letter {no}")
         return row
 
-    return await (store.read(unit) if reveal is None else store.write(unit))
+    return await (store.read(read_and_audit) if reveal is None else store.write(read_and_audit))
 
 
 def open_dead_letter(row: Row, private_keys: dict[str, bytes], *, is_needed: bool) -> tuple[bytes, dict[str, str]]:
-    """Return the body as far as it was kept, and the names of its fields with the shapes of their values.
+    """Return a dead letter's decrypted body, as far as it was kept, and a description of its fields without their values.
 
     Raises:
-        Permanent: the body is needed, but its key is not among the settings.
+        Permanent: The caller needs the body (``is_needed``), but its key is not in the settings.
     """
     envelope = envelope_of(row)
     try:
@@ -163,20 +175,23 @@ def open_dead_letter(row: Row, private_keys: dict[str, bytes], *, is_needed: boo
         if is_needed:
             raise
         return b"", {"body": f"{envelope.size} bytes. {error}"}
-    if envelope.whole is None:
+    is_complete = envelope.whole is None  # ``whole`` describes the original body if only its beginning was kept.
+    if is_complete:
         return envelope.body, dict(shapes_of(envelope.body))
     return envelope.body, {"body": f"{envelope.size} bytes; the first {len(envelope.body)} are kept"}
 
 
 async def run_sweep(store: Store, scheduler: Scheduler, sweep: AnySweep, on: date, decision: Decision) -> int | None:
-    """Run a sweep for a date, and store who wanted it. Return None if it has already run for that date."""
-    written = await scheduler.run_sweep(sweep, on)
-    if written is not None:
+    """Run a sweep for a date, and record who requested it. Return its count of emails or rows, or None if it already ran."""
+    result_count = await scheduler.run_sweep(sweep, on)
+    if result_count is not None:
         await store.write(lambda tx: decision.record(tx, "sweep run", f"{sweep.name} for {on}"))
-    return written
+    return result_count
 
 
 async def read_alert(store: Store, alert_id: str, decision: Decision) -> tuple[Row, str] | None:
     """Return an alert with its text, and the patient's id. Store first that the operator sees them."""
-    operator, why, now = decision.operator, decision.why, decision.now()
-    return await store.write(lambda tx: alerts.reveal(tx, alert_id, operator=operator, why=why, now=now))
+    now = decision.now()
+    return await store.write(
+        lambda tx: alerts.reveal(tx, alert_id, operator=decision.operator, why=decision.why, now=now)
+    )

@@ -1,4 +1,9 @@
-"""Run failed messages with the real handlers, and keep nothing of it. So an operator sees whether a repair works."""
+"""Rehearse dead letters: run them with the real handlers, and roll everything back.
+
+A dead letter is a stored message that failed permanently. This dry run shows an operator whether a repair works. As in a
+real replay, the dead letter becomes a deferred message (one that waits in the database for a retry), and is handled
+as such.
+"""
 
 from __future__ import annotations
 
@@ -34,6 +39,7 @@ class Rehearsal:
     waiting: Counter[str] = field(default_factory=Counter)
     failed: Counter[str] = field(default_factory=Counter)
     mails: int = 0
+    """The number of emails that the successful messages would send."""
 
     @property
     def has_success(self) -> bool:
@@ -45,16 +51,22 @@ class Rehearsal:
         if state == "done":
             self.done += 1
             self.mails += mails
+        elif state == "refused":
+            self.refused[code] += 1
+        elif state == "waiting":
+            self.waiting[code] += 1
         else:
-            {"refused": self.refused, "waiting": self.waiting}.get(state, self.failed)[code] += 1
+            self.failed[code] += 1
 
 
-class _Ended(Exception):
+class _RollBack(Exception):
     """Carries the result out of the transaction, so that the store rolls back."""
 
     def __init__(self, state: str, code: str, mails: int) -> None:
         super().__init__(state)
-        self.state, self.code, self.mails = state, code, mails
+        self.state = state
+        self.code = code
+        self.mails = mails
 
 
 async def rehearse(processor: Processor, numbers: Sequence[int]) -> Rehearsal:
@@ -62,56 +74,70 @@ async def rehearse(processor: Processor, numbers: Sequence[int]) -> Rehearsal:
 
     On PostgreSQL the numbers of new rows have gaps afterwards.
     """
-    found, until = Rehearsal(processor.clock()), time.monotonic() + _SECONDS_MAX
-    for no in numbers:
-        if time.monotonic() > until:
+    rehearsal = Rehearsal(processor.clock())
+    deadline = time.monotonic() + _SECONDS_MAX
+    for number in numbers:
+        if time.monotonic() > deadline:
             break
-        await _rehearse_one(processor, no, found)
+        await _rehearse_dead_letter(processor, number, rehearsal)
         await asyncio.sleep(_PAUSE_SECONDS)
-    return found
+    return rehearsal
 
 
-async def _rehearse_one(processor: Processor, no: int, found: Rehearsal) -> None:
-    store, now = processor.store, processor.clock()
-    row = await store.read(lambda tx: dead_letters.get(tx, no))
+async def _rehearse_dead_letter(processor: Processor, number: int, rehearsal: Rehearsal) -> None:
+    store = processor.store
+    now = processor.clock()
+    row = await store.read(lambda tx: dead_letters.get(tx, number))
     if row is None or row["state"] != "open":
         return  # another operator has decided meanwhile
-    seq, envelope = int(row["seq"]), envelope_of(row)
+    seq = int(row["seq"])  # the sequence number of the original message
+    envelope = envelope_of(row)
     message = await store.read(lambda tx: message_history.get(tx, seq))
     assert message is not None
     received_at = as_moment(message["received_at"])
     gives_up_at = now + timedelta(days=processor.programme.policy.defer_days)
-    waiting = Deferred(seq, envelope, "replayed", "", 0, 0, received_at, now, gives_up_at)
-    attempt = Attempt([envelope], received_at, deferred=waiting)
+    deferred_message = Deferred(
+        seq=seq,
+        envelope=envelope,
+        code="replayed",
+        text="",
+        attempts=0,
+        lost_attempts=0,
+        handed_in_at=received_at,
+        deferred_at=now,
+        gives_up_at=gives_up_at,
+    )
+    attempt = Attempt([envelope], received_at, deferred=deferred_message)
     try:
         prepared = await processor.prepare(attempt)
-        await store.write(lambda tx: _run(tx, processor, attempt, prepared, no))
-    except _Ended as ended:
-        found.count(ended.state, ended.code, ended.mails)
-    except SERVICE_AWAY:
+        await store.write(lambda tx: _replay_and_roll_back(tx, processor, attempt, prepared, number))
+    except _RollBack as outcome:
+        rehearsal.count(outcome.state, outcome.code, outcome.mails)
+    except SERVICE_AWAY:  # An unavailable service says nothing about the message.
         raise
     except Exception as error:  # noqa: BLE001 - this is what the operator wants to know
-        found.failed[type(error).__name__] += 1
+        rehearsal.failed[type(error).__name__] += 1
 
 
-async def _run(
-    tx: Transaction, processor: Processor, attempt: Attempt, prepared: Sequence[PreparedMessage], no: int
+async def _replay_and_roll_back(
+    tx: Transaction, processor: Processor, attempt: Attempt, prepared: Sequence[PreparedMessage], number: int
 ) -> None:
     """Replay and handle the message, then end the transaction without a commit."""
-    waiting = attempt.deferred
-    assert waiting is not None
-    now, until = waiting.deferred_at, waiting.gives_up_at
+    deferred_message = attempt.deferred
+    assert deferred_message is not None
+    now = deferred_message.deferred_at
     operator = Operator("rehearsal", processor.programme.audit_keys)
-    await dead_letters.replay(tx, no, operator=operator, why="", now=now, gives_up_at=until)
+    await dead_letters.replay(tx, number, operator=operator, why="", now=now, gives_up_at=deferred_message.gives_up_at)
     await processor.write_outcomes(tx, attempt, prepared, now)
-    raise await _ended(tx, waiting.seq)
+    raise await _read_outcome(tx, deferred_message.seq)
 
 
-async def _ended(tx: Transaction, seq: int) -> _Ended:
+async def _read_outcome(tx: Transaction, seq: int) -> _RollBack:
     """Return what the transaction would have stored about the message."""
-    message, waits = await message_history.get(tx, seq), await deferred.reason_to_wait(tx, seq)
+    message = await message_history.get(tx, seq)
+    wait_reason = await deferred.reason_to_wait(tx, seq)
     assert message is not None
     answer = json.loads(message["answer"] or "{}")
-    code = waits["code"] if message["state"] == "waiting" and waits is not None else answer.get("code", "")
+    code = wait_reason["code"] if message["state"] == "waiting" and wait_reason is not None else answer.get("code", "")
     mails = sum(row["channel"] == "mail" for row in await tx.rows("outbox.of_message", seq=seq))
-    return _Ended(message["state"], code, mails)
+    return _RollBack(message["state"], code, mails)

@@ -1,4 +1,9 @@
-"""Find out whether the database takes writes. If it takes none, no process can store an alert, so whoever looks must try."""
+"""Test whether the database accepts writes.
+
+Operator alerts (``Need``) are stored in the database. If it accepts no writes, no process can store an alert about
+that, so
+whoever displays the alerts must try a write. A ``Snapshot`` is the site's status together with its current alerts.
+"""
 
 from __future__ import annotations
 
@@ -16,7 +21,7 @@ from store.engines.sqlite import SqliteStore
 from store.operations import failures
 from workers.infrastructure.disks import why_full
 
-_BEATS_MISSED: Final = timedelta(seconds=70)
+_HEARTBEAT_TIMEOUT: Final = timedelta(seconds=70)
 """Two heartbeats, and some slack."""
 
 
@@ -26,53 +31,61 @@ class _RollBack(Exception):
 
 @dataclass(slots=True)
 class WriteProbe:
-    """Tries a write. After ``patience_seconds`` the trial goes on, and the result of the last one counts."""
+    """Tries a write. If it takes longer than ``patience_seconds``, it continues, and the previous result is used meanwhile."""
 
     store: Store
     patience_seconds: float | None = None
     _trial: asyncio.Task[StoreAway | None] | None = field(default=None, init=False)
-    _refusal: StoreAway | None = field(default=None, init=False)
+    _last_error: StoreAway | None = field(default=None, init=False)
 
     async def why_full(self, now: datetime) -> str | None:
         """Return a sentence if the disk of the database is full."""
         if isinstance(self.store, SqliteStore):  # SQLite writes nothing before a commit, so a trial would not tell.
             return await asyncio.to_thread(why_full, self.store.path.resolve().parent, "the database")
-        if isinstance(refusal := await self._try(now), StoreFull):
-            return f"The disk of the database is full. {str(refusal).removesuffix('.')}"
+        error = await self._try_write(now)
+        if isinstance(error, StoreFull):
+            return f"The disk of the database is full. {str(error).removesuffix('.')}"
         # PostgreSQL may still have room in the trial's table. Then the workers could store what they found.
         return await self.store.read(lambda tx: operator_alerts.why_database_is_full(tx, now))
 
     async def complete(self, snapshot: Snapshot) -> Snapshot:
-        """Return the snapshot with what keeps the database from taking writes, in place of the effects."""
+        """If the database accepts no writes, return the snapshot with an alert for that in place of its symptoms."""
         now = snapshot.status.seen_at
-        if (text := await self.why_full(now)) is not None:
-            return operator_alerts.explained_by(
-                Need("disk_full", "now", text, "Nothing can be stored.", "df -h"), snapshot
+        disk_problem = await self.why_full(now)
+        if disk_problem is not None:
+            alert = Need(
+                "disk_full", urgency="now", text=disk_problem, detail="Nothing can be stored.", command="df -h"
             )
-        beats = [process.seen_at for process in snapshot.status.processes if not process.is_stopped]
-        if beats and now - max(beats) > _BEATS_MISSED and (refusal := await self._try(now)) is not None:
-            text = f"No queue moves, because the database takes no write. {str(refusal).removesuffix('.')}"
-            return operator_alerts.explained_by(
-                Need("queue_stalled", "now", text, "Messages wait.", "pmp status"), snapshot
-            )
-        return snapshot
+            return operator_alerts.explained_by(alert, snapshot)
+        heartbeats = [process.seen_at for process in snapshot.status.processes if not process.is_stopped]
+        if not heartbeats or now - max(heartbeats) <= _HEARTBEAT_TIMEOUT:
+            return snapshot
+        error = await self._try_write(now)
+        if error is None:
+            return snapshot
+        text = f"No queue moves, because the database takes no write. {str(error).removesuffix('.')}"
+        alert = Need("queue_stalled", urgency="now", text=text, detail="Messages wait.", command="pmp status")
+        return operator_alerts.explained_by(alert, snapshot)
 
-    async def _try(self, now: datetime) -> StoreAway | None:
-        trial = self._trial = self._trial or asyncio.create_task(self._write(now))
+    async def _try_write(self, now: datetime) -> StoreAway | None:
+        """Return the error of the latest finished trial, or None if it succeeded."""
+        if self._trial is None:
+            self._trial = asyncio.create_task(self._write_and_roll_back(now))
+        trial = self._trial
         await asyncio.wait([trial], timeout=self.patience_seconds)
         if trial.done():
             self._trial = None
-            self._refusal = trial.result()
-        return self._refusal
+            self._last_error = trial.result()
+        return self._last_error
 
-    async def _write(self, now: datetime) -> StoreAway | None:
-        async def unit(tx: Transaction) -> None:
+    async def _write_and_roll_back(self, now: datetime) -> StoreAway | None:
+        async def write_dummy_row(tx: Transaction) -> None:
             await failures.record(tx, "write probe", "", now)
             raise _RollBack
 
         try:
             with suppress(_RollBack):
-                await self.store.write(unit)
+                await self.store.write(write_dummy_row)
         except StoreAway as error:
             return error
         return None
