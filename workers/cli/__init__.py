@@ -11,7 +11,7 @@ from collections.abc import Sequence
 from workers.cli.commands import COMMANDS, EXITS
 
 _GC_THRESHOLD = 50_000
-"""With Python's 700, the search for cycles during the imports and at the exit takes a third of a short command's time."""
+"""With Python's default of 700, garbage collection during imports and at exit takes a third of a short command's time."""
 
 
 def main(argv: Sequence[str] | None = None) -> int:
@@ -34,22 +34,23 @@ def main(argv: Sequence[str] | None = None) -> int:
 
 
 def _format_overview() -> str:
-    lines = [_format_list_item(name, 14, text) for name, (_, text) in COMMANDS.items()]
+    command_lines = [_format_list_item(name, 14, summary) for name, (_, summary) in COMMANDS.items()]
+    exit_code_lines = [
+        _format_list_item(str(code), 5, f"{meaning} → {advice}" if advice else meaning)
+        for code, (meaning, advice) in EXITS.items()
+    ]
     return "\n".join(
         [
             "Usage: pmp COMMAND [OPTIONS]",
             "",
             "The back end of a prescription monitoring program.",
             "",
-            *lines,
+            *command_lines,
             "",
             "`pmp COMMAND --help` explains a command. Most commands have --json.",
             "",
             "Exit codes:",
-            *(
-                _format_list_item(str(code), 5, meaning + (f" → {act}" if act else ""))
-                for code, (meaning, act) in EXITS.items()
-            ),
+            *exit_code_lines,
             "",
         ]
     )

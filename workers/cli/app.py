@@ -1,4 +1,8 @@
-"""Run one command, and turn errors into exit codes and sentences. Options that several commands share are here too."""
+"""Run one command, and turn errors into exit codes and messages. This module also has what several commands share.
+
+The store is the database. The journal is an optional RabbitMQ stream of database changes, from which a restored backup is
+brought up to date. A ``Decision`` holds an operator's name and reason (``--why``) for the audit trail.
+"""
 
 from __future__ import annotations
 
@@ -22,7 +26,7 @@ from store.contract import Conflict, Store, is_postgres
 from store.engines import age
 from workers.cli.commands import COMMANDS
 from workers.cli.journaling import noted
-from workers.cli.output import hint, print_json, progress_bar, say
+from workers.cli.output import Bar, hint, print_json, progress_bar, say
 from workers.command_support.errors import WrongUse as WrongUse  # noqa: PLC0414 - the commands import it from here
 from workers.factory import now, open_store, operator_of, use_patient_secret
 from workers.infrastructure import logs
@@ -33,7 +37,14 @@ from workers.settings.descriptions import described
 from workers.settings.sources import strange
 from workers.settings.warnings import cautions
 
-GOOD, AT_FAULT, USAGE, AWAY, CONFIGURATION = 0, 1, 2, 69, 78
+# Exit codes.
+GOOD = 0
+AT_FAULT = 1
+"""The input has a problem, or a check found something wrong."""
+USAGE = 2
+AWAY = 69
+"""EX_UNAVAILABLE: a service does not answer."""
+CONFIGURATION = 78
 BUG = 70
 """EX_SOFTWARE. A process that hangs ends with it too (``workers/infrastructure/process.py``)."""
 READER_GONE = 141
@@ -43,16 +54,16 @@ EVERYTHING = 1 << 62
 
 
 def call(argv: Sequence[str]) -> int:
-    """Run the command and return its exit code. For a bug, print its type and places, but no value."""
+    """Run the command and return its exit code. For a bug, print its type and stack frames, but no values."""
     try:
-        return _call(argv)
+        return _run_command(argv)
     except Exception as error:  # noqa: BLE001 - a bug must not look like a mistake in the input
         headline = f"pmp: This is a bug in pmp ({type(error).__name__}). Please report it with these lines:"
         sys.stderr.write("\n  ".join([headline, *logs.places(error)]) + "\n")
         return BUG
 
 
-def _call(argv: Sequence[str]) -> int:
+def _run_command(argv: Sequence[str]) -> int:
     try:
         result = _app()(list(argv), exit_on_error=False, print_error=False, result_action="return_value")
         sys.stdout.flush()
@@ -95,11 +106,14 @@ def exit_code(error: PmpError) -> int:
 
 def _app() -> App:
     app = App(
-        name="pmp", version=lambda: metadata.version("pmp"), suppress_keyboard_interrupt=True, help_format="plaintext",
+        name="pmp",
+        version=lambda: metadata.version("pmp"),
+        suppress_keyboard_interrupt=True,
+        help_format="plaintext",
         default_parameter=Parameter(show_default=_shown_default, validator=_check_utf8),
-    )  # fmt: skip
-    for name, (place, _) in COMMANDS.items():
-        app.command(f"workers.cli.{place}", name=name)
+    )
+    for name, (import_path, _) in COMMANDS.items():
+        app.command(f"workers.cli.{import_path}", name=name)
     return app
 
 
@@ -130,8 +144,9 @@ def site_settings(*, level: int = logging.WARNING) -> Settings:
 
 def warn(settings: Settings) -> None:
     """Print warnings about settings that are unknown or probably not intended."""
-    for sentence in (*strange(one.name for one in described(settings)), *cautions(settings)):
-        hint(f"warning: {sentence}")
+    setting_names = [setting.name for setting in described(settings)]
+    for warning in (*strange(setting_names), *cautions(settings)):
+        hint(f"warning: {warning}")
 
 
 @asynccontextmanager
@@ -151,8 +166,10 @@ async def existing_store(settings: Settings) -> AsyncIterator[Store]:
 @asynccontextmanager
 async def store_to_change(settings: Settings, *, dry_run: bool = False) -> AsyncIterator[Store]:
     """Open the store like ``existing_store``. At the end, put the changes into the journal or warn."""
-    async with existing_store(settings) as store, nullcontext() if dry_run else noted(settings, store):
-        yield store
+    async with existing_store(settings) as store:
+        journaling = nullcontext() if dry_run else noted(settings, store)
+        async with journaling:
+            yield store
 
 
 @asynccontextmanager
@@ -162,8 +179,8 @@ async def store_of_any_age(settings: Settings) -> AsyncIterator[Store]:
     Raises:
         Misconfigured: there is no store yet.
     """
-    where = settings.store.get_secret_value()
-    if not is_postgres(where) and not Path(where).is_file():  # noqa: ASYNC240 - one look, before anything runs
+    location = settings.store.get_secret_value()
+    if not is_postgres(location) and not Path(location).is_file():  # noqa: ASYNC240 - one look, before anything runs
         raise Misconfigured(
             "The database does not exist. Check PMP_STORE, restore a backup, or create it with `pmp migrate`."
         )
@@ -194,7 +211,7 @@ UP_TO_A_DAY = validators.Number(gt=0, lte=86_400)
 """Seconds for which a person waits. It also refuses nan and inf."""
 
 
-def _fits_amqp(_: object, message_id: str) -> None:
+def _check_message_id(_: object, message_id: str) -> None:
     if (size := len(message_id.encode("utf-8", "surrogateescape"))) > MESSAGE_ID_BYTES_MAX:
         raise ValueError(f"It has {size} bytes in UTF-8. AMQP allows {MESSAGE_ID_BYTES_MAX}.")
     if not message_id.isprintable():
@@ -207,13 +224,13 @@ Why = Annotated[str, Parameter(help="The reason. It is stored.")]
 AllMatching = Annotated[bool, Parameter(negative="", help="Everything that the filters match.")]
 Most = Annotated[
     int, Parameter(name=("--most", "--limit"), help="Show at most this many, the newest.", validator=POSITIVE)
-]  # fmt: skip
+]
 Seconds = Annotated[
     float, Parameter(name="--timeout-seconds", help="How long to wait for the answer.", validator=UP_TO_A_DAY)
 ]
 MessageId = Annotated[
     str,
-    Parameter(help="The id of the message. Use the same id to send it again safely.", validator=_fits_amqp),
+    Parameter(help="The id of the message. Use the same id to send it again safely.", validator=_check_message_id),
 ]
 
 
@@ -229,11 +246,11 @@ def day_of(text: str, *, option: str) -> date:
         raise WrongUse(f"Write {option} as 1980-01-31 or 1/31/1980.") from None
 
 
-def _day(_: object, tokens: Sequence[Token]) -> date:
+def _convert_date_option(_: object, tokens: Sequence[Token]) -> date:
     return day_of(tokens[0].value, option=tokens[0].keyword or "the date")
 
 
-DAY = Parameter(converter=_day)
+DAY = Parameter(converter=_convert_date_option)
 """Makes an option take 1980-01-31 and 1/31/1980: ``Annotated[date, DAY]``."""
 
 
@@ -243,15 +260,18 @@ def or_any(choice: str) -> str:
 
 
 def moment_of(text: str, zone: tzinfo, *, option: str) -> datetime:
-    """Return the moment that an option names, in UTC. A day means its beginning; the default time zone is the programme's.
+    """Parse an option's date or time, and return it in UTC.
+
+    A date means its midnight, and ``zone`` is the default time zone.
 
     Raises:
-        WrongUse: it is neither a day nor a moment.
+        WrongUse: The text is neither a date nor a time.
     """
     try:
-        given = _day_or_moment(text.strip())
-        # The conversion fails for moments that are too near to the ends of the calendar.
-        return (given if given.tzinfo else given.replace(tzinfo=zone)).astimezone(UTC)
+        parsed = _parse_date_or_time(text.strip())
+        if not parsed.tzinfo:
+            parsed = parsed.replace(tzinfo=zone)
+        return parsed.astimezone(UTC)  # This overflows near the ends of the calendar.
     except (ValueError, OverflowError):
         raise WrongUse(
             f"{option} takes a day or a moment: 2026-11-24, 11/24/2026, "
@@ -259,7 +279,7 @@ def moment_of(text: str, zone: tzinfo, *, option: str) -> datetime:
         ) from None
 
 
-def _day_or_moment(text: str) -> datetime:
+def _parse_date_or_time(text: str) -> datetime:
     try:
         return datetime.combine(read_date(text), datetime.min.time())
     except ValueError:
@@ -292,54 +312,69 @@ async def act(
     json: bool,
     extra: Extra = lambda _: {},
 ) -> tuple[int, Sequence[int]]:
-    """Act on rows and print the result. Return the exit code and the rows that were changed.
+    """Apply an operator's action to rows and print the result. Return the exit code and the numbers of the changed rows.
 
     Args:
-        action: the action.
-        numbers: the rows that the operator names.
-        matching: return all rows that the filters match; None without ``--all-matching``.
-        words: the past participle (``replayed``), and the JSON field for rows on which the action was not possible.
-        has_filters: whether the operator gives filters.
-        why: the reason.
-        dry_run: only print what would happen.
-        json: print JSON.
-        extra: more arguments for the action.
+        action: The action, such as replaying dead letters.
+        numbers: The numbers of the rows that the operator names.
+        matching: Returns the numbers of all rows that match the filters. None without ``--all-matching``.
+        words: The action's past participle (``replayed``), and the JSON key for the rows whose state did not allow it.
+        has_filters: Whether the operator gave filters.
+        why: The operator's reason.
+        dry_run: Whether to print only what would happen.
+        json: Whether to print JSON.
+        extra: Returns additional arguments of the action for the first row, the second row, and so on.
 
     Raises:
-        WrongUse: the options do not go together, or there is no reason.
+        WrongUse: The options conflict, or there is no reason.
     """
     if bool(numbers) == bool(matching):
         raise WrongUse("Give either numbers or --all-matching.")
     if numbers and has_filters:
         raise WrongUse("Filters go with --all-matching, not with numbers.")
     settings = site_settings()
-    decided, (done, missed_field) = decision(settings, why), words
+    operator_decision = decision(settings, why)
+    participle, skipped_key = words
     async with store_to_change(settings, dry_run=dry_run) as store:
-        chosen = await matching(store) if matching else numbers
+        selected = await matching(store) if matching else numbers
         if dry_run:
-            changed = await action.possible(store, chosen)
+            changed = await action.possible(store, selected)
         else:
-            changed = []
-            with progress_bar(action.name.capitalize(), len(chosen), quiet=json) as bar:
-                try:
-                    async for no, was_possible in action.perform(store, chosen, decided, extra):
-                        changed += [no] if was_possible else []
-                        bar.advance()
-                except PmpError:
-                    hint(
-                        f"{len(changed)} of {len(chosen)} were {done} before this error. Repeat the command for the rest."
-                    )
-                    raise
-    were_changed = set(changed)
-    missed = [no for no in chosen if no not in were_changed]
+            outcomes = action.perform(store, selected, operator_decision, extra)
+            with progress_bar(action.name.capitalize(), len(selected), quiet=json) as bar:
+                changed = await _collect_changed_rows(outcomes, bar, total=len(selected), participle=participle)
+    changed_set = set(changed)
+    skipped = [number for number in selected if number not in changed_set]
     if json:
-        print_json({"act": action.name, "dry_run": dry_run, "numbers": changed, missed_field: missed})
+        print_json({"act": action.name, "dry_run": dry_run, "numbers": changed, skipped_key: skipped})
     else:
-        say(
-            f"Would be {done}: {len(changed)}. Nothing was changed."
-            if dry_run
-            else f"{done.capitalize()}: {len(changed)}."
-        )
-        if missed:
-            say(f"Not {done}: {', '.join(map(str, missed))}. The state must be {' or '.join(sorted(action.states))}.")
-    return AT_FAULT if missed else GOOD, changed
+        _print_action_result(action, participle, len(changed), skipped, dry_run=dry_run)
+    return AT_FAULT if skipped else GOOD, changed
+
+
+async def _collect_changed_rows(
+    outcomes: AsyncIterator[tuple[int, bool]], bar: Bar, *, total: int, participle: str
+) -> list[int]:
+    """Run an action to its end and return the changed rows. If it fails, tell the operator how far it got."""
+    changed = []
+    try:
+        async for number, was_changed in outcomes:
+            if was_changed:
+                changed.append(number)
+            bar.advance()
+    except PmpError:
+        hint(f"{len(changed)} of {total} were {participle} before this error. Repeat the command for the rest.")
+        raise
+    return changed
+
+
+def _print_action_result(
+    action: Action, participle: str, changed_count: int, skipped: Sequence[int], *, dry_run: bool
+) -> None:
+    if dry_run:
+        say(f"Would be {participle}: {changed_count}. Nothing was changed.")
+    else:
+        say(f"{participle.capitalize()}: {changed_count}.")
+    if skipped:
+        allowed_states = " or ".join(sorted(action.states))
+        say(f"Not {participle}: {', '.join(map(str, skipped))}. The state must be {allowed_states}.")

@@ -77,7 +77,7 @@ COMMANDS: Mapping[str, tuple[str, str]] = MappingProxyType(
         "simulate": ("services.checkout:simulate", "In a checkout: the same as `make simulate`."),
     }
 )
-"""For each command the place of its code, and what it does."""
+"""For each command, its ``module:name`` within ``workers.cli`` and its summary. A sweep is a scheduled job."""
 
 EXITS: Mapping[int, tuple[str, str]] = MappingProxyType(
     {

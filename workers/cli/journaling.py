@@ -1,4 +1,9 @@
-"""Put what a command has changed into the journal, or tell the operator that a recovery would lose it."""
+"""Publish a command's database changes to the journal, or warn the operator that a recovery would lose them.
+
+The journal is an optional RabbitMQ stream of encrypted change records, which some names here call notes. After a
+backup is
+restored, `pmp recover` applies the records that were published since. Each record continues the previous one, in a chain.
+"""
 
 from __future__ import annotations
 
@@ -14,8 +19,8 @@ from workers.cli.output import hint
 from workers.factory import now
 from workers.settings import Settings
 
-_SECONDS = 20.0
-_UNTIL_NOTED = (
+_TIMEOUT_SECONDS = 20.0
+_RETRY_ADVICE = (
     "A process adds it as soon as it runs with RabbitMQ. "
     "If the database is lost before that, repeat this command after the recovery."
 )
@@ -23,51 +28,57 @@ _UNTIL_NOTED = (
 
 @asynccontextmanager
 async def noted(settings: Settings, store: Store) -> AsyncIterator[None]:
-    """Publish the note of the changes in this block, also of those before an error. Without a journal, do nothing."""
+    """Publish the changes made in this block, even if it raises an error. Do nothing if the site has no journal."""
     try:
         yield
     except Exception:
-        await _note_or_warn(settings, store)
+        await _publish_or_warn(settings, store)
         raise
-    await _note_or_warn(settings, store)
+    await _publish_or_warn(settings, store)
 
 
-async def _note_or_warn(settings: Settings, store: Store) -> None:
+async def _publish_or_warn(settings: Settings, store: Store) -> None:
     try:
-        async with asyncio.timeout(_SECONDS):
-            why = await _note(settings, store) if (await store.read(journal.head)).format else None
+        async with asyncio.timeout(_TIMEOUT_SECONDS):
+            journal_head = await store.read(journal.head)
+            has_journal = bool(journal_head.format)
+            failure = await _publish_changes(settings, store) if has_journal else None
     except TimeoutError:
-        why = f"The journal did not confirm within {_SECONDS:.0f} seconds. {_UNTIL_NOTED}"
+        failure = f"The journal did not confirm within {_TIMEOUT_SECONDS:.0f} seconds. {_RETRY_ADVICE}"
     except (Transient, Misconfigured) as error:
-        why = f"{error} {_UNTIL_NOTED}"
-    if why:
-        hint(f"warning: What this command changed is NOT in the journal, so a recovery would silently undo it. {why}")
+        failure = f"{error} {_RETRY_ADVICE}"
+    if failure:
+        hint(
+            f"warning: What this command changed is NOT in the journal, so a recovery would silently undo it. {failure}"
+        )
 
 
-async def _note(settings: Settings, store: Store) -> str | None:
-    """Return None when the journal has confirmed the note, or else the reason."""
+async def _publish_changes(settings: Settings, store: Store) -> str | None:
+    """Publish the pending change record. Return None if the journal confirmed it, or else the reason for the failure."""
     # These load slowly, and only a site with a journal needs them.
     from workers.recovery.change_records import NoteWriter  # noqa: PLC0415
     from workers.recovery.journal import is_ahead  # noqa: PLC0415
     from workers.recovery.journal_publisher import JournalNotes  # noqa: PLC0415
     from workers.startup.process import processor_of  # noqa: PLC0415
 
-    url, keys = settings.amqp_url.get_secret_value(), settings.private_keys()
+    url = settings.amqp_url.get_secret_value()
+    keys = settings.private_keys()
     if not url or not keys:
-        return f"{'PMP_SEALING_KEYS' if url else 'PMP_AMQP_URL'} is not set. {_UNTIL_NOTED}"
+        return f"{'PMP_SEALING_KEYS' if url else 'PMP_AMQP_URL'} is not set. {_RETRY_ADVICE}"
     with ThreadPoolExecutor(1) as threads:
-        ahead = await is_ahead(processor_of(settings, store, threads), url, settings.machine, keys)
-    if ahead:  # a note would begin a second branch, and a recovery would prefer it to all the real work
+        processor = processor_of(settings, store, threads)
+        is_journal_ahead = await is_ahead(processor, url, settings.machine, keys)  # None: the journal does not exist.
+    if is_journal_ahead:  # A new record would fork the chain, and a recovery would prefer it to all the real work.
         return (
             "The journal has notes that this database lacks, or that no key in PMP_SEALING_KEYS opens. "
             "If this is a restored backup, restore it again, run `pmp recover`, and then repeat this command."
         )
-    if ahead is not None:
+    if is_journal_ahead is not None:
         async with AsyncExitStack() as stack:
-            notes = JournalNotes(url)
-            stack.push_async_callback(notes.close)
-            writer = NoteWriter(store, keys, now, notes.send, is_on=True)
+            publisher = JournalNotes(url)
+            stack.push_async_callback(publisher.close)
+            writer = NoteWriter(store, keys, now, publisher.send, is_on=True)
             await writer.flush()
-        if writer.is_on:
+        if writer.is_on:  # The writer turns itself off if it finds that the journal is gone.
             return None
     return "The journal was deleted. Declare it again, restart the processes, and make a backup."

@@ -25,15 +25,20 @@ if TYPE_CHECKING:
 
 T = TypeVar("T")
 
+_CONTINUATION_INDENT = "    "
+
 _PIPE_WIDTH = 10_000
 """A pipe gets each row as one line, for grep and awk."""
-_TEXT_WIDTH = 32
+_LAST_COLUMN_MIN_WIDTH = 32
 """The last column of a table is a text. It gets its own line if less than this is left for it."""
 
 
 def moment(text: str) -> str:
-    """Return a moment of the store (UTC) to the second: ``2026-11-24 15:59:42 UTC``. A date stays a date."""
-    return f"{text[:10]} {text[11:19].rstrip('Z')} UTC" if len(text) > 10 else text
+    """Format a stored UTC timestamp to the second, as in ``2026-11-24 15:59:42 UTC``. A date is returned unchanged."""
+    is_date = len(text) <= len("2026-11-24")
+    if is_date:
+        return text
+    return f"{text[:10]} {text[11:19].rstrip('Z')} UTC"
 
 
 def say(line: str = "") -> None:
@@ -42,9 +47,9 @@ def say(line: str = "") -> None:
 
 
 def say_folded(line: str, *, indent: str = "", rest: str = "") -> None:
-    """Print a line on standard output. Break it between words if the terminal is narrower, and indent the rest."""
-    for part in wrap_text(line, _width(), first=indent, rest=rest or indent or "    "):
-        sys.stdout.write(part + "\n")
+    """Print a line on standard output, wrapped to the terminal. ``indent`` precedes its first line, and ``rest`` the others."""
+    for wrapped_line in wrap_text(line, _get_screen_width(), first=indent, rest=rest or indent or "    "):
+        sys.stdout.write(wrapped_line + "\n")
 
 
 def pointer(line: str) -> None:
@@ -55,7 +60,7 @@ def pointer(line: str) -> None:
 
 def print_json(document: object) -> None:
     """Print one JSON document on standard output."""
-    sys.stdout.write(json.dumps(document, default=_as_json, ensure_ascii=True, indent=2) + "\n")
+    sys.stdout.write(json.dumps(document, default=_convert_to_json, ensure_ascii=True, indent=2) + "\n")
 
 
 def print_result(document: object, sentence: str, *, json: bool) -> None:
@@ -66,7 +71,7 @@ def print_result(document: object, sentence: str, *, json: bool) -> None:
         say(sentence)
 
 
-def _as_json(value: object) -> object:
+def _convert_to_json(value: object) -> object:
     if isinstance(value, datetime):
         return as_text(value)
     if is_dataclass(value) and not isinstance(value, type):
@@ -96,24 +101,33 @@ def print_list(
         next_steps: printed below a table that has rows.
     """
     if json:
-        print_json([{name: _field(row, name) for name in fields} for row in rows] if fields else rows)
+        documents = [{name: _get_field(row, name) for name in fields} for row in rows] if fields else rows
+        print_json(documents)
         return
-    cells = [[_field(row, one) if isinstance(one, str) else one(row) for one in columns.values()] for row in rows]
+    cells = [[_get_cell(row, column) for column in columns.values()] for row in rows]
     print_table(title, list(columns), cells, empty=empty)
-    for step in next_steps if rows else ():
-        say_folded(f"→ {step}")
+    if rows:
+        for step in next_steps:
+            say_folded(f"→ {step}")
 
 
-def _field(row: Any, name: str) -> object:
+def _get_cell(row: T, column: str | Callable[[T], object]) -> object:
+    return _get_field(row, column) if isinstance(column, str) else column(row)
+
+
+def _get_field(row: Any, name: str) -> object:
     return getattr(row, name) if is_dataclass(row) else row[name]
 
 
 def print_fields(row: Mapping[str, object]) -> None:
-    """Print one thing: a line for each field that has a value."""
-    width = max(map(len, row)) + 2
+    """Print one record, with a line for each field that has a value."""
+    label_width = max(map(len, row)) + 2
     for name, value in row.items():
-        if value not in (None, ""):
-            say(f"{name.replace('_', ' '):<{width}}{moment(str(value)) if name.endswith('_at') else value}")
+        if value in (None, ""):
+            continue
+        label = name.replace("_", " ")
+        displayed = moment(str(value)) if name.endswith("_at") else value
+        say(f"{label:<{label_width}}{displayed}")
 
 
 def print_table(title: str, columns: Sequence[str], rows: Iterable[Sequence[object]], *, empty: str = "none") -> None:
@@ -122,38 +136,53 @@ def print_table(title: str, columns: Sequence[str], rows: Iterable[Sequence[obje
     Columns that do not fit beside the others go to a second line. No cell is cut, and a word is broken only if it is
     longer than a line: what stands on the screen can be copied.
     """
-    listed = [[" ".join(clean("–" if cell in (None, "") else cell).split()) for cell in row] for row in rows]
-    if not listed:
+    text_rows = [[_format_cell(cell) for cell in row] for row in rows]
+    if not text_rows:
         say(f"{title}: {empty}")
         return
-    screen = _width()
-    widths = [min(max(map(len, column)), screen - 4) for column in zip(columns, *listed, strict=True)]
-    lines = _lines_of_columns(widths, screen)
-    bold, plain = ("\x1b[1m", "\x1b[0m") if sys.stdout.isatty() else ("", "")
-    sys.stdout.write(f"{bold}{clean(title)}{plain}\n")
-    for row in (columns, *listed):
-        for number, line in enumerate(lines):
-            parts = [wrap_text(row[place], width) or [""] for place, width in line]
-            for texts in zip_longest(*parts, fillvalue=""):
-                cells = "  ".join(f"{text:<{width}}" for text, (_, width) in zip(texts, line, strict=True))
-                say(("    " if number else "") + cells.rstrip())
+    screen_width = _get_screen_width()
+    width_limit = screen_width - len(_CONTINUATION_INDENT)
+    widths = [min(max(map(len, column)), width_limit) for column in zip(columns, *text_rows, strict=True)]
+    layout = _lay_out_columns(widths, screen_width)
+    heading = f"\x1b[1m{clean(title)}\x1b[0m" if sys.stdout.isatty() else clean(title)  # bold on a terminal
+    sys.stdout.write(f"{heading}\n")
+    for row in (columns, *text_rows):
+        _print_row(row, layout)
 
 
-def _lines_of_columns(widths: Sequence[int], screen: int) -> list[list[tuple[int, int]]]:
-    """Return the lines on which a row is printed: the place and the width of each column."""
+def _format_cell(cell: object) -> str:
+    """Return a cell as one line of safe text. An empty cell becomes a dash."""
+    text = clean("–" if cell in (None, "") else cell)
+    return " ".join(text.split())
+
+
+def _print_row(row: Sequence[str], layout: Sequence[Sequence[tuple[int, int]]]) -> None:
+    """Print a row in the lines of the layout. A cell that is wider than its column is wrapped."""
+    for line_number, line_columns in enumerate(layout):
+        indent = _CONTINUATION_INDENT if line_number else ""
+        widths = [width for _, width in line_columns]
+        wrapped_cells = [wrap_text(row[index], width) or [""] for index, width in line_columns]
+        for texts in zip_longest(*wrapped_cells, fillvalue=""):
+            padded = [text.ljust(width) for text, width in zip(texts, widths, strict=True)]
+            say(indent + "  ".join(padded).rstrip())
+
+
+def _lay_out_columns(widths: Sequence[int], screen_width: int) -> list[list[tuple[int, int]]]:
+    """Distribute the columns over as many lines as a row needs. Return the index and width of each line's columns."""
     lines: list[list[tuple[int, int]]] = [[]]
-    left = screen
-    for place, width in enumerate(widths):
-        is_last = place == len(widths) - 1
-        if lines[-1] and (min(width, _TEXT_WIDTH) if is_last else width) > left:
+    remaining_width = screen_width
+    for index, width in enumerate(widths):
+        is_last = index == len(widths) - 1
+        needed_width = min(width, _LAST_COLUMN_MIN_WIDTH) if is_last else width
+        if lines[-1] and needed_width > remaining_width:
             lines.append([])
-            left = screen - 4
-        lines[-1].append((place, min(width, left)))
-        left -= width + 2
+            remaining_width = screen_width - len(_CONTINUATION_INDENT)
+        lines[-1].append((index, min(width, remaining_width)))
+        remaining_width -= width + 2  # Two spaces separate the columns.
     return lines
 
 
-def _width() -> int:
+def _get_screen_width() -> int:
     return shutil.get_terminal_size().columns if sys.stdout.isatty() else _PIPE_WIDTH
 
 
@@ -165,6 +194,7 @@ class Bar:
     """A progress bar, or nothing if nobody would see it."""
 
     _shown: tuple[Progress, TaskID] | None = None
+    """The display and its task, or None if the bar is not shown."""
 
     def advance(self) -> None:
         """Count one more."""
@@ -173,7 +203,7 @@ class Bar:
             progress.advance(task)
 
     def move_to(self, done: int) -> None:
-        """Show that so many are done."""
+        """Set the amount of work that is done."""
         if self._shown is not None:
             progress, task = self._shown
             progress.update(task, completed=done)
@@ -204,10 +234,16 @@ def progress_bar(doing: str, total: int | None = None, *, quiet: bool = False) -
     from rich.console import Console  # noqa: PLC0415 - most commands need no bar
     from rich.progress import BarColumn, Progress, SpinnerColumn, TaskProgressColumn, TextColumn, TimeElapsedColumn  # noqa: PLC0415
 
-    numbers = [] if total is None else [BarColumn(), TaskProgressColumn()]
+    percent_columns = [] if total is None else [BarColumn(), TaskProgressColumn()]
     progress = Progress(
-        SpinnerColumn("line"), TextColumn("{task.description}"), *numbers, TimeElapsedColumn(),
-        console=Console(stderr=True), transient=True, redirect_stdout=False, redirect_stderr=False,
-    )  # fmt: skip
+        SpinnerColumn("line"),
+        TextColumn("{task.description}"),
+        *percent_columns,
+        TimeElapsedColumn(),
+        console=Console(stderr=True),
+        transient=True,
+        redirect_stdout=False,
+        redirect_stderr=False,
+    )
     with progress:
         yield Bar((progress, progress.add_task(doing, total=total)))

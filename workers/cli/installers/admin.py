@@ -1,4 +1,8 @@
-"""`pmp admin`: open the account of a site's first administrator, who has nobody to approve it in a portal (rule 10)."""
+"""`pmp admin`: approve a site's first administrator, for whom nobody in the portal could do it (rule 10).
+
+An administrator's registration needs two steps: the program manager authorizes it, and another administrator approves it.
+This command sends both messages through RabbitMQ, as the portal would.
+"""
 
 from __future__ import annotations
 
@@ -42,20 +46,18 @@ async def approve(
     Exit code 1: there is no such registration, or it was refused.
     """
     settings = site_settings()
-    decision(settings, why)
-    by = by or next(
-        (one for one in settings.administrators if normalise_address(one) != normalise_address(address)), ""
-    )
-    if not by:
+    decision(settings, why)  # This raises an error if the reason is empty.
+    approver = by or _choose_approver(settings, address)
+    if not approver:
         raise WrongUse("Nobody approves their own registration. Add another address to PMP_ADMINISTRATORS.")
     try:
         async with Publisher(broker_url(settings), app_id=APP_ID) as publisher:
-            registration = await _registration(publisher, settings, address, by)
+            registration = await _find_registration(publisher, settings, address, approver)
             reason = f"{why} (pmp admin approve, by {settings.operator})"
-            await _send(publisher, _approvals(registration, settings, by, reason))
+            await _send_all(publisher, _build_approval_messages(registration, settings, approver, reason))
     except ValidationError:
         raise WrongUse("ADDRESS and --as need e-mail addresses, and --why a short reason.") from None
-    except NotAnswered as refused:
+    except NotAnswered as refused:  # The workers did not accept one of the messages.
         if json:
             print_json(refused.answer.model_dump(mode="json", exclude_none=True))
         else:
@@ -68,38 +70,57 @@ async def approve(
     return GOOD
 
 
-async def _send(publisher: Publisher, messages: list[Message]) -> None:
+def _choose_approver(settings: Settings, applicant_address: str) -> str:
+    """Return the first administrator in the settings who is not the applicant, or an empty string."""
+    for administrator in settings.administrators:
+        if normalise_address(administrator) != normalise_address(applicant_address):
+            return administrator
+    return ""
+
+
+async def _send_all(publisher: Publisher, messages: list[Message]) -> None:
     for message in messages:
         if (answer := await publisher.ask(message)).status != "accepted":
             raise NotAnswered(answer)
 
 
-async def _registration(publisher: Publisher, settings: Settings, address: str, by: str) -> ListedRegistration:
+async def _find_registration(
+    publisher: Publisher, settings: Settings, address: str, approver: str
+) -> ListedRegistration:
     """Return the open registration of an address, if it is ready to become an administrator's account."""
     page = await ask_privately(
-        publisher, ListRequested, ListPage, list="registrations", administrator=by, state="pending", search=address
+        publisher,
+        ListRequested,
+        ListPage,
+        list="registrations",
+        administrator=approver,
+        state="pending",
+        search=address,
     )
-    for one in page.items:
-        if isinstance(one, ListedRegistration) and normalise_address(one.email) == normalise_address(address):
-            if not load_roles(settings.roles_file).named(one.role).is_admin:
+    for item in page.items:
+        if isinstance(item, ListedRegistration) and normalise_address(item.email) == normalise_address(address):
+            if not load_roles(settings.roles_file).named(item.role).is_admin:
                 raise Permanent(
-                    f"This registration is for the role {one.role}. An administrator decides it in the portal."
+                    f"This registration is for the role {item.role}. An administrator decides it in the portal."
                 )
-            if one.verified_at is None:
+            if item.verified_at is None:
                 raise Permanent("The address is not confirmed yet. Open the link in the e-mail first.")
-            return one
+            return item
     raise Permanent("This address has no open registration. Register with the role Admin first.")
 
 
-def _approvals(registration: ListedRegistration, settings: Settings, by: str, reason: str) -> list[Message]:
+def _build_approval_messages(
+    registration: ListedRegistration, settings: Settings, approver: str, reason: str
+) -> list[Message]:
     approval = ApprovalAdministratorDecided(
         registration_id=registration.registration_id,
-        administrator=by,
+        administrator=approver,
         decision="approve",
         reason=reason,
         form_version=registration.form_version,
     )
-    if all(need.code != "not_authorised" for need in registration.needs):
+    unmet_requirements = {requirement.code for requirement in registration.needs}
+    if "not_authorised" not in unmet_requirements:
         return [approval]
-    manager = settings.programme_manager or by
+    manager = settings.programme_manager or approver
     return [ApprovalAdminAuthorised(registration_id=registration.registration_id, programme_manager=manager), approval]

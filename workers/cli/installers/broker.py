@@ -1,4 +1,11 @@
-"""`pmp doctor`, `pmp topology` and `pmp publishers`: everything about RabbitMQ."""
+"""`pmp doctor`, `pmp topology` and `pmp publishers`: check and set up RabbitMQ.
+
+The topology is the set of exchanges, queues and policies that the workers need. A publisher is a broker user that
+may send
+certain kinds (types) of messages. It is either in the settings, or is a pharmacy's login that was added to the
+database. The
+family of a kind is the part before the dot, as ``ticket`` in ``ticket.opened``.
+"""
 
 from __future__ import annotations
 
@@ -16,7 +23,7 @@ from workers.broker import declare as declaring
 from workers.broker.definitions import VHOST, permissions_of
 from workers.broker.findings import remedy
 from workers.broker.management import vhost_of
-from workers.broker.topology import plan
+from workers.broker.topology import Plan, plan
 from workers.cli.app import AT_FAULT, GOOD, AsJson, DryRun, broker_url, site_settings
 from workers.cli.installers.claim import claim
 from workers.cli.installers.publishers import add, added_publishers, password, remove
@@ -37,49 +44,57 @@ async def doctor(*, json: AsJson = False) -> int:
     Exit code 1: something must be corrected. Exit code 78: one of this site's e-mail templates is wrong.
     """
     settings = site_settings()
-    renderer_of(settings).check()
-    broker_url(settings)
+    renderer_of(settings).check()  # This raises an error if an email template is invalid.
+    broker_url(settings)  # This raises an error if no broker is set.
     findings = await examine_broker(settings)
-    wrong = [finding for finding in findings if finding.severity != "good"]
+    problems = [finding for finding in findings if finding.severity != "good"]
     if json:
         print_json(findings)
     else:
-        for finding in wrong:
+        for finding in problems:
             say(f"{finding.severity.replace('_', ' ').upper()}  {finding.subject} ({finding.id})")
             say_folded(finding.sentence, indent="    ")
         if advice := remedy(findings):
             say_folded(advice)
-        passed = len(findings) - len(wrong)
-        say(f"{passed} checks passed, {len(wrong)} did not." if wrong else f"All {passed} checks passed.")
-    return AT_FAULT if any(one.severity in ("loses_messages", "fault") for one in wrong) else GOOD
+        passed = len(findings) - len(problems)
+        say(f"{passed} checks passed, {len(problems)} did not." if problems else f"All {passed} checks passed.")
+    return AT_FAULT if any(problem.severity in ("loses_messages", "fault") for problem in problems) else GOOD
 
 
 @topology_app.command
 def show(*, json: AsJson = False) -> None:
     """Show the queues, exchanges and policies that RabbitMQ needs. This works without RabbitMQ."""
-    planned = plan()
+    topology = plan()
     if json:
-        queues = [{"name": q.name, "terminal": q.terminal, "arguments": dict(q.arguments)} for q in planned.queues]
-        policies = [
-            {"name": p.name, "pattern": p.pattern, "applies_to": p.applies_to, "priority": p.priority}
-            | {"definition": {setting.key: setting.value for setting in p.settings}}
-            for p in planned.policies
-        ]
-        print_json(
-            {"exchanges": planned.exchanges, "queues": queues, "bindings": planned.bindings, "policies": policies}
-        )
+        print_json(_build_topology_json(topology))
         return
-    print_list("Exchanges", planned.exchanges, {"exchange": "name", "type": "kind"}, json=False)
-    bindings, policies_of = planned.bindings, {policy.name: policy.settings for policy in planned.policies}
-    rows = [
-        (
-            queue.name,
-            ", ".join(one.routing_key or f"all of {one.exchange}" for one in bindings if one.queue == queue.name),
-            ", ".join(f"{setting.key}={setting.value}" for setting in policies_of.get(queue.name, ())),
-        )
-        for queue in planned.queues
-    ]
+    print_list("Exchanges", topology.exchanges, {"exchange": "name", "type": "kind"}, json=False)
+    settings_by_policy = {policy.name: policy.settings for policy in topology.policies}
+    rows = []
+    for queue in topology.queues:
+        bindings = [binding for binding in topology.bindings if binding.queue == queue.name]
+        routes = [binding.routing_key or f"all of {binding.exchange}" for binding in bindings]
+        policy = [f"{setting.key}={setting.value}" for setting in settings_by_policy.get(queue.name, ())]
+        rows.append((queue.name, ", ".join(routes), ", ".join(policy)))
     print_table("Queues (quorum)", ["queue", "messages", "policy"], rows)
+
+
+def _build_topology_json(topology: Plan) -> dict[str, object]:
+    queues = [
+        {"name": queue.name, "terminal": queue.terminal, "arguments": dict(queue.arguments)}
+        for queue in topology.queues
+    ]
+    policies = [
+        {
+            "name": policy.name,
+            "pattern": policy.pattern,
+            "applies_to": policy.applies_to,
+            "priority": policy.priority,
+            "definition": {setting.key: setting.value for setting in policy.settings},
+        }
+        for policy in topology.policies
+    ]
+    return {"exchanges": topology.exchanges, "queues": queues, "bindings": topology.bindings, "policies": policies}
 
 
 @topology_app.command
@@ -93,12 +108,13 @@ async def declare(
 ) -> None:
     """Create the queues, exchanges and policies that are missing or different. Nothing is removed."""
     settings = site_settings()
-    url, planned, management = broker_url(settings), plan(), management_of(settings)
-    changes = await (
-        declaring.changes(management, planned, journal=journal)
-        if dry_run
-        else declaring.declare(url, management, planned, journal=journal)
-    )  # fmt: skip
+    url = broker_url(settings)
+    topology = plan()
+    management = management_of(settings)
+    if dry_run:
+        changes = await declaring.changes(management, topology, journal=journal)
+    else:
+        changes = await declaring.declare(url, management, topology, journal=journal)
     if json:
         print_json({"dry_run": dry_run, "changes": changes})
         return
@@ -118,24 +134,36 @@ def list_(
     """List each broker user with the kinds of messages that it may send."""
     settings = site_settings()
     publishers = Publishers(settings.publishers, settings.speaks_for)
-    kinds = {user: publishers.kinds_of(user) for user in publishers}
-    added = {user: numbers for user, numbers in asyncio.run(added_publishers(settings)).items() if user not in kinds}
-    if json:
-        print_json(added if dispensers else kinds | dict.fromkeys(added, added_kinds()))
+    kinds_by_user = {user: publishers.kinds_of(user) for user in publishers}
+    stored_logins = asyncio.run(added_publishers(settings))
+    # The settings take precedence over an added login of the same name.
+    dispensers_by_login = {user: numbers for user, numbers in stored_logins.items() if user not in kinds_by_user}
+    if json and dispensers:
+        print_json(dispensers_by_login)
         return
-    rows = [] if dispensers else [(user, text) for user, allowed in kinds.items() for text in _rows_of(allowed)]
-    rows += [(user, f"dispensation.* for {', '.join(numbers) or 'no dispenser'}") for user, numbers in added.items()]
+    if json:
+        print_json(kinds_by_user | dict.fromkeys(dispensers_by_login, added_kinds()))
+        return
+    rows = []
+    if not dispensers:
+        for user, allowed_kinds in kinds_by_user.items():
+            rows += [(user, text) for text in _format_kinds(allowed_kinds)]
+    for user, dispenser_numbers in dispensers_by_login.items():
+        rows.append((user, f"dispensation.* for {', '.join(dispenser_numbers) or 'no dispenser'}"))
     empty = "no login was added" if dispensers else "nobody may send anything (PMP_PUBLISHERS)"
     print_table("Publishers", ["broker user", "may send"], rows, empty=empty)
 
 
-def _rows_of(allowed: Sequence[str]) -> Sequence[str]:
-    """Return each kind for a pipe, where scripts search for it. A terminal gets one row, with whole families as patterns."""
+def _format_kinds(allowed: Sequence[str]) -> Sequence[str]:
+    """Return one row per kind for a pipe, where scripts search for it. A terminal gets one row of patterns."""
     if not allowed or not sys.stdout.isatty():
         return allowed
-    partial = {kind.partition(".")[0] for kind in all_kinds() if kind not in allowed}
-    patterns = (kind if (family := kind.partition(".")[0]) in partial else f"{family}.*" for kind in allowed)
-    return [", ".join(sorted(set(patterns)))]
+    incomplete_families = {kind.partition(".")[0] for kind in all_kinds() if kind not in allowed}
+    patterns = set()
+    for kind in allowed:
+        family = kind.partition(".")[0]
+        patterns.add(kind if family in incomplete_families else f"{family}.*")
+    return [", ".join(sorted(patterns))]
 
 
 @publishers_app.command
@@ -151,6 +179,5 @@ def permissions(
     url = settings.amqp_url.get_secret_value()
     vhost = vhost or (vhost_of(url) if url else VHOST)
     own_user = unquote(urlsplit(url).username or "")
-    print_json(
-        permissions_of({user: publishers.kinds_of(user) for user in publishers if user != own_user}, vhost=vhost)
-    )
+    kinds_by_user = {user: publishers.kinds_of(user) for user in publishers if user != own_user}
+    print_json(permissions_of(kinds_by_user, vhost=vhost))

@@ -1,4 +1,7 @@
-"""`pmp topology claim`: give the virtual host to another database on purpose."""
+"""`pmp topology claim`: assign the RabbitMQ virtual host to another database.
+
+A virtual host belongs to one database, so that a process with the wrong database cannot consume its messages.
+"""
 
 from __future__ import annotations
 
@@ -26,22 +29,26 @@ async def claim(*, why: Why, json: AsJson = False) -> int:
     """
     from workers.local.up import with_broker  # noqa: PLC0415 - it loads every role
 
-    settings, kept = site_settings(), LOCAL / "rabbitmq"
-    decided = decision(settings, why)
-    # The private broker of a `pmp up` that was refused has ended with it.
-    async with with_broker(settings, hint, kept=kept) if kept.is_dir() else nullcontext(settings) as site:
-        return await _claim(site, decided, json=json)
+    settings = site_settings()
+    broker_folder = LOCAL / "rabbitmq"
+    operator_decision = decision(settings, why)
+    # If `pmp up` refused to start, its local broker stopped with it and must be started again.
+    broker = with_broker(settings, hint, kept=broker_folder) if broker_folder.is_dir() else nullcontext(settings)
+    async with broker as broker_settings:
+        return await _assign_virtual_host(broker_settings, operator_decision, json=json)
 
 
-async def _claim(settings: Settings, decided: Decision, *, json: bool) -> int:
+async def _assign_virtual_host(settings: Settings, operator_decision: Decision, *, json: bool) -> int:
     url = broker_url(settings)
     queues = await depths(url, None)
     if any(queue.consumers for queue in queues):
         hint("Workers still take messages from this virtual host. Stop all processes first.")
         return AT_FAULT
-    waiting = sum(queue.depth or 0 for queue in queues)
+    waiting_count = sum(queue.depth or 0 for queue in queues)
     async with migrated(partial(open_store, settings), settings.store_patience_seconds) as store:
-        store_id = await move_host(store, url, operator=decided.operator, why=decided.why, now=decided.now())
-    text = f"The virtual host now belongs to this database, {store_id}. It gets {counted(waiting, 'waiting message')}."
-    print_result({"database": store_id, "waiting": waiting}, text, json=json)
+        store_id = await move_host(
+            store, url, operator=operator_decision.operator, why=operator_decision.why, now=operator_decision.now()
+        )
+    text = f"The virtual host now belongs to this database, {store_id}. It gets {counted(waiting_count, 'waiting message')}."
+    print_result({"database": store_id, "waiting": waiting_count}, text, json=json)
     return GOOD

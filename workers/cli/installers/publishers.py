@@ -1,6 +1,9 @@
-"""`pmp publishers add`, `password` and `remove`: a pharmacy's login, without a restart.
+"""`pmp publishers add`, `password` and `remove`: manage a pharmacy's RabbitMQ login without a restart.
 
-The store changes first, and RabbitMQ second. If a command fails in between, the same command finishes the work.
+The database records for which dispensers (pharmacies) a login may report. A login's state there is ``active``,
+``removed``
+(but perhaps still in RabbitMQ) or ``unknown``. The database changes first and RabbitMQ second, so if a command fails in
+between, repeating it finishes the work. Each change is recorded in the audit trail with the operator's reason.
 """
 
 from __future__ import annotations
@@ -51,7 +54,8 @@ async def add(
     if not dispenser:
         raise WrongUse("--dispenser needs at least one number.")
     settings = site_settings()
-    decided, management = decision(settings, why), _management(settings, name)
+    operator_decision = decision(settings, why)
+    management = _get_management_api(settings, name)
     async with store_to_change(settings) as store:
         state = await store.read(lambda tx: publishers.state_of(tx, name))
         has_login = await users.has_user(management, name)
@@ -61,39 +65,40 @@ async def add(
             await users.delete_user(management, name)
             has_login = False
 
-        async def unit(tx: Transaction) -> Sequence[str]:
-            named = await _registered(tx, dispenser)
-            await publishers.add(tx, name, named)
-            await decided.record(tx, "publisher added", f"{name} for {' '.join(named)}")
+        async def store_login(tx: Transaction) -> Sequence[str]:
+            dispenser_ids = await _resolve_dispenser_numbers(tx, dispenser)
+            await publishers.add(tx, name, dispenser_ids)
+            await operator_decision.record(tx, "publisher added", f"{name} for {' '.join(dispenser_ids)}")
             return await publishers.dispensers_of(tx, name)
 
-        reports_for = await store.write(unit)
-        password = None if has_login else secrets.token_hex(_PASSWORD_BYTES)
-        await _set_login(management, settings, name, password)
+        current_dispensers = await store.write(store_login)
+        new_password = None if has_login else secrets.token_hex(_PASSWORD_BYTES)
+        await _set_login(management, settings, name, new_password)
     if json:
-        print_json({"name": name, "dispensers": reports_for, "password": password})
+        print_json({"name": name, "dispensers": current_dispensers, "password": new_password})
         return
-    say(f"{name} may report for {', '.join(reports_for)}.")
-    if password is None:
+    say(f"{name} may report for {', '.join(current_dispensers)}.")
+    if new_password is None:
         say(f"Its password stays. `pmp publishers password {name}` makes a new one.")
     else:
-        _show(password)
+        _print_password(new_password)
 
 
 async def password(name: Name, /, *, why: Why, json: AsJson = False) -> None:
     """Give an added login a new password, and print it once. The old one stops working, also on open connections."""
     settings = site_settings()
-    decided, management = decision(settings, why), _management(settings, name)
-    new = secrets.token_hex(_PASSWORD_BYTES)
+    operator_decision = decision(settings, why)
+    management = _get_management_api(settings, name)
+    new_password = secrets.token_hex(_PASSWORD_BYTES)
     async with store_to_change(settings) as store:
-        await _require(store, name, ("active",))
-        await store.write(lambda tx: decided.record(tx, "publisher password changed", name))
+        await _require_state(store, name, ("active",))
+        await store.write(lambda tx: operator_decision.record(tx, "publisher password changed", name))
         await users.delete_user(management, name)  # A new password alone would close no connection.
-        await _set_login(management, settings, name, new)
+        await _set_login(management, settings, name, new_password)
     if json:
-        print_json({"name": name, "password": new})
+        print_json({"name": name, "password": new_password})
     else:
-        _show(new)
+        _print_password(new_password)
 
 
 async def remove(
@@ -110,17 +115,18 @@ async def remove(
     """Delete an added login. Its stored fills stay. Its messages that still wait become dead letters."""
     settings = site_settings()
     if dispenser is not None:
-        await _take(settings, name, dispenser, decision(settings, why), json=json)
+        await _remove_dispensers(settings, name, dispenser, decision(settings, why), json=json)
         return
-    decided, management = decision(settings, why), _management(settings, name)
+    operator_decision = decision(settings, why)
+    management = _get_management_api(settings, name)
 
-    async def unit(tx: Transaction) -> None:
+    async def mark_removed(tx: Transaction) -> None:
         await publishers.remove(tx, name)
-        await decided.record(tx, "publisher removed", name)
+        await operator_decision.record(tx, "publisher removed", name)
 
     async with store_to_change(settings) as store:
-        await _require(store, name, ("active", "removed"))
-        await store.write(unit)
+        await _require_state(store, name, ("active", "removed"))
+        await store.write(mark_removed)
         try:
             await users.delete_user(management, name)
         except (Transient, Misconfigured):
@@ -130,23 +136,25 @@ async def remove(
     print_result({"name": name, "removed": True}, f"{name} is removed.", json=json)
 
 
-async def _take(settings: Settings, name: str, numbers: Sequence[str], decided: Decision, *, json: bool) -> None:
+async def _remove_dispensers(
+    settings: Settings, name: str, numbers: Sequence[str], operator_decision: Decision, *, json: bool
+) -> None:
     if not numbers:
         raise WrongUse("--dispenser needs at least one number.")
 
-    async def unit(tx: Transaction) -> Sequence[str]:
-        named = await _registered(tx, numbers)
-        await publishers.take_from(tx, name, named)
-        await decided.record(tx, "publisher limited", f"{name} not for {' '.join(named)}")
+    async def store_change(tx: Transaction) -> Sequence[str]:
+        dispenser_ids = await _resolve_dispenser_numbers(tx, numbers)
+        await publishers.take_from(tx, name, dispenser_ids)
+        await operator_decision.record(tx, "publisher limited", f"{name} not for {' '.join(dispenser_ids)}")
         return await publishers.dispensers_of(tx, name)
 
     async with store_to_change(settings) as store:
-        await _require(store, name, ("active",))
-        reports_for = await store.write(unit)
+        await _require_state(store, name, ("active",))
+        current_dispensers = await store.write(store_change)
     if json:
-        print_json({"name": name, "removed": False, "dispensers": reports_for})
+        print_json({"name": name, "removed": False, "dispensers": current_dispensers})
     else:
-        say(f"{name} may report for {', '.join(reports_for) or 'no dispenser'}.")
+        say(f"{name} may report for {', '.join(current_dispensers) or 'no dispenser'}.")
 
 
 async def added_publishers(settings: Settings) -> Mapping[str, Sequence[str]]:
@@ -159,11 +167,11 @@ async def added_publishers(settings: Settings) -> Mapping[str, Sequence[str]]:
         return {}
 
 
-def _management(settings: Settings, name: str) -> Management:
+def _get_management_api(settings: Settings, name: str) -> Management:
     """Return the management API, if these commands may change a user of this name."""
     if not ADDED_NAME.fullmatch(name):
         raise WrongUse("A name has up to 64 letters, digits, - and _, and begins with a letter or a digit.")
-    if name in settings.publishers or name == unquote(urlsplit(broker_url(settings)).username or ""):
+    if name in settings.publishers or name == _get_workers_user(settings):
         raise WrongUse(f"{name} is in the settings (PMP_PUBLISHERS or PMP_AMQP_URL). This command does not change it.")
     management = management_of(settings)
     if management is None:
@@ -171,28 +179,34 @@ def _management(settings: Settings, name: str) -> Management:
     return management
 
 
-async def _require(store: Store, name: str, states: Sequence[publishers.State]) -> None:
+def _get_workers_user(settings: Settings) -> str:
+    return unquote(urlsplit(broker_url(settings)).username or "")
+
+
+async def _require_state(store: Store, name: str, states: Sequence[publishers.State]) -> None:
     if await store.read(lambda tx: publishers.state_of(tx, name)) not in states:
         raise Invalid(f"No login {name} was added. `pmp publishers list` shows all.")
 
 
-async def _registered(tx: Transaction, typed: Sequence[str]) -> Sequence[str]:
-    numbers = [plain_number(one) for one in typed]
-    known = await dispensers.by_number(tx, numbers) or {}
-    if unknown := [number for number in numbers if number not in known]:
+async def _resolve_dispenser_numbers(tx: Transaction, typed_numbers: Sequence[str]) -> Sequence[str]:
+    """Return the main number of each dispenser that the operator named by its DEA, NPI or NCPDP number."""
+    numbers = [plain_number(number) for number in typed_numbers]
+    registered = await dispensers.by_number(tx, numbers) or {}
+    if unknown := [number for number in numbers if number not in registered]:
         raise Invalid(
             f"No dispenser is registered as {', '.join(unknown)}. Nothing was changed. "
             "Register it with `pmp import dispensers` or `pmp publish dispenser.registered`."
         )
-    return sorted({one.dispenser for one in known.values()})
+    return sorted({registration.dispenser for registration in registered.values()})
 
 
 async def _set_login(management: Management, settings: Settings, name: str, new_password: str | None) -> None:
+    """Create the RabbitMQ user if a password is given, and let it send the kinds of messages that a pharmacy needs."""
     if new_password is not None:
         await users.put_user(management, name, new_password)
     await users.permit(management, name, added_kinds(), others=settings.publishers)
 
 
-def _show(new_password: str) -> None:
+def _print_password(new_password: str) -> None:
     say(f"Password: {new_password}")
     say("It is shown only now. Give it to the sender by a safe way.")

@@ -1,4 +1,11 @@
-"""`pmp settings`, `pmp keys` and `pmp roles`: how this site is set up."""
+"""`pmp settings`, `pmp keys` and `pmp roles`: show how this site is set up.
+
+Portals encrypt passwords to the public half of a sealing key. Report keys encrypt the stored copies of patient
+reports, and
+a site without any derives them from its sealing keys. Each setting maps key IDs to keys, with the current key first.
+The key
+commands only print new values for these settings, which the operator must then apply.
+"""
 
 from __future__ import annotations
 
@@ -31,10 +38,10 @@ def settings(*, json: AsJson = False) -> None:
 
     Exit code 78: a setting is wrong.
     """
-    found = own_settings()
+    loaded_settings = own_settings()
     columns = {"variable": "name", "from": "source", "value": "value", "meaning": "meaning"}
-    print_list("Settings", described(found), columns, json=json)
-    warn(running_site(found))
+    print_list("Settings", described(loaded_settings), columns, json=json)
+    warn(running_site(loaded_settings))
 
 
 app = App(name="keys", help="Create, list and retire the keys that protect passwords and stored reports.")
@@ -49,49 +56,49 @@ def new(
 ) -> None:
     """Create a key and print the setting for it, with the older keys. The key is not stored anywhere."""
     if reports:
-        _new_report_key(key_id, json=json)
+        _print_new_report_key(key_id, json=json)
         return
-    older = site_settings().sealing_keys
-    key_id = _new_id(key_id, "k", older)
-    private = new_private_key()
-    secret = base64.b64encode(private).decode()
-    public = _public({key_id: private})[key_id]
+    existing_keys = site_settings().sealing_keys
+    key_id = _choose_key_id(key_id, "k", existing_keys)
+    private_key = new_private_key()
+    encoded_key = base64.b64encode(private_key).decode()
+    public_key = _derive_public_keys({key_id: private_key})[key_id]
     if json:
-        print_json({"key_id": key_id, "private_key": secret, "public_key": public})
+        print_json({"key_id": key_id, "private_key": encoded_key, "public_key": public_key})
         return
-    entries = {key_id: secret} | {older_id: key.get_secret_value() for older_id, key in older.items()}
+    entries = {key_id: encoded_key} | {older_id: key.get_secret_value() for older_id, key in existing_keys.items()}
     say(f"PMP_SEALING_KEYS={jsonlib.dumps(entries)}")
-    hint(f"For portals: {key_id} {public}")
-    if older:
+    hint(f"For portals: {key_id} {public_key}")
+    if existing_keys:
         hint("Set this for every worker first. Then give the new public key to the portals.")
-        hint(f"Keep the older keys ({', '.join(older)}) until `pmp keys retire` allows you to remove them.")
+        hint(f"Keep the older keys ({', '.join(existing_keys)}) until `pmp keys retire` allows you to remove them.")
 
 
-def _new_report_key(key_id: str, *, json: bool) -> None:
-    older = _texts(site_settings().report_keys)
-    key_id = _new_id(key_id, "r", older)
+def _print_new_report_key(key_id: str, *, json: bool) -> None:
+    existing_keys = _reveal_keys(site_settings().report_keys)
+    key_id = _choose_key_id(key_id, "r", existing_keys)
     if key_id.startswith(key_uses.DERIVED):
         raise WrongUse(f"Ids that begin with {key_uses.DERIVED} belong to the report keys of sealing keys.")
     if json:
-        print_json({"key_id": key_id, "private_key": _random_key()})
+        print_json({"key_id": key_id, "private_key": _generate_key()})
         return
-    say(f"{key_uses.REPORT}={jsonlib.dumps({key_id: _random_key()} | older)}")
+    say(f"{key_uses.REPORT}={jsonlib.dumps({key_id: _generate_key()} | existing_keys)}")
     hint("Set this on every machine, and keep a copy in a safe place. Stored reports still need the older keys.")
 
 
-def _new_id(wanted: str, letter: str, taken: Container[str]) -> str:
-    if wanted and not re.fullmatch("[A-Za-z0-9_-]{1,64}", wanted):
+def _choose_key_id(requested_id: str, prefix: str, existing_ids: Container[str]) -> str:
+    if requested_id and not re.fullmatch("[A-Za-z0-9_-]{1,64}", requested_id):
         raise WrongUse("--key-id allows letters, digits, - and _.")
-    if wanted in taken:
-        raise WrongUse(f"There is already a key {wanted}.")
-    return wanted or _free_id(f"{letter}{now():%Y%m%d}", taken)
+    if requested_id in existing_ids:
+        raise WrongUse(f"There is already a key {requested_id}.")
+    return requested_id or _make_id_unique(f"{prefix}{now():%Y%m%d}", existing_ids)
 
 
-def _random_key() -> str:
+def _generate_key() -> str:
     return base64.b64encode(new_private_key()).decode()
 
 
-def _texts(keys: Mapping[str, SecretStr]) -> dict[str, str]:
+def _reveal_keys(keys: Mapping[str, SecretStr]) -> dict[str, str]:
     return {key_id: key.get_secret_value() for key_id, key in keys.items()}
 
 
@@ -104,39 +111,37 @@ async def list_(
     """List the keys, what in the database still needs each, and whether it opens that. A setting's first key is for new data."""
     site = site_settings()
     try:
-        found = await _uses(site)
+        keys = await _load_key_uses(site)
     except PmpError as error:
-        found = key_uses.configured(site)
+        keys = key_uses.configured(site)
         hint(f"What needs the keys is unknown. {error}")
-    public = _public(site.private_keys())
-    sealing = [one for one in found if one.setting == key_uses.SEALING and one.is_set]
+    public_keys = _derive_public_keys(site.private_keys())
+    sealing_keys = [key for key in keys if key.setting == key_uses.SEALING and key.is_set]
     if json:
-        rows = [
-            asdict(one) | {"public_key": public[one.key_id], "seals": one is sealing[0]}
-            if one in sealing
-            else asdict(one)
-            for one in (found if all_ else sealing)
-        ]
-        print_json(rows)
+        documents = []
+        for key in keys if all_ else sealing_keys:
+            document = asdict(key)
+            if key in sealing_keys:
+                document |= {"public_key": public_keys[key.key_id], "seals": key is sealing_keys[0]}
+            documents.append(document)
+        print_json(documents)
         return
     print_list(
         "Keys",
-        found,
-        {
-            "setting": "setting",
-            "key": _with_state,
-            "needed by": "needs",
-        },
+        keys,
+        {"setting": "setting", "key": _format_key_id, "needed by": "needs"},
         json=False,
         empty="none. `pmp keys new` creates one. `pmp up` creates its own in .local/sealing-key.",
     )
-    for key_id, key in public.items():
-        say(f"Public key of {key_id}, {'for new' if key_id == sealing[0].key_id else 'only for older'} messages: {key}")
-    for fault in filter(None, (use.fault for use in found)):
-        hint(f"warning: {fault}")
+    for key_id, public_key in public_keys.items():
+        purpose = "for new" if key_id == sealing_keys[0].key_id else "only for older"
+        say(f"Public key of {key_id}, {purpose} messages: {public_key}")
+    for key in keys:
+        if key.fault:  # The key is missing, or does not decrypt its data.
+            hint(f"warning: {key.fault}")
 
 
-def _with_state(use: key_uses.KeyUse) -> str:
+def _format_key_id(use: key_uses.KeyUse) -> str:
     if use.is_lost:
         return f"{use.key_id} (LOST)"
     if use.fault:
@@ -153,11 +158,14 @@ async def retire(key_id: Annotated[str, Parameter(help="An older sealing key.")]
     Exit code 1: dead letters, waiting messages, unsent e-mails or second factors still need the key.
     """
     site = site_settings()
-    sealing, reports = _texts(site.sealing_keys), _texts(site.report_keys)
-    if key_id not in list(sealing)[1:]:
+    sealing_keys = _reveal_keys(site.sealing_keys)
+    report_keys = _reveal_keys(site.report_keys)
+    older_ids = list(sealing_keys)[1:]
+    if key_id not in older_ids:
         raise WrongUse(f"{key_id} is not one of the older keys in {key_uses.SEALING}. `pmp keys list` shows them.")
-    use = next(one for one in await _uses(site) if (one.setting, one.key_id) == (key_uses.SEALING, key_id))
-    needed_by = set(use.needed_by or ())
+    all_uses = await _load_key_uses(site)
+    use = next(use for use in all_uses if use.setting == key_uses.SEALING and use.key_id == key_id)
+    needed_by = set(use.needed_by or ())  # the kinds of stored data that are encrypted with this key
     if use.does_not_open and use.fault:  # the report key that is derived from it would be wrong, too
         hint(use.fault)
         return AT_FAULT
@@ -166,18 +174,18 @@ async def retire(key_id: Annotated[str, Parameter(help="An older sealing key.")]
         if key_uses.FACTORS in needed_by:
             hint("The nightly sweep `factor_seeds` moves second factors to the newest key.")
         return AT_FAULT
-    if needed_by:
-        derived = key_uses.DERIVED + key_id
-        reports = reports or {f"r{now():%Y%m%d}": _random_key()}  # new reports must not use the old key
-        reports[derived] = base64.b64encode(site.keys_of_reports()[derived]).decode()
-        say(f"{key_uses.REPORT}={jsonlib.dumps(reports)}")
-    del sealing[key_id]
-    say(f"{key_uses.SEALING}={jsonlib.dumps(sealing)}")
+    if needed_by:  # Only stored reports remain. Keep their derived key as an ordinary report key.
+        derived_id = key_uses.DERIVED + key_id
+        report_keys = report_keys or {f"r{now():%Y%m%d}": _generate_key()}  # new reports must not use the old key
+        report_keys[derived_id] = base64.b64encode(site.keys_of_reports()[derived_id]).decode()
+        say(f"{key_uses.REPORT}={jsonlib.dumps(report_keys)}")
+    del sealing_keys[key_id]
+    say(f"{key_uses.SEALING}={jsonlib.dumps(sealing_keys)}")
     hint("Set all of this on every machine, restart, and run `pmp prove`. Keep a copy of the old key for your backups.")
     return GOOD
 
 
-async def _uses(site: Settings) -> list[key_uses.KeyUse]:
+async def _load_key_uses(site: Settings) -> list[key_uses.KeyUse]:
     async with existing_store(site) as store:
         return await store.read(lambda tx: key_uses.uses(tx, site))
 
@@ -198,30 +206,30 @@ def public(*, json: AsJson = False) -> None:
 
     Exit code 78: no key is set.
     """
-    for key_id, key in _public(site_settings().private_keys()).items():
+    for key_id, key in _derive_public_keys(site_settings().private_keys()).items():
         print_result({"key_id": key_id, "public_key": key}, f"{key_id} {key}", json=json)
         return
     raise Misconfigured("No sealing key is set (PMP_SEALING_KEYS). `pmp keys new` creates one.")
 
 
-def _public(private_keys: dict[str, bytes]) -> dict[str, str]:
+def _derive_public_keys(private_keys: dict[str, bytes]) -> dict[str, str]:
     return {
         key_id: base64.b64encode(Vault({key_id: key}).sealing_key.public_key).decode()
         for key_id, key in private_keys.items()
     }
 
 
-def _free_id(wanted: str, taken: Container[str]) -> str:
-    """Return the id, with a number if it is taken: two keys of one day."""
-    numbered = (f"{wanted}-{number}" for number in count(2))
-    return next(one for one in chain([wanted], numbered) if one not in taken)
+def _make_id_unique(key_id: str, existing_ids: Container[str]) -> str:
+    """Return the ID, with a number appended if another key of the same day already has it."""
+    numbered_ids = (f"{key_id}-{number}" for number in count(2))
+    return next(candidate for candidate in chain([key_id], numbered_ids) if candidate not in existing_ids)
 
 
 def roles(*, json: AsJson = False) -> None:
     """List every role: what an applicant needs before the approval, and what the role may do (rules 3–10)."""
-    found = list(site_roles.load_roles(site_settings().roles_file))
+    all_roles = list(site_roles.load_roles(site_settings().roles_file))
     if json:
-        print_json([role.model_dump(mode="json") | {"credentials": sorted(role.credentials)} for role in found])
+        print_json([role.model_dump(mode="json") | {"credentials": sorted(role.credentials)} for role in all_roles])
         return
     columns: dict[str, Callable[[Role], object]] = {
         "role": lambda role: role.name,
@@ -230,19 +238,19 @@ def roles(*, json: AsJson = False) -> None:
         "delegates": lambda role: "yes" if role.delegates else "no",
         "credentials": lambda role: ", ".join(sorted(role.credentials)),
         "fields": lambda role: len(role.fields),
-        "needed before approval": _before_approval,
+        "needed before approval": _describe_requirements,
     }
-    print_list("Roles", found, columns, json=False, next_steps=["`pmp roles --json` names the required fields"])
+    print_list("Roles", all_roles, columns, json=False, next_steps=["`pmp roles --json` names the required fields"])
 
 
-def _before_approval(role: Role) -> str:
-    before = {
+def _describe_requirements(role: Role) -> str:
+    requirements = {
         "documents": role.documents,
         "supervisor": role.supervisor,
         "agency list": role.agency_list,
         "authorisation": role.authorised,
     }
-    wanted = [name for name, is_wanted in before.items() if is_wanted]
+    required = [name for name, is_required in requirements.items() if is_required]
     if role.training:
-        wanted.append("(training before full access)")
-    return ", ".join(wanted)
+        required.append("(training before full access)")
+    return ", ".join(required)

@@ -1,4 +1,10 @@
-"""`pmp audit`: verify the audit trail (rule 60), and show who did what."""
+"""`pmp audit`: verify the audit trail (rule 60), and show who did what.
+
+The audit trail consists of several hash chains. An entry's ``place`` is its position in its chain, and a chain's
+head is its
+last entry. A break is a point at which a chain does not verify. Entries contain the hashes of changed fields, never
+values.
+"""
 
 from __future__ import annotations
 
@@ -34,46 +40,47 @@ async def verify(
     Exit code 1: something was changed.
     """
     settings = site_settings()
-    keys, heads = settings.keys_of_audit(), [head for one in expect for head in _heads(one)]
+    keys = settings.keys_of_audit()
+    expected_heads = [head for text in expect for head in _parse_heads(text)]
     if not keys.first:
         hint("PMP_AUDIT_KEY is not set. Anyone who can write to the database could forge the whole trail.")
     if keys.lost:
         hint("The entries up to the last one of a key in PMP_LOST_KEYS cannot be verified.")
-    if not heads:
+    if not expected_heads:
         hint(
             "Entries removed at the end are found only with --expect and the heads from an e-mail to the administrators."
         )
 
-    async def unit(tx: Transaction) -> Verified:
-        pages = [found async for found in audit.verify(tx, keys=keys, expected=heads)]
-        return pages[-1]
+    async def verify_trail(tx: Transaction) -> Verified:
+        running_totals = [total async for total in audit.verify(tx, keys=keys, expected=expected_heads)]
+        return running_totals[-1]
 
     async with existing_store(settings) as store:
-        found = await store.read(unit)
+        result = await store.read(verify_trail)
     if json:
-        print_json({"rows": found.rows, "breaks": found.breaks})
-    elif found.breaks:
+        print_json({"rows": result.rows, "breaks": result.breaks})
+    elif result.breaks:
         print_table(
-            f"WRONG: the audit trail was changed ({counted(found.rows, 'entry', 'entries')} checked)",
+            f"WRONG: the audit trail was changed ({counted(result.rows, 'entry', 'entries')} checked)",
             ["chain", "place", "problem"],
-            [(one.chain, one.place, one.what) for one in found.breaks],
+            [(chain_break.chain, chain_break.place, chain_break.what) for chain_break in result.breaks],
         )
     else:
-        matches = f", and {counted(len(heads), 'head')} as expected" if heads else ""
-        say(f"{counted(found.rows, 'entry', 'entries')} checked: the audit trail is OK{matches}.")
-    return AT_FAULT if found.breaks else GOOD
+        matches = f", and {counted(len(expected_heads), 'head')} as expected" if expected_heads else ""
+        say(f"{counted(result.rows, 'entry', 'entries')} checked: the audit trail is OK{matches}.")
+    return AT_FAULT if result.breaks else GOOD
 
 
 @app.command
 async def heads(*, json: AsJson = False) -> None:
     """Print the heads: the last entry of each chain. Keep them elsewhere for `verify --expect`."""
     async with existing_store(site_settings()) as store:
-        found = await store.read(audit.heads)
+        chain_heads = await store.read(audit.heads)
     if json:
-        print_json(found)
+        print_json(chain_heads)
         return
-    if found:
-        say(audit.as_short_text(found))
+    if chain_heads:
+        say(audit.as_short_text(chain_heads))
 
 
 @app.command
@@ -94,66 +101,73 @@ async def show(
     if not (record or actor or since):
         raise WrongUse("Give --record, --actor or --since.")
     settings = site_settings()
-    begins = as_text(moment_of(since, settings.programme.zone, option="--since")) if since else ""
+    start_time = as_text(moment_of(since, settings.programme.zone, option="--since")) if since else ""
 
-    async def unit(tx: Transaction) -> Sequence[Row]:
+    async def read_entries(tx: Transaction) -> Sequence[Row]:
         if record:
-            return await audit.of_record(tx, record, actor=actor, since=begins, most=most)
+            return await audit.of_record(tx, record, actor=actor, since=start_time, most=most)
         if actor:
-            return await audit.of_actor(tx, actor, since=begins, most=most)
-        return await audit.since(tx, begins, most=most)
+            return await audit.of_actor(tx, actor, since=start_time, most=most)
+        return await audit.since(tx, start_time, most=most)
 
     async with existing_store(settings) as store:
-        acts = [_act(row) for row in await store.read(unit)]
-    _with_before(acts)
+        entries = [_parse_entry(row) for row in await store.read(read_entries)]
+    _add_previous_hashes(entries)
     if json:
-        print_json(acts)
+        print_json(entries)
         return
-    if not acts:
+    if not entries:
         say("Nothing was found.")
-    for act in acts:
-        _say(act)
-    if len(acts) == most:
+    for entry in entries:
+        _print_entry(entry)
+    if len(entries) == most:
         hint(f"Only the newest {most} are shown. --most N shows more.")
 
 
-def _act(row: Row) -> dict[str, Any]:
-    names = ("acted_at", "actor", "on_behalf", "act", "outcome", "message_id", "record", "chain", "place")
+def _parse_entry(row: Row) -> dict[str, Any]:
+    """Return an audit entry, with the SQL statements that it ran and the hash of each field that they wrote."""
+    columns = ("acted_at", "actor", "on_behalf", "act", "outcome", "message_id", "record", "chain", "place")
     changes = jsonlib.loads(row["changes"]) if row["changes"] else []
-    written = [
+    parsed_changes = [
         {"statement": statement, "fields": {name: {"after": after} for name, after in fields.items()}}
         for statement, fields in changes
     ]
-    return {name: row[name] for name in names} | {"changes": written}
+    return {name: row[name] for name in columns} | {"changes": parsed_changes}
 
 
-def _with_before(acts: Sequence[dict[str, Any]]) -> None:
+def _add_previous_hashes(entries: Sequence[dict[str, Any]]) -> None:
     """Add to each field its hash before the change, if an earlier shown entry has it."""
-    known: dict[tuple[str, str, str], str | None] = {}
-    for act in acts:
-        for change in act["changes"]:
+    latest_hashes: dict[tuple[str, str, str], str | None] = {}
+    for entry in entries:
+        for change in entry["changes"]:
             table = change["statement"].partition(".")[0]
             for name, hashes in change["fields"].items():
-                place = (act["record"], table, name)
-                hashes["before"] = known.get(place)
-                known[place] = hashes["after"]
+                field_key = (entry["record"], table, name)
+                hashes["before"] = latest_hashes.get(field_key)
+                latest_hashes[field_key] = hashes["after"]
 
 
-def _say(act: dict[str, Any]) -> None:
+def _print_entry(entry: dict[str, Any]) -> None:
     """Print who did what with which outcome, and the names of the changed fields."""
-    who = f"{act['actor']} ({act['on_behalf']})" if act["on_behalf"] else act["actor"]
-    say_folded("  ".join(filter(None, (moment(act["acted_at"]), who, act["act"], act["record"], act["outcome"]))))
-    changed: dict[str, list[str]] = {}
-    for change in act["changes"]:
+    who = f"{entry['actor']} ({entry['on_behalf']})" if entry["on_behalf"] else entry["actor"]
+    cells = (moment(entry["acted_at"]), who, entry["act"], entry["record"], entry["outcome"])
+    say_folded("  ".join(cell for cell in cells if cell))
+    fields_by_table: dict[str, list[str]] = {}
+    for change in entry["changes"]:
         names = [name for name, hashes in change["fields"].items() if hashes["before"] != hashes["after"]]
-        changed.setdefault(change["statement"].partition(".")[0], []).extend(names)
-    tables = [f"{table}: {', '.join(dict.fromkeys(names))}" for table, names in changed.items() if names]
+        table = change["statement"].partition(".")[0]  # Statements have names such as ``accounts.update``.
+        fields_by_table.setdefault(table, []).extend(names)
+    tables = [f"{table}: {', '.join(dict.fromkeys(names))}" for table, names in fields_by_table.items() if names]
     if tables:
         say_folded("; ".join(tables), indent="    ")
 
 
-def _heads(text: str) -> list[Head]:
-    found = [re.fullmatch(r"([0-9]+):([0-9]+):([0-9a-f]{16,64})", one) for one in re.split(r"[\s,]+", text.strip(" ,"))]
-    if not all(found):
-        raise WrongUse("--expect takes CHAIN:PLACE:HASH,CHAIN:PLACE:HASH,… as `pmp audit heads` prints it.")
-    return [Head(int(one[1]), int(one[2]), one[3]) for one in found if one]
+def _parse_heads(text: str) -> list[Head]:
+    parsed = []
+    for word in re.split(r"[\s,]+", text.strip(" ,")):
+        match = re.fullmatch(r"([0-9]+):([0-9]+):([0-9a-f]{16,64})", word)
+        if match is None:
+            raise WrongUse("--expect takes CHAIN:PLACE:HASH,CHAIN:PLACE:HASH,… as `pmp audit heads` prints it.")
+        chain, position, entry_hash = match.groups()
+        parsed.append(Head(int(chain), int(position), entry_hash))
+    return parsed

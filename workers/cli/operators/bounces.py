@@ -1,4 +1,4 @@
-"""`pmp mail bounce`: publish what delivery reports say."""
+"""`pmp mail bounce`: read delivery reports (bounce emails), and publish a message for each address that failed."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from workers.cli.output import hint, print_json, say
 from workers.client import Publisher
 from workers.command_support.files import APP_ID, explaining
 
-_COUNTED = {
+_COUNT_LABELS = {
     "published": "Bounces published",
     "without_failure": "Reports without a failure",
     "not_reports": "Other e-mails",
@@ -45,25 +45,26 @@ async def bounce(
 
     Exit code 1: a report cannot be read. The others were published. Exit code 69: RabbitMQ is away, or the mbox stays locked.
     """
-    files, counts = _files(source), Counter[str]()
+    files = _list_files(source)
+    counts = Counter[str]()
     publisher = Publisher(broker_url(site_settings()), app_id=APP_ID)
     try:
         for file in files:
             try:
-                counts += await _read(file, publisher, delete=delete)
+                counts += await _process_file(file, publisher, delete=delete)
             except Malformed as error:
                 hint(error.text)
                 counts["unreadable"] += 1
     finally:
         await publisher.close()
     if json:
-        print_json({name: counts[name] for name in _COUNTED})
+        print_json({name: counts[name] for name in _COUNT_LABELS})
     else:
-        say(" ".join(f"{words}: {counts[name]:,}." for name, words in _COUNTED.items()))
+        say(" ".join(f"{label}: {counts[name]:,}." for name, label in _COUNT_LABELS.items()))
     return AT_FAULT if counts["unreadable"] else GOOD
 
 
-def _files(source: Path | None) -> list[Path | None]:
+def _list_files(source: Path | None) -> list[Path | None]:
     """Return the files to read. None is standard input."""
     if source is None and sys.stdin.isatty():
         raise WrongUse("Name a file or a folder, or pipe an e-mail into this command.")
@@ -73,35 +74,40 @@ def _files(source: Path | None) -> list[Path | None]:
         return [*files_in(source)] if source.is_dir() else [source]
 
 
-async def _read(file: Path | None, publisher: Publisher, *, delete: bool) -> Counter[str]:
-    """Publish the reports in a file. Then delete those that were read whole."""
-    name, counts, handled = str(file or "Standard input"), Counter[str](), []
+async def _process_file(file: Path | None, publisher: Publisher, *, delete: bool) -> Counter[str]:
+    """Publish the bounces in a file, and return the counts. With ``delete``, remove the reports that were fully processed."""
+    name = str(file or "Standard input")
+    counts = Counter[str]()
+    handled_ranges = []  # the byte ranges of the emails that may be deleted
     with explaining(name):
         opened = nullcontext(Mailbox(sys.stdin.buffer)) if file is None else open_mailbox(file, to_change=delete)
-        with opened as box:
-            for number, mail in enumerate(box.mails(), 1):
-                place = f"{name}, e-mail {number}" if box.is_mbox else name
-                found = await _publish(mail.beginning, place, publisher)
-                counts += found
-                if not (found["unreadable"] or found["not_reports"]):
-                    handled.append(mail.span)
-            if delete and file is not None and handled:
+        with opened as mailbox:
+            for number, mail in enumerate(mailbox.mails(), 1):
+                location = f"{name}, e-mail {number}" if mailbox.is_mbox else name
+                # A report's delivery status comes before any attachment, so only the email's beginning is read.
+                mail_counts = await _publish_bounces(mail.beginning, location, publisher)
+                counts += mail_counts
+                if not (mail_counts["unreadable"] or mail_counts["not_reports"]):
+                    handled_ranges.append(mail.span)
+            if delete and file is not None and handled_ranges:
                 with explaining(file, "deleted"):
-                    box.remove(handled, file)
+                    mailbox.remove(handled_ranges, file)
     return counts
 
 
-async def _publish(content: bytes, place: str, publisher: Publisher) -> Counter[str]:
+async def _publish_bounces(content: bytes, location: str, publisher: Publisher) -> Counter[str]:
     failures = failures_in(content)
     if failures is None:
         return Counter(not_reports=1)
-    counts = Counter(without_failure=int(not failures))
-    for one in failures:
-        if isinstance(one, Invalid):
-            hint(f"{place}: {one}")
+    if not failures:
+        return Counter(without_failure=1)
+    counts = Counter[str]()
+    for failure in failures:
+        if isinstance(failure, Invalid):
+            hint(f"{location}: {failure}")
             counts["unreadable"] = 1
         else:
             await publisher.connect()
-            await publisher.publish(one.bounced, message_id=one.message_id)
+            await publisher.publish(failure.bounced, message_id=failure.message_id)
             counts["published"] += 1
     return counts

@@ -1,4 +1,4 @@
-"""`pmp clock`: recover from a clock that was ahead."""
+"""`pmp clock`: recover from a clock that was ahead, and so ran sweeps (daily scheduled jobs) for future dates."""
 
 from __future__ import annotations
 
@@ -14,16 +14,16 @@ async def clock(*, why: Why, json: AsJson = False) -> None:
     What they have changed and sent stays as it is.
     """
     settings = site_settings()
-    decided = decision(settings, why)
-    today = settings.programme.local_date(decided.now())
+    operator_decision = decision(settings, why)
+    today = settings.programme.local_date(operator_decision.now())
 
-    async def forget(tx: Transaction) -> int:
-        await decided.record(tx, "clock.confirm", today.isoformat())
+    async def delete_future_runs(tx: Transaction) -> int:
+        await operator_decision.record(tx, "clock.confirm", today.isoformat())
         return await clocks.forget_future_runs(tx, today)
 
     async with store_to_change(settings) as store:
-        runs = await store.write(forget)
+        deleted_count = await store.write(delete_future_runs)
     if json:
-        print_json({"today": today.isoformat(), "runs_forgotten": runs})
+        print_json({"today": today.isoformat(), "runs_forgotten": deleted_count})
     else:
-        say(f"Today is {today}. Runs of sweeps for later dates that no longer count: {runs}.")
+        say(f"Today is {today}. Runs of sweeps for later dates that no longer count: {deleted_count}.")

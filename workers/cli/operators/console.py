@@ -1,4 +1,4 @@
-"""`pmp console`: a link that signs an operator in at the console."""
+"""`pmp console`: print a link that signs an operator in to the console, the operators' website."""
 
 from __future__ import annotations
 

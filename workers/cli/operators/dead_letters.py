@@ -1,4 +1,11 @@
-"""`pmp dead-letters`: messages that failed for good. Find them by cause, look without values, then replay or discard."""
+"""`pmp dead-letters`: list and inspect messages that failed permanently, and replay or discard them.
+
+Each dead letter has a number (``no``), and stays ``open`` until an operator decides. Its cause is a short hash that
+groups
+the messages with the same failure. Bodies may contain patient data, so by default only the shapes of their values
+(such as
+type and length) are shown. To rehearse is to replay in a transaction that is rolled back.
+"""
 
 from __future__ import annotations
 
@@ -15,7 +22,7 @@ from cyclopts import App, Parameter, validators
 
 from messages.codec import Limits
 from messages.errors import Permanent
-from store.contract import Store, as_moment
+from store.contract import Row, Store, as_moment
 from store.messaging.dead_letters import Filter, numbers_of_cause
 from workers.cli.app import (
     AT_FAULT,
@@ -31,10 +38,10 @@ from workers.cli.app import (
     decision,
     existing_store,
     site_settings,
-)  # fmt: skip
+)
 from workers.cli.output import age, pointer, print_fields, print_json, print_list, say, span
 from workers.factory import now, programme_of
-from workers.operator_tools.operator_actions import (  # fmt: skip
+from workers.operator_tools.operator_actions import (
     DISCARD,
     REPLAY,
     matching_dead_letters,
@@ -78,29 +85,32 @@ async def list_(
     """
     async with existing_store(site_settings()) as store:
         rows = await matching_dead_letters(store, Filter("" if state == "any" else state, kind, code, sender))
-    at = now()
-    print_list(
-        f"Dead letters ({state})",
-        rows,
-        {
-            "no": "no",
-            "age": lambda row: age(as_moment(row["died_at"]), at),
-            **({"state": "state"} if state == "any" else {}),
-            "kind": "kind",
-            "sender": "sender",
-            "message": "message_id",
-            "cause": "cause",
-            "reason": lambda row: f"{row['text']} ({row['code']}{', ' + row['field'] if row['field'] else ''})",
-        },
-        json=json,
-        fields=_FIELDS,
-        next_steps=["`pmp dead-letters show NO`, then `rehearse NO`, `replay NO --why …` or `discard NO --why …`"]
-        if state == "open"
-        else [],
-    )
+    current_time = now()
+    columns: dict[str, str | Callable[[Row], object]] = {
+        "no": "no",
+        "age": lambda row: age(as_moment(row["died_at"]), current_time),
+        "state": "state",
+        "kind": "kind",
+        "sender": "sender",
+        "message": "message_id",
+        "cause": "cause",
+        "reason": _format_reason,
+    }
+    if state != "any":
+        del columns["state"]
+    next_steps = []
+    if state == "open":
+        next_steps.append("`pmp dead-letters show NO`, then `rehearse NO`, `replay NO --why …` or `discard NO --why …`")
+    print_list(f"Dead letters ({state})", rows, columns, json=json, fields=_FIELDS, next_steps=next_steps)
     if state == "refused" and not json:
-        for (name, why), number in Counter((row["sender"], row["code"]) for row in rows).most_common():
-            say(f"{name}: {number} {why}")
+        refusals = Counter((row["sender"], row["code"]) for row in rows)
+        for (sender_name, error_code), count in refusals.most_common():
+            say(f"{sender_name}: {count} {error_code}")
+
+
+def _format_reason(row: Row) -> str:
+    details = f"{row['code']}, {row['field']}" if row["field"] else row["code"]
+    return f"{row['text']} ({details})"
 
 
 @app.command
@@ -121,15 +131,18 @@ async def show(
     if row is None:
         raise Permanent(f"There is no dead letter {no}.")
     body, shapes = open_dead_letter(row, settings.private_keys(), is_needed=reveal)
-    shown = {name: row[name] for name in _FIELDS}
-    faults = jsonlib.loads(row["faults"])
+    details = {name: row[name] for name in _FIELDS}
+    validation_errors = jsonlib.loads(row["faults"])
     if json:
-        names = ("field", "code", "text")
-        shown |= {"faults": [dict(zip(names, fault, strict=True)) for fault in faults], "body_shapes": shapes}
-        print_json(shown | (_whole(body) if reveal else {}))
+        error_keys = ("field", "code", "text")
+        details |= {
+            "faults": [dict(zip(error_keys, error, strict=True)) for error in validation_errors],
+            "body_shapes": shapes,
+        }
+        print_json(details | (_build_body_json(body) if reveal else {}))
         return
-    print_fields(shown)
-    for field, code, text in faults:
+    print_fields(details)
+    for field, code, text in validation_errors:
         say(f"  {field}: {text} ({code})")
     say("body:")
     if reveal:
@@ -140,7 +153,7 @@ async def show(
     say("→ Values are hidden. `--reveal --why …` shows them, and records that you saw them.")
 
 
-def _whole(body: bytes) -> dict[str, object]:
+def _build_body_json(body: bytes) -> dict[str, object]:
     try:
         return {"body": body.decode()}
     except UnicodeDecodeError:
@@ -173,16 +186,18 @@ async def rehearse_(
                 selected = await store.read(lambda tx: numbers_of_cause(tx, cause))
             else:
                 selected = await _require_open(store, numbers)
-            found = await rehearse(Processor(store, programme_of(settings), now, threads, limits), selected[:most])
+            outcome = await rehearse(Processor(store, programme_of(settings), now, threads, limits), selected[:most])
     if json:
-        counts = {"refused": found.refused, "waiting": found.waiting, "failed": found.failed}
-        print_json({"done": found.done, "mails": found.mails} | {name: dict(one) for name, one in counts.items()})
+        counts = {"refused": outcome.refused, "waiting": outcome.waiting, "failed": outcome.failed}
+        print_json(
+            {"done": outcome.done, "mails": outcome.mails} | {name: dict(by_code) for name, by_code in counts.items()}
+        )
     else:
-        say(f"Would succeed: {found.done}, with {found.mails} e-mails. Nothing was changed.")
-        for word, codes in (("be refused", found.refused), ("wait", found.waiting), ("fail again", found.failed)):
-            for code, number in codes.most_common():
-                say(f"Would {word}: {number} ({code}).")
-    return GOOD if found.done and not (found.refused or found.waiting or found.failed) else AT_FAULT
+        say(f"Would succeed: {outcome.done}, with {outcome.mails} e-mails. Nothing was changed.")
+        for verb, codes in (("be refused", outcome.refused), ("wait", outcome.waiting), ("fail again", outcome.failed)):
+            for code, count in codes.most_common():
+                say(f"Would {verb}: {count} ({code}).")
+    return GOOD if outcome.done and not (outcome.refused or outcome.waiting or outcome.failed) else AT_FAULT
 
 
 async def _require_open(store: Store, numbers: Sequence[int]) -> list[int]:
@@ -217,20 +232,27 @@ async def replay(
     Exit code 1: one of them is not open any more.
     """
     settings = site_settings()
+    select_matching = _build_selector(kind, code, sender, cause, upto) if all_matching else None
     exit_code, replayed = await act(
-        REPLAY, numbers, _matching(kind, code, sender, cause, upto) if all_matching else None, words=("replayed", "not_open"),
-        has_filters=any((kind, code, sender, cause)), why=why, dry_run=dry_run, json=json,
+        REPLAY,
+        numbers,
+        select_matching,
+        words=("replayed", "not_open"),
+        has_filters=any((kind, code, sender, cause)),
+        why=why,
+        dry_run=dry_run,
+        json=json,
         extra=spaced(now(), per_second=per_second, defer_days=settings.programme.defer_days),
-    )  # fmt: skip
-    lasts = timedelta(seconds=len(replayed) / per_second)
-    if not json and lasts > timedelta(seconds=2):
-        say(f"The last one starts in {span(lasts)}, at {per_second:g} a second (--per-second).")
+    )
+    duration = timedelta(seconds=len(replayed) / per_second)
+    if not json and duration > timedelta(seconds=2):
+        say(f"The last one starts in {span(duration)}, at {per_second:g} a second (--per-second).")
     if replayed and not dry_run:
         async with existing_store(settings) as store:
             row = await read_dead_letter(store, replayed[0])
         if row is not None:
-            which = "it" if len(replayed) == 1 else "the first one"
-            pointer(f"`pmp trace {shlex.quote(row['message_id'])}` shows what happens to {which}")
+            subject = "it" if len(replayed) == 1 else "the first one"
+            pointer(f"`pmp trace {shlex.quote(row['message_id'])}` shows what happens to {subject}")
     return exit_code
 
 
@@ -251,21 +273,31 @@ async def discard(
 
     Exit code 1: one of them is not open any more.
     """
+    select_matching = _build_selector(kind, code, sender, cause, upto) if all_matching else None
     exit_code, _ = await act(
-        DISCARD, numbers, _matching(kind, code, sender, cause, upto) if all_matching else None, words=("discarded", "not_open"),
-        has_filters=any((kind, code, sender, cause)), why=why, dry_run=dry_run, json=json,
-    )  # fmt: skip
+        DISCARD,
+        numbers,
+        select_matching,
+        words=("discarded", "not_open"),
+        has_filters=any((kind, code, sender, cause)),
+        why=why,
+        dry_run=dry_run,
+        json=json,
+    )
     return exit_code
 
 
-def _matching(kind: str, code: str, sender: str, cause: str, upto: int) -> Callable[[Store], Awaitable[Sequence[int]]]:
+def _build_selector(
+    kind: str, code: str, sender: str, cause: str, upto: int
+) -> Callable[[Store], Awaitable[Sequence[int]]]:
+    """Return a function that finds the numbers of the open dead letters that match the filters, up to the number ``upto``."""
     if cause and any((kind, code, sender)):
         raise WrongUse("A cause has one kind and one code. Give --cause alone.")
 
-    async def numbers(store: Store) -> Sequence[int]:
+    async def select_numbers(store: Store) -> Sequence[int]:
         if cause:
             return await store.read(lambda tx: numbers_of_cause(tx, cause, upto=upto))
-        found = await matching_dead_letters(store, Filter(kind=kind, code=code, sender=sender))
-        return [row["no"] for row in found if row["no"] <= upto]
+        rows = await matching_dead_letters(store, Filter(kind=kind, code=code, sender=sender))
+        return [row["no"] for row in rows if row["no"] <= upto]
 
-    return numbers
+    return select_numbers

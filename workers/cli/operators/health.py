@@ -1,4 +1,4 @@
-"""`pmp health`: one line and an exit code for Nagios and similar systems."""
+"""`pmp health`: summarize the operator alerts in one line and an exit code, for Nagios and similar systems."""
 
 from __future__ import annotations
 
@@ -9,7 +9,8 @@ from workers.cli.output import print_json, say
 from workers.factory import now
 from workers.operator_tools.write_probe import WriteProbe
 
-_WORDS = ("OK", "WARNING", "CRITICAL", "UNKNOWN")
+_OK, _WARNING, _CRITICAL, _UNKNOWN = range(4)
+_STATE_NAMES = ("OK", "WARNING", "CRITICAL", "UNKNOWN")
 
 
 async def health(*, json: AsJson = False) -> int:
@@ -21,17 +22,22 @@ async def health(*, json: AsJson = False) -> int:
     try:
         settings = site_settings()
         async with existing_store(settings) as store:
-            stored = await store.read(lambda tx: operator_alerts.look(tx, settings.programme, now()))
-            found = (await WriteProbe(store).complete(stored)).needs
+            snapshot = await store.read(lambda tx: operator_alerts.look(tx, settings.programme, now()))
+            snapshot = await WriteProbe(store).complete(snapshot)  # A database that takes no writes stores no alerts.
     except StoreFull as error:
-        code, text = 2, str(error)
+        code = _CRITICAL
+        text = str(error)
     except PmpError as error:
-        code, text = 3, str(error)
+        code = _UNKNOWN
+        text = str(error)
     else:
-        code = 2 if any(need.urgency == "now" for need in found) else int(bool(found))
-        text = ". ".join(need.text for need in found) or "Nothing needs a person"
+        alerts = snapshot.needs
+        code = _WARNING if alerts else _OK
+        if any(alert.urgency == "now" for alert in alerts):
+            code = _CRITICAL
+        text = ". ".join(alert.text for alert in alerts) or "Nothing needs a person"
     if json:
-        print_json({"code": code, "state": _WORDS[code].lower(), "text": text})
+        print_json({"code": code, "state": _STATE_NAMES[code].lower(), "text": text})
     else:
-        say(f"{_WORDS[code]}: {' '.join(text.split())}")
+        say(f"{_STATE_NAMES[code]}: {' '.join(text.split())}")
     return code

@@ -1,8 +1,16 @@
-"""`pmp prove` and `pmp backup`: show that the database is right, and copy it."""
+"""`pmp prove` and `pmp backup`: check the integrity of the database, and copy it.
+
+Reconciliation checks that every received message is in exactly one place. The audit trail consists of hash chains, whose
+last entries are their heads. The journal is an optional RabbitMQ stream of database changes, from which a restored
+backup is
+brought up to date. Its coverage record says whether the last backup and the journal together have every change.
+"""
 
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Sequence
+from dataclasses import dataclass
 from pathlib import Path
 from typing import Annotated
 
@@ -15,7 +23,9 @@ from store.engines.sqlite import SqliteStore
 from store.operations import audit, integrity_checks, overview
 from store.operations.audit import Head, Verified
 from store.operations.integrity_checks import Proof
+from store.operations.overview import Reconciliation
 from store.recovery import coverage
+from workers.broker.queue_depths import Depth
 from workers.cli.app import (
     AT_FAULT,
     GOOD,
@@ -36,13 +46,29 @@ from workers.settings import Settings
 
 _DEAD_LETTERS_MOVE_SECONDS = 15.0
 """RabbitMQ moves them in a moment, but its counts can be five seconds old."""
-_POSTGRES = """PostgreSQL has its own tools, and they copy while everything runs:
+_POSTGRES_ADVICE = """PostgreSQL has its own tools, and they copy while everything runs:
   pg_dump --format=custom --file FILE postgresql://USER@HOST/DATABASE
 For large databases use pgBackRest. It can also restore any moment.
 If an alert asked for the backup, end it with `pmp backup --taken`."""
-_DOCUMENTS = (
+_DOCUMENTS_ADVICE = (
     "Applicants' documents are not in the database. If you run the portal, copy its folder next (PMP_PORTAL_DOCUMENTS)."
 )
+
+
+@dataclass(frozen=True, slots=True)
+class _CheckResults:
+    """Everything that `pmp prove` found."""
+
+    reconciliation: Reconciliation
+    queues: Sequence[Depth]
+    """The message counts of the queues. Empty if RabbitMQ could not be asked."""
+    stuck_count: int
+    """The number of dead letters that RabbitMQ cannot move out of their queues. ``Depth`` calls them hidden."""
+    trail: Verified
+    key_problems: Sequence[str]
+    journal_gap: str | None
+    """A description of the changes that the journal has lost, if any."""
+    problem_count: int
 
 
 async def prove(*, json: AsJson = False) -> int:
@@ -56,74 +82,118 @@ async def prove(*, json: AsJson = False) -> int:
     Exit code 1: something is wrong.
     """
     settings = site_settings()
-    keys = settings.keys_of_audit()
-
-    async def verify(tx: Transaction) -> tuple[Verified, list[Head]]:
-        last = await integrity_checks.last(tx)
-        pages = [page async for page in audit.verify(tx, keys=keys, expected=last.heads if last else ())]
-        return pages[-1], await audit.heads(tx)
-
+    audit_keys = settings.keys_of_audit()
     async with existing_store(settings) as store:
         with progress_bar("Checking every message", quiet=json):
-            found = await store.read(lambda tx: overview.reconcile(tx, keys))
+            reconciliation = await store.read(lambda tx: overview.reconcile(tx, audit_keys))
         with progress_bar("Checking the audit trail", quiet=json):
-            trail, heads = await store.read(verify)
+            trail, heads = await store.read(lambda tx: _verify_trail(tx, settings))
         with progress_bar("Checking the keys", quiet=json):
-            key_faults = await store.read(lambda tx: key_uses.faults(tx, settings, now()))
-        queues, error = await queues_of(settings)
-        if any(queue.hidden for queue in queues):  # a dead letter may be on its way
-            await asyncio.sleep(_DEAD_LETTERS_MOVE_SECONDS)
-            queues, error = await queues_of(settings)
-        hidden = sum(queue.hidden or 0 for queue in queues)
-        faults = sum(one.count for one in found.offences) or int(not found.sums_agree)
-        proof = Proof(now(), faults + hidden + len(trail.breaks) + len(key_faults), heads)
+            key_problems = await store.read(lambda tx: key_uses.faults(tx, settings, now()))
+        queues, broker_error = await _read_settled_queues(settings)
+        stuck_count = sum(queue.hidden or 0 for queue in queues)
+        problem_count = _count_violations(reconciliation) + stuck_count + len(trail.breaks) + len(key_problems)
+        proof = Proof(ended_at=now(), faults=problem_count, heads=heads)
         await store.write(lambda tx: integrity_checks.record(tx, proof))
-        gap, journal_error = await _journal_gap(settings, store, can_ask=bool(queues))
-    faults = proof.faults + bool(gap)  # the gap has its own alert, which ends with the next backup
+        journal_gap, journal_error = await _find_journal_gap(settings, store, is_broker_available=bool(queues))
+    if journal_gap:  # The stored result leaves this out, because a gap has its own alert, which the next backup clears.
+        problem_count += 1
+    results = _CheckResults(reconciliation, queues, stuck_count, trail, key_problems, journal_gap, problem_count)
     if json:
-        is_counted = bool(queues) and all(queue.hidden is not None for queue in queues if queue.depth is not None)
-        print_json(
-            {"clean": not faults, "faults": faults, "messages": found.taken, "offences": found.offences}
-            | {"hidden": hidden if hidden or is_counted else None}
-            | {"audit_entries": trail.rows, "audit_breaks": trail.breaks, "key_faults": key_faults, "journal_gap": gap}
-            | {"lost_keys": settings.lost_keys}
-        )
+        print_json(_build_json(results, settings))
     else:
-        show_reconciliation(found, queues, is_clean=found.is_clean and not hidden)
-        _show_trail(trail)
-        for sentence in key_faults:
-            say_folded(f"WRONG: {sentence}")
-        if gap:
-            say_folded(f"WRONG: {gap}")
-        if settings.lost_keys:
-            say_folded(f"Not checked: the data of {', '.join(settings.lost_keys)} (PMP_LOST_KEYS).")
-        if faults or journal_error:
-            say(f"NOT PROVED: {counted(faults, 'fault') if faults else 'the journal was not checked'}.")
-        else:
-            say("Proved: nothing is wrong.")
-    if faults:
+        _print_results(results, settings, is_journal_checked=journal_error is None)
+    if problem_count:
         return AT_FAULT
-    error = error or journal_error
+    error = broker_error or journal_error
     return GOOD if error is None else exit_code(error)
 
 
-async def _journal_gap(settings: Settings, store: Store, *, can_ask: bool) -> tuple[str | None, PmpError | None]:
+async def _verify_trail(tx: Transaction, settings: Settings) -> tuple[Verified, list[Head]]:
+    """Verify the audit trail, including the heads that the last check saw. Return the result and the current heads."""
+    last_check = await integrity_checks.last(tx)
+    expected_heads = last_check.heads if last_check else ()
+    running_totals = [total async for total in audit.verify(tx, keys=settings.keys_of_audit(), expected=expected_heads)]
+    return running_totals[-1], await audit.heads(tx)
+
+
+async def _read_settled_queues(settings: Settings) -> tuple[Sequence[Depth], PmpError | None]:
+    """Read the queues' counts. If dead letters seem stuck, wait and read again, because they may be on their way."""
+    queues, error = await queues_of(settings)
+    if not any(queue.hidden for queue in queues):
+        return queues, error
+    await asyncio.sleep(_DEAD_LETTERS_MOVE_SECONDS)
+    return await queues_of(settings)
+
+
+def _count_violations(reconciliation: Reconciliation) -> int:
+    """Return the number of inconsistencies. Totals that disagree count as one if nothing more specific was found."""
+    count = sum(violation.count for violation in reconciliation.offences)
+    if count == 0 and not reconciliation.sums_agree:
+        return 1
+    return count
+
+
+def _build_json(results: _CheckResults, settings: Settings) -> dict[str, object]:
+    # A missing queue has no depth. Without the management API, no queue has a count of stuck dead letters.
+    existing_queues = [queue for queue in results.queues if queue.depth is not None]
+    is_stuck_count_known = bool(results.queues) and all(queue.hidden is not None for queue in existing_queues)
+    return {
+        "clean": not results.problem_count,
+        "faults": results.problem_count,
+        "messages": results.reconciliation.taken,
+        "offences": results.reconciliation.offences,
+        "hidden": results.stuck_count if results.stuck_count or is_stuck_count_known else None,
+        "audit_entries": results.trail.rows,
+        "audit_breaks": results.trail.breaks,
+        "key_faults": results.key_problems,
+        "journal_gap": results.journal_gap,
+        "lost_keys": settings.lost_keys,
+    }
+
+
+def _print_results(results: _CheckResults, settings: Settings, *, is_journal_checked: bool) -> None:
+    is_reconciled = results.reconciliation.is_clean and not results.stuck_count
+    show_reconciliation(results.reconciliation, results.queues, is_clean=is_reconciled)
+    _show_trail(results.trail)
+    for problem in results.key_problems:
+        say_folded(f"WRONG: {problem}")
+    if results.journal_gap:
+        say_folded(f"WRONG: {results.journal_gap}")
+    if settings.lost_keys:
+        say_folded(f"Not checked: the data of {', '.join(settings.lost_keys)} (PMP_LOST_KEYS).")
+    if results.problem_count:
+        say(f"NOT PROVED: {counted(results.problem_count, 'fault')}.")
+    elif not is_journal_checked:
+        say("NOT PROVED: the journal was not checked.")
+    else:
+        say("Proved: nothing is wrong.")
+
+
+async def _find_journal_gap(
+    settings: Settings, store: Store, *, is_broker_available: bool
+) -> tuple[str | None, PmpError | None]:
     """Return what the journal lacks, and the error that kept it from being checked now."""
     from workers.recovery.journal_check import check_journal  # noqa: PLC0415 - it loads slowly
 
-    error, is_deleted = None, False
+    error = None
+    is_deleted = False
     try:
-        is_deleted = can_ask and not await check_journal(store, broker_url(settings), settings.private_keys())
+        is_deleted = is_broker_available and not await check_journal(
+            store, broker_url(settings), settings.private_keys()
+        )
     except (BrokerAway, Misconfigured) as refusal:
         hint(f"The journal was not checked: {refusal}")
         error = refusal
     risk = recoverability.DELETED if is_deleted else recoverability.risk(await store.read(coverage.read), now())
-    return f"{risk.text}. {risk.detail}" if risk and risk.name == "journal_incomplete" else None, error
+    if risk and risk.name == "journal_incomplete":
+        return f"{risk.text}. {risk.detail}", error
+    return None, error
 
 
 def _show_trail(trail: Verified) -> None:
-    for one in trail.breaks:
-        say_folded(f"WRONG: audit trail, chain {one.chain}, entry {one.place}: {one.what}.")
+    for chain_break in trail.breaks:
+        say_folded(f"WRONG: audit trail, chain {chain_break.chain}, entry {chain_break.place}: {chain_break.what}.")
     if not trail.breaks:
         say(f"OK: {counted(trail.rows, 'entry', 'entries')} of the audit trail checked.")
 
@@ -149,11 +219,11 @@ async def backup(
         raise WrongUse("Give exactly one of FILE, --taken and --give-up-journal.")
     settings = site_settings()
     if file is not None:
-        await _copy(settings, file)
+        await _copy_database(settings, file)
     elif taken:
         async with existing_store(settings) as store:
-            before = await store.read(coverage.read)
-            await store.write(lambda tx: coverage.record_backup(tx, before, now()))
+            coverage_before = await store.read(coverage.read)
+            await store.write(lambda tx: coverage.record_backup(tx, coverage_before, now()))
         say("Recorded: a backup has everything up to now.")
     else:
         await _give_up_journal(settings)
@@ -163,33 +233,35 @@ async def _give_up_journal(settings: Settings) -> None:
     from workers.recovery.journal_publisher import JournalNotes  # noqa: PLC0415 - it loads slowly
 
     async with existing_store(settings) as store:
-        notes = JournalNotes(broker_url(settings))
+        publisher = JournalNotes(broker_url(settings))
         try:
-            if await notes.send(b""):
+            journal_exists = await publisher.send(b"")  # RabbitMQ returns this empty record if there is no journal.
+            if journal_exists:
                 raise WrongUse("The journal still exists. First delete the queue pmp.journal in RabbitMQ.")
         finally:
-            await notes.close()
+            await publisher.close()
         await store.write(coverage.give_up)
     say("This site has no journal now. If its database is lost, so is everything after the last backup.")
 
 
-async def _copy(settings: Settings, file: Path) -> None:
+async def _copy_database(settings: Settings, file: Path) -> None:
     if is_postgres(settings.store.get_secret_value()):
-        raise WrongUse(f"{_POSTGRES}\n{_DOCUMENTS}")
+        raise WrongUse(f"{_POSTGRES_ADVICE}\n{_DOCUMENTS_ADVICE}")
     try:
         refuse_unwritable(file, must_be_new=True)
     except Permanent as error:  # Backup scripts know this as exit code 78.
         raise Misconfigured(error.text) from None
     async with store_of_any_age(settings) as store:
         assert isinstance(store, SqliteStore)
-        before, began_at = await store.read(coverage.read_if_kept), now()
+        coverage_before = await store.read(coverage.read_if_kept)  # None if an old release made the database
+        began_at = now()
         with progress_bar("Copying the database"):
             await store.backup(file)
         try:
-            if before is not None and before.head.format:
-                await store.write(lambda tx: coverage.record_backup(tx, before, began_at))
+            if coverage_before is not None and coverage_before.head.format:  # The site has a journal.
+                await store.write(lambda tx: coverage.record_backup(tx, coverage_before, began_at))
         except PmpError as error:  # the copy of a full or damaged database is worth the most
             hint(f"warning: The copy is complete, but the database could not record it. {error}")
     size = (await asyncio.to_thread(file.stat)).st_size
     say(f"Copied to {file} ({size / 1e6:,.1f} MB). It contains patient data. Keep it encrypted.")
-    say(_DOCUMENTS)
+    say(_DOCUMENTS_ADVICE)

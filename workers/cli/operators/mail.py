@@ -1,4 +1,9 @@
-"""`pmp mail`: read the e-mails in the mail folder, and preview every notice."""
+"""`pmp mail`: read the emails in the mail folder, send a test email, and preview email templates.
+
+A development site writes its emails to the mail folder instead of sending them. A notice is one type of email, and
+its facts
+are the variables of its template. Emails wait in the outbox, a database table, until a relay process sends them.
+"""
 
 from __future__ import annotations
 
@@ -40,7 +45,13 @@ def list_(*, json: AsJson = False) -> None:
     """List the e-mails in the mail folder, oldest first."""
     settings = site_settings()
     mails = [
-        {"id": mail.id, "notice": mail.notice, "date": _utc(mail.date), "to": mail.to, "subject": mail.subject}
+        {
+            "id": mail.id,
+            "notice": mail.notice,
+            "date": _convert_date_header(mail.date),
+            "to": mail.to,
+            "subject": mail.subject,
+        }
         for mail in read_folder(settings.mail_folder)
     ]
     if settings.transport != "folder":
@@ -66,11 +77,14 @@ def show(mail_id: Annotated[str, Parameter(help="The id, or its beginning.")], /
     folder = site_settings().mail_folder
     if not folder.is_dir():
         raise Misconfigured("The mail folder does not exist. Check PMP_MAIL_FOLDER.")
-    found = [mail for mail in read_folder(folder) if mail.id.startswith(mail_id)]
-    exact = [mail for mail in found if mail.id == mail_id]
-    if len(exact or found) != 1:
-        raise Permanent("Several e-mails have an id that begins like this." if found else "There is no such e-mail.")
-    mail = (exact or found)[0]
+    prefix_matches = [mail for mail in read_folder(folder) if mail.id.startswith(mail_id)]
+    exact_matches = [mail for mail in prefix_matches if mail.id == mail_id]
+    matches = exact_matches or prefix_matches
+    if not matches:
+        raise Permanent("There is no such e-mail.")
+    if len(matches) > 1:
+        raise Permanent("Several e-mails have an id that begins like this.")
+    mail = matches[0]
     if json:
         print_json(mail)
         return
@@ -83,22 +97,26 @@ async def test(address: Annotated[str, Parameter(help="The address to send to.")
 
     Exit code 78: the mail server refuses the login. Then nothing is sent.
     """
-    settings, at = site_settings(), now()
-    there = moment_text(at, settings.programme)
-    staged = OutgoingMessage(
-        "mail", "administrators.test_message", mailbox(address), {"sent_at_text": there},
-        key=f"administrators.test_message:{at.isoformat()}",
-    )  # fmt: skip
+    settings = site_settings()
+    sent_at = now()
+    local_time_text = moment_text(sent_at, settings.programme)
+    email = OutgoingMessage(
+        channel="mail",
+        name="administrators.test_message",
+        destination=mailbox(address),
+        facts={"sent_at_text": local_time_text},
+        key=f"administrators.test_message:{sent_at.isoformat()}",
+    )
     async with transport_of(settings) as mail_server:
-        found = await mail_server.probe()
-    if isinstance(found, ServerMisconfigured):
-        raise Misconfigured(f"Nothing was sent: {found.why}.")
+        probe_failure = await mail_server.probe()
+    if isinstance(probe_failure, ServerMisconfigured):
+        raise Misconfigured(f"Nothing was sent: {probe_failure.why}.")
     async with existing_store(settings) as store:
-        await store.write(lambda tx: outbox.stage_all(tx, [staged], at))
-    if found is not None:
-        hint(f"warning: {found.reply}. The relay tries again until it works.")
+        await store.write(lambda tx: outbox.stage_all(tx, [email], sent_at))
+    if probe_failure is not None:
+        hint(f"warning: {probe_failure.reply}. The relay tries again until it works.")
     if json:
-        print_json({"notice": staged.name, "to": staged.destination, "staged_at": at})
+        print_json({"notice": email.name, "to": email.destination, "staged_at": sent_at})
         return
     say("The test e-mail is in the outbox. A running relay sends it within seconds.")
 
@@ -112,8 +130,11 @@ def templates(*, json: AsJson = False) -> None:
     Exit code 78: one of this site's own templates is wrong.
     """
     renderer_of(site_settings()).check()
-    names = "name purpose audience rule on_unknown deadline_days digest".split()
-    notices = [{name: getattr(one, name) for name in names} | {"facts": _shapes(one.facts)} for one in catalogue()]
+    fields = "name purpose audience rule on_unknown deadline_days digest".split()
+    notices = [
+        {name: getattr(notice, name) for name in fields} | {"facts": _describe_variable_types(notice.facts)}
+        for notice in catalogue()
+    ]
     print_list(
         "Notices",
         notices,
@@ -148,33 +169,36 @@ def preview(
     if sum((text, html is not None, open_page is not None, json)) > 1:
         raise WrongUse("Use only one of --text, --html, --open-page and --json.")
     settings = site_settings()
-    found = preview_of(renderer_of(settings).preview(name))
+    email = preview_of(renderer_of(settings).preview(name))
     if json:
-        print_json(found)
+        print_json(email)
     elif html is not None:
-        _written(html, found.html)
+        _write_file(html, email.html)
     elif open_page is not None:
-        _written(open_page, page_of(found))
+        _write_file(open_page, page_of(email))
         if not webbrowser.open(open_page.resolve().as_uri()):
             hint("There is no browser here. Open the file on another machine.")
     else:
-        say(f"From: {found.sender}\nTo: {found.to}\nSubject: {found.subject}\n\n{found.text.rstrip()}")
+        say(f"From: {email.sender}\nTo: {email.to}\nSubject: {email.subject}\n\n{email.text.rstrip()}")
 
 
-def _utc(date: str) -> str:
-    """Return the moment of a Date header as the store writes moments."""
+def _convert_date_header(date: str) -> str:
+    """Convert an email's Date header to a UTC timestamp in the database's format."""
     return as_text(parsedate_to_datetime(date).astimezone(UTC))
 
 
-def _shapes(facts: Iterable[Fact]) -> dict[str, object]:
+def _describe_variable_types(facts: Iterable[Fact]) -> dict[str, object]:
     """Return the type of each fact as in notice.toml; for a table, its fields."""
-    return {
-        fact.name: _shapes(fact.fields) if fact.fields else f"{fact.shape}{'?' if fact.optional else ''}"
-        for fact in facts
-    }
+    types: dict[str, object] = {}
+    for variable in facts:
+        if variable.fields:
+            types[variable.name] = _describe_variable_types(variable.fields)
+        else:
+            types[variable.name] = f"{variable.shape}?" if variable.optional else f"{variable.shape}"
+    return types
 
 
-def _written(file: Path, content: str) -> None:
+def _write_file(file: Path, content: str) -> None:
     with writing(file, permissions=0o666) as out:
         out.write(content)
     hint(f"Written: {file}")

@@ -1,4 +1,9 @@
-"""`pmp outbox`: e-mails, events and answers that were not sent, and what an operator decides about them."""
+"""`pmp outbox`: list the emails, events and replies that were not sent, and send them again or discard them.
+
+The outbox is the database table from which relay processes send messages. Each row has a number (``no``). An email
+is held
+if it may already have arrived, so that an operator decides whether to send it again.
+"""
 
 from __future__ import annotations
 
@@ -44,22 +49,24 @@ async def outbox_list(
     json: AsJson = False,
 ) -> None:
     """List e-mails, events and answers that were not sent, oldest first, with the reason."""
-    is_everything = everything or state != "any"
+    includes_finished = everything or state != "any"
 
-    async def unit(tx: Transaction) -> Sequence[Row]:
-        if is_everything:
+    async def read_rows(tx: Transaction) -> Sequence[Row]:
+        if includes_finished:
             return await outbox.listed(tx, channel=or_any(channel), name=name, state=or_any(state), most=most)
         return await outbox.not_sent(tx, channel=or_any(channel), name=name, most=most)
 
     async with existing_store(site_settings()) as store:
-        rows = list(reversed(await store.read(unit)))
-    at, states = now(), {row["state"] for row in rows}
+        rows = list(reversed(await store.read(read_rows)))
+    current_time = now()
+    listed_states = {row["state"] for row in rows}
+    next_steps = [step for step, relevant_states in _NEXT_STEPS.items() if listed_states & relevant_states]
     print_list(
-        "Outgoing messages" if is_everything else "Not sent",
+        "Outgoing messages" if includes_finished else "Not sent",
         rows,
         {
             "no": "no",
-            "age": lambda row: age(as_moment(row["created_at"]), at),
+            "age": lambda row: age(as_moment(row["created_at"]), current_time),
             "channel": "channel",
             "name": "name",
             "state": lambda row: row["state"].replace("_", " "),
@@ -69,7 +76,7 @@ async def outbox_list(
         },
         json=json,
         fields=_FIELDS,
-        next_steps=[step for step, about in _NEXT_STEPS.items() if states & about],
+        next_steps=next_steps,
     )
 
 
@@ -90,9 +97,18 @@ async def release(
 
     Exit code 1: for one of them this is not possible.
     """
-    words, filters = ("released", "not_releasable"), (channel, name, state)
-    return await _act(
-        SEND_AGAIN, numbers, words, filters, all_matching=all_matching, why=why, dry_run=dry_run, json=json
+    return await _apply_action(
+        SEND_AGAIN,
+        numbers,
+        participle="released",
+        skipped_key="not_releasable",
+        channel=channel,
+        name=name,
+        state=state,
+        all_matching=all_matching,
+        why=why,
+        dry_run=dry_run,
+        json=json,
     )
 
 
@@ -113,9 +129,18 @@ async def discard(
 
     Exit code 1: for one of them this is not possible, for example because it was sent already.
     """
-    words, filters = ("discarded", "not_discardable"), (channel, name, state)
-    return await _act(
-        NEVER_SEND, numbers, words, filters, all_matching=all_matching, why=why, dry_run=dry_run, json=json
+    return await _apply_action(
+        NEVER_SEND,
+        numbers,
+        participle="discarded",
+        skipped_key="not_discardable",
+        channel=channel,
+        name=name,
+        state=state,
+        all_matching=all_matching,
+        why=why,
+        dry_run=dry_run,
+        json=json,
     )
 
 
@@ -123,26 +148,46 @@ async def discard(
 async def retry(*, why: Why, json: AsJson = False) -> None:
     """Try now to send the e-mails that wait for their next attempt. A running relay begins within 30 seconds."""
     settings = site_settings()
-    decided = decision(settings, why)
+    operator_decision = decision(settings, why)
     async with existing_store(settings) as store:
-        number = await hurry_mails(store, decided)
+        count = await hurry_mails(store, operator_decision)
     if json:
-        print_json({"due_now": number})
+        print_json({"due_now": count})
     else:
-        say(f"{counted(number, 'e-mail')} will be tried now." if number else "No e-mail waits for a later attempt.")
+        say(f"{counted(count, 'e-mail')} will be tried now." if count else "No e-mail waits for a later attempt.")
 
 
-async def _act(
-    action: Action, numbers: Sequence[int], words: tuple[str, str], filters: tuple[str, str, str], *,
-    all_matching: bool, why: str, dry_run: bool, json: bool,
-) -> int:  # fmt: skip
-    channel, name, state = map(or_any, filters)
+async def _apply_action(
+    action: Action,
+    numbers: Sequence[int],
+    *,
+    participle: str,
+    skipped_key: str,
+    channel: str,
+    name: str,
+    state: str,
+    all_matching: bool,
+    why: str,
+    dry_run: bool,
+    json: bool,
+) -> int:
+    """Apply an action to the numbered rows or to all that match, print the result, and return the exit code.
 
-    async def matching(store: Store) -> Sequence[int]:
+    ``participle`` describes the changed rows in the output. ``skipped_key`` is the JSON key for the unchanged ones.
+    """
+    channel, name, state = map(or_any, (channel, name, state))
+
+    async def select_matching(store: Store) -> Sequence[int]:
         return await matching_outgoing(store, action, channel=channel, name=name, state=state)
 
-    code, _ = await act(
-        action, numbers, matching if all_matching else None, words=words, has_filters=any((channel, name, state)),
-        why=why, dry_run=dry_run, json=json,
-    )  # fmt: skip
-    return code
+    exit_code, _ = await act(
+        action,
+        numbers,
+        select_matching if all_matching else None,
+        words=(participle, skipped_key),
+        has_filters=any((channel, name, state)),
+        why=why,
+        dry_run=dry_run,
+        json=json,
+    )
+    return exit_code

@@ -1,4 +1,8 @@
-"""`pmp pause` and `pmp resume`: stop a queue, a relay or a sweep on all machines for a while."""
+"""`pmp pause` and `pmp resume`: stop a component on all machines for a while.
+
+A component ("part") is a queue, a relay (which sends emails and events, or retries messages), or a sweep (a
+scheduled job).
+"""
 
 from __future__ import annotations
 
@@ -32,7 +36,7 @@ async def pause(part: Part, /, *, why: Why, json: AsJson = False) -> int:
 
     Exit code 1: it was paused already.
     """
-    return await _change(part, why, json=json, is_pause=True)
+    return await _set_paused(part, why, json=json, is_pause=True)
 
 
 async def resume(part: Part, /, *, why: Why, json: AsJson = False) -> int:
@@ -40,24 +44,30 @@ async def resume(part: Part, /, *, why: Why, json: AsJson = False) -> int:
 
     Exit code 1: it was not paused.
     """
-    return await _change(part, why, json=json, is_pause=False)
+    return await _set_paused(part, why, json=json, is_pause=False)
 
 
-async def _change(part: str, why: str, *, json: bool, is_pause: bool) -> int:
-    known = {*paused.RELAYS, *sweeps(), *(queue.name for queue in plan(families()).queues)}
-    if part not in known:
-        raise WrongUse(f"There is no part {part}. There are: {', '.join(sorted(known))}.")
+async def _set_paused(component: str, reason: str, *, json: bool, is_pause: bool) -> int:
+    components = {*paused.RELAYS, *sweeps(), *(queue.name for queue in plan(families()).queues)}
+    if component not in components:
+        raise WrongUse(f"There is no part {component}. There are: {', '.join(sorted(components))}.")
     settings = site_settings()
-    decided = decision(settings, why)
+    operator_decision = decision(settings, reason)
     change = paused.pause if is_pause else paused.resume
     async with store_to_change(settings) as store:
-        done = await store.write(
-            lambda tx: change(tx, part, operator=decided.operator, why=decided.why, now=decided.now())
+        was_changed = await store.write(
+            lambda tx: change(
+                tx,
+                component,
+                operator=operator_decision.operator,
+                why=operator_decision.why,
+                now=operator_decision.now(),
+            )
         )
     if json:
-        print_json({"part": part, "paused": is_pause, "changed": done})
-    elif done:
-        say(f"{part} {'is paused' if is_pause else 'works again'} on all machines within 10 seconds.")
+        print_json({"part": component, "paused": is_pause, "changed": was_changed})
+    elif was_changed:
+        say(f"{component} {'is paused' if is_pause else 'works again'} on all machines within 10 seconds.")
     else:
-        say(f"Nothing was done. {part} {'was paused already' if is_pause else 'was not paused'}.")
-    return GOOD if done else AT_FAULT
+        say(f"Nothing was done. {component} {'was paused already' if is_pause else 'was not paused'}.")
+    return GOOD if was_changed else AT_FAULT

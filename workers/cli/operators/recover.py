@@ -1,9 +1,17 @@
-"""`pmp recover`: restore what happened after the backup, and say what could not be restored."""
+"""`pmp recover`: bring a restored backup up to date, and report what could not be restored.
+
+The journal is a RabbitMQ stream with a copy of each message, and a chain of change records ("notes") with the rows
+that each
+transaction wrote. Recovery first applies the change records. If that leaves a problem (a ``Finding``), it also
+processes the
+remaining messages again. Unsent emails are then held for an operator, because they may have been sent before the loss.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass
 from datetime import datetime
 from typing import Annotated
 
@@ -18,7 +26,16 @@ from store.operations.audit import record_act
 from store.recovery import identity, journal
 from store.recovery.journal import Finding
 from workers.backlog.sender_batches import Turns
-from workers.cli.app import AsJson, broker_url, existing_store, moment_of, site_settings, store_of_any_age
+from workers.cli.app import (
+    AT_FAULT,
+    GOOD,
+    AsJson,
+    broker_url,
+    existing_store,
+    moment_of,
+    site_settings,
+    store_of_any_age,
+)
 from workers.cli.output import counted, pointer, print_json, print_result, progress_bar, say, say_folded
 from workers.consumer.deferred import DeferredProcessor
 from workers.consumer.processor import Processor
@@ -31,10 +48,26 @@ from workers.scheduler.scheduler import Scheduler
 from workers.settings import Settings
 from workers.startup.process import processor_of
 
-_PAUSED_FOR = "pmp recover"
+_PAUSE_REASON = "pmp recover"
 _NO_JOURNAL = Finding(
     "no_journal", "There is no journal. Messages that came after the backup are lost, unless their senders repeat them."
 )
+
+
+@dataclass(frozen=True, slots=True)
+class _Recovery:
+    """The result of a recovery."""
+
+    has_journal: bool
+    journal_messages: int
+    """The number of messages that were read from the journal."""
+    missing_messages: int
+    """How many of them the backup lacked."""
+    restored_records: int
+    queued_messages: int
+    """How many messages still wait in their queues, where the workers will find them."""
+    held_emails: int
+    findings: Sequence[Finding]
 
 
 async def recover(
@@ -57,102 +90,143 @@ async def recover(
     """
     settings = site_settings()
     if checked:
-        return await _end_alert(settings, checked, json=json)
+        return await _clear_alert(settings, checked, json=json)
     url = broker_url(settings)
     begins_at = moment_of(since, settings.programme.zone, option="--since") if since else None
     async with store_of_any_age(settings) as store:
         await store.read(age.refuse_newer_store)
         await refuse_other_host(store, url)
-        if begins_at is None and (began_at := (await store.read(identity.get)).began_at):
-            begins_at = min(began_at, now())
-        with ThreadPoolExecutor(1) as threads, progress_bar("Reading the journal", quiet=json):
-            processor = processor_of(settings, store, threads)
-            with await Chain.after(store, settings.private_keys()) as chain:  # nothing may write before the notes
-                survey = Survey(processor, chain)
-                has_journal = await survey.run(url, settings.machine, begins_at)
-                findings = await chain.restore() if has_journal else [_NO_JOURNAL]
-            in_queues = 0 if findings else await survey.without_outcome()
-            if in_queues and (lost := await survey.lost()):
-                text = f"Messages that the journal has, but neither the database nor a queue: {lost:,}."
-                findings.append(Finding("unnoted_messages", text))
-            await store.migrate()  # the backup may be older than the last upgrade
-            await _store_findings(store, findings)
-            if findings or await _was_cut_off(store):
-                held, in_queues = await _decide_again(settings, processor, begins_at), 0
-            else:
-                held = await store.write(outbox.hold_mails)
-        await store.write(sessions.end_all)  # the backup may have some that ended later
-        findings = await store.read(journal.open_findings)  # also those of a run that was interrupted
+        if begins_at is None:  # Older messages in the journal belong to a previous database.
+            database_identity = await store.read(identity.get)
+            if database_identity.began_at:
+                begins_at = min(database_identity.began_at, now())
+        recovery = await _restore(settings, store, begins_at, quiet=json)
     if json:
-        print_json(
-            {"journal": has_journal, "read": survey.read, "new": len(survey.new), "held_mails": held}
-            | {"notes": chain.restored, "waiting": in_queues, "findings": findings}
-        )
-        return int(bool(findings))
-    if has_journal:
-        say(f"{counted(survey.read, 'message')} in the journal. {len(survey.new):,} were missing in the database.")
-        say(f"{counted(chain.restored, 'note')} restored. Messages that still wait in their queues: {in_queues:,}.")
-    say(f"Held e-mails: {held:,}. They may have been sent before the loss. See `pmp outbox list --state held`.")
-    if not findings:
+        print_json(_build_json(recovery))
+    else:
+        _print_recovery(recovery)
+    return AT_FAULT if recovery.findings else GOOD
+
+
+async def _restore(settings: Settings, store: Store, begins_at: datetime | None, *, quiet: bool) -> _Recovery:
+    """Apply the journal's change records, and process messages again if the records were not enough."""
+    with ThreadPoolExecutor(1) as threads, progress_bar("Reading the journal", quiet=quiet):
+        processor = processor_of(settings, store, threads)
+        # Nothing may write to the database before the change records are applied.
+        with await Chain.after(store, settings.private_keys()) as chain:
+            survey = Survey(processor, chain)  # It adds the records to the chain, and finds the missing messages.
+            has_journal = await survey.run(broker_url(settings), settings.machine, begins_at)
+            findings = await chain.restore() if has_journal else [_NO_JOURNAL]
+        queued_count = 0 if findings else await survey.without_outcome()
+        lost_count = await survey.lost() if queued_count else 0
+        if lost_count:
+            text = f"Messages that the journal has, but neither the database nor a queue: {lost_count:,}."
+            findings.append(Finding("unnoted_messages", text))
+        await store.migrate()  # The backup may be older than the last upgrade.
+        await _store_findings(store, findings)
+        if findings or await _was_interrupted(store):
+            held_count = await _reprocess_messages(settings, processor, begins_at)
+            queued_count = 0
+        else:
+            held_count = await store.write(outbox.hold_mails)
+    await store.write(sessions.end_all)  # The backup may have sign-in sessions that ended later.
+    open_findings = await store.read(journal.open_findings)  # These include those of an interrupted run.
+    return _Recovery(
+        has_journal=has_journal,
+        journal_messages=survey.read,
+        missing_messages=len(survey.new),
+        restored_records=chain.restored,
+        queued_messages=queued_count,
+        held_emails=held_count,
+        findings=open_findings,
+    )
+
+
+def _build_json(recovery: _Recovery) -> dict[str, object]:
+    return {
+        "journal": recovery.has_journal,
+        "read": recovery.journal_messages,
+        "new": recovery.missing_messages,
+        "held_mails": recovery.held_emails,
+        "notes": recovery.restored_records,
+        "waiting": recovery.queued_messages,
+        "findings": recovery.findings,
+    }
+
+
+def _print_recovery(recovery: _Recovery) -> None:
+    if recovery.has_journal:
+        messages = counted(recovery.journal_messages, "message")
+        records = counted(recovery.restored_records, "note")
+        say(f"{messages} in the journal. {recovery.missing_messages:,} were missing in the database.")
+        say(f"{records} restored. Messages that still wait in their queues: {recovery.queued_messages:,}.")
+    say(
+        f"Held e-mails: {recovery.held_emails:,}. They may have been sent before the loss. "
+        "See `pmp outbox list --state held`."
+    )
+    if not recovery.findings:
         pointer("`pmp prove` checks everything. Then start the processes.")
-        return 0
+        return
     say("INCOMPLETE: access that was withdrawn after the backup may work again. Keep the portals closed.")
-    for one in findings:
-        say_folded(f"- {one.text}")
+    for finding in recovery.findings:
+        say_folded(f"- {finding.text}")
     pointer("Repeat what is missing. Then `pmp recover --checked REASON` ends the alert.")
-    return 1
 
 
-async def _was_cut_off(store: Store) -> bool:
-    return any((one.part, one.why) == ("mail", _PAUSED_FOR) for one in await store.read(paused.pauses))
-
-
-async def _decide_again(settings: Settings, processor: Processor, begins_at: datetime | None) -> int:
-    """Process the backlog, the messages that no note has restored, and today's sweeps. Hold and count all e-mails."""
-    store, operator = processor.store, operator_of(settings)
-    await use_patient_secret(store)
+async def _was_interrupted(store: Store) -> bool:
+    """Return whether an earlier recovery paused the sending of emails and never resumed it."""
     pauses = await store.read(paused.pauses)
-    was_cut_off = await _was_cut_off(store)
-    await store.write(lambda tx: paused.pause(tx, "mail", operator=operator, why=_PAUSED_FOR, now=now()))
+    return any(pause.part == "mail" and pause.why == _PAUSE_REASON for pause in pauses)
+
+
+async def _reprocess_messages(settings: Settings, processor: Processor, begins_at: datetime | None) -> int:
+    """Process the backlog, the messages without a change record, and today's scheduled jobs. Hold and count all emails."""
+    store = processor.store
+    operator = operator_of(settings)
+    await use_patient_secret(store)
+    earlier_pauses = await store.read(paused.pauses)
+    was_interrupted = await _was_interrupted(store)
+    await store.write(lambda tx: paused.pause(tx, "mail", operator=operator, why=_PAUSE_REASON, now=now()))
     await _finish_backlog(processor)
-    replay = Replay(processor, broker_url(settings), settings.machine, is_careful=was_cut_off)
+    replay = Replay(processor, broker_url(settings), settings.machine, is_careful=was_interrupted)
     await replay.run(begins_at)
-    waiting = DeferredProcessor(processor, settings.lease_seconds)
-    while await waiting.run_once():  # what they waited for has arrived
+    deferred_processor = DeferredProcessor(processor, settings.lease_seconds)
+    while await deferred_processor.run_once():  # what they waited for has arrived
         pass
     await _store_findings(store, await replay.findings())
     # No worker has read the queues since the backup. A sweep that waited for that would send its e-mails a second time.
     await Scheduler(store, processor.programme, now, settings.machine).run_due(waits_for_reports=False)
-    held = await store.write(outbox.hold_mails)
-    if all(one.part != "mail" or one.why == _PAUSED_FOR for one in pauses):
-        await store.write(lambda tx: paused.resume(tx, "mail", operator=operator, why=_PAUSED_FOR, now=now()))
-    return held
+    held_count = await store.write(outbox.hold_mails)
+    was_paused_by_operator = any(pause.part == "mail" and pause.why != _PAUSE_REASON for pause in earlier_pauses)
+    if not was_paused_by_operator:
+        await store.write(lambda tx: paused.resume(tx, "mail", operator=operator, why=_PAUSE_REASON, now=now()))
+    return held_count
 
 
 async def _finish_backlog(processor: Processor) -> None:
-    """Process the stored reports as of their time of receipt. They came before their senders' other messages."""
-    for queue in sorted({one.queue for one in await processor.store.read(unprocessed.senders)}):
-        turns = Turns(Quarantine(processor), queue, messages_max=1)
-        while await turns.run_once():
+    """Process the submissions that were stored but not handled yet. They came before their senders' other messages."""
+    for queue in sorted({sender.queue for sender in await processor.store.read(unprocessed.senders)}):
+        sender_batches = Turns(Quarantine(processor), queue, messages_max=1)
+        while await sender_batches.run_once():
             pass
 
 
 async def _store_findings(store: Store, findings: Sequence[Finding]) -> None:
-    async def unit(tx: Transaction) -> None:
-        for one in findings:
-            await journal.add_finding(tx, one, now())
+    async def add_findings(tx: Transaction) -> None:
+        for finding in findings:
+            await journal.add_finding(tx, finding, now())
 
-    await store.write(unit)
+    await store.write(add_findings)
 
 
-async def _end_alert(settings: Settings, why: str, *, json: bool) -> int:
-    async def unit(tx: Transaction) -> int:
-        number = await journal.check_findings(tx, now())
-        if number:
-            await record_act(tx, "recovery checked", "recovery", operator=operator_of(settings), why=why, now=now())
-        return number
+async def _clear_alert(settings: Settings, reason: str, *, json: bool) -> int:
+    async def mark_checked(tx: Transaction) -> int:
+        count = await journal.check_findings(tx, now())
+        if count:
+            await record_act(tx, "recovery checked", "recovery", operator=operator_of(settings), why=reason, now=now())
+        return count
 
     async with existing_store(settings) as store:
-        number = await store.write(unit)
-    print_result({"checked": number}, f"{counted(number, 'finding')} checked.", json=json)
+        count = await store.write(mark_checked)
+    print_result({"checked": count}, f"{counted(count, 'finding')} checked.", json=json)
     return 0

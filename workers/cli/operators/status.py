@@ -1,4 +1,12 @@
-"""`pmp status`, `pmp trace` and `pmp reconcile`: what needs a person, and what happened to a message."""
+"""`pmp status`, `pmp trace` and `pmp reconcile`: show the operator alerts, and what happened to messages.
+
+An operator alert (``Need``) is a problem that requires a person. A ``Cause`` groups the messages that failed or wait
+for the
+same reason, and a sweep is a scheduled job. A ``Depth`` has one queue's counts: ``depth`` is None if the queue is
+missing, and
+``hidden`` counts dead letters that RabbitMQ cannot move. Reconciliation checks that every message is in exactly one
+place.
+"""
 
 from __future__ import annotations
 
@@ -26,9 +34,9 @@ from workers.factory import management_of, now
 from workers.operator_tools.write_probe import WriteProbe
 from workers.settings import Settings
 
-_STATES = {"dead": "failed", "claimed": "being sent", "handed_over": "being sent"}
+_STATE_LABELS = {"dead": "failed", "claimed": "being sent", "handed_over": "being sent"}
 """Clearer words for some states."""
-_THINGS = {"mail": "e-mail", "event": "event", "answer": "answer"}
+_CHANNEL_LABELS = {"mail": "e-mail", "event": "event", "answer": "answer"}
 
 
 async def status(
@@ -43,29 +51,31 @@ async def status(
     Exit code 69: RabbitMQ does not answer. Exit code 78: it refuses the login. The rest is shown all the same.
     """
     settings = site_settings()
-    at = now()
+    current_time = now()
 
-    async def unit(tx: Transaction) -> tuple[Snapshot, int | None, Stock | None]:
-        found = await operator_alerts.look(tx, settings.programme, at)
-        percent = (await projection_progress.progress(tx)).rebuild_percent
-        return found, percent, await overview.stock(tx) if json else None
+    async def read_status(tx: Transaction) -> tuple[Snapshot, int | None, Stock | None]:
+        snapshot = await operator_alerts.look(tx, settings.programme, current_time)
+        progress = await projection_progress.progress(tx)
+        message_totals = await overview.stock(tx) if json else None  # Only the JSON output has these counts.
+        return snapshot, progress.rebuild_percent, message_totals
 
     async with existing_store(settings) as store:
-        snapshot, rebuild_percent, stock = await store.read(unit)
-        snapshot = await WriteProbe(store).complete(snapshot)
+        snapshot, rebuild_percent, message_totals = await store.read(read_status)
+        snapshot = await WriteProbe(store).complete(snapshot)  # A database that takes no writes stores no alerts.
     queues, error = await queues_of(settings)
-    found = [*_broker_needs(queues, error), *snapshot.needs]
-    if stock is not None:
-        shown = _status_json(snapshot.status, found, queues) | {"rebuild_percent": rebuild_percent}
-        print_json(shown | _stock_json(stock, snapshot.status.causes))
+    alerts = [*_find_broker_alerts(queues, error), *snapshot.needs]
+    if message_totals is not None:
+        document = _build_status_json(snapshot.status, alerts, queues)
+        document["rebuild_percent"] = rebuild_percent
+        print_json(document | _build_totals_json(message_totals, snapshot.status.causes))
     else:
-        _show_needs(found, is_checked=bool(queues))
+        _show_alerts(alerts, are_queues_checked=bool(queues))
         _show_status(snapshot.status, queues, rebuild_percent, everything=everything)
     return GOOD if error is None else exit_code(error)
 
 
 async def queues_of(settings: Settings) -> tuple[Sequence[Depth], PmpError | None]:
-    """Return the queues, or none and the error. Print that error."""
+    """Return the counts of the queues. If RabbitMQ cannot be asked, print the error, and return it with no queues."""
     if not settings.amqp_url.get_secret_value():
         hint("The queues were not checked: no RabbitMQ is set (PMP_AMQP_URL).")
         return (), None
@@ -76,7 +86,7 @@ async def queues_of(settings: Settings) -> tuple[Sequence[Depth], PmpError | Non
         return (), error
 
 
-def _broker_needs(queues: Sequence[Depth], error: PmpError | None) -> Iterator[Need]:
+def _find_broker_alerts(queues: Sequence[Depth], error: PmpError | None) -> Iterator[Need]:
     """Yield what only RabbitMQ can tell."""
     if error is not None:
         text = "RabbitMQ cannot be reached, so no message arrives"
@@ -86,79 +96,106 @@ def _broker_needs(queues: Sequence[Depth], error: PmpError | None) -> Iterator[N
         yield Need("queues_missing", "now", text, "Nobody can send these messages.", "pmp topology declare")
 
 
-def _show_needs(found: Sequence[Need], *, is_checked: bool) -> None:
-    """Print in one sentence whether everything runs and what needs a person, then each need with its command."""
-    things = f"{counted(len(found), 'thing')} need{'s' if len(found) == 1 else ''} you"
-    if any(need.urgency == "now" for need in found):
-        say(f"Not everything runs, and {things}:")
-    elif not is_checked:
-        rest = f"{things}:" if found else "nothing else needs you."
-        say(f"The queues were not checked; {rest}")
+def _show_alerts(alerts: Sequence[Need], *, are_queues_checked: bool) -> None:
+    """Print one sentence on whether everything runs, and then each alert with the command that helps."""
+    summary = f"{counted(len(alerts), 'thing')} need{'s' if len(alerts) == 1 else ''} you"
+    if any(alert.urgency == "now" for alert in alerts):
+        say(f"Not everything runs, and {summary}:")
+    elif not are_queues_checked:
+        ending = f"{summary}:" if alerts else "nothing else needs you."
+        say(f"The queues were not checked; {ending}")
     else:
-        say(f"Everything runs, but {things}:" if found else "Everything runs, and nothing needs you.")
-    for need in found:
-        say_folded(f"- {need.text}. {need.detail} → `{need.command}`", rest="  ")
+        say(f"Everything runs, but {summary}:" if alerts else "Everything runs, and nothing needs you.")
+    for alert in alerts:
+        say_folded(f"- {alert.text}. {alert.detail} → `{alert.command}`", rest="  ")
     say()
 
 
-def _show_status(snapshot: Status, queues: Sequence[Depth], rebuild_percent: int | None, *, everything: bool) -> None:
-    at = snapshot.seen_at
-    if snapshot.causes:
-        _show_causes("Failed messages", snapshot.causes, at)
-    if snapshot.waiting:
-        _show_causes("Waiting messages", snapshot.waiting, at)
-    if snapshot.backlog:
-        lines = [(one.sender, one.queue, one.count, age(one.oldest_at, at)) for one in snapshot.backlog]
-        print_table("Backlog: received, not processed yet", ["sender", "queue", "messages", "oldest"], lines)
-        say()
+def _show_status(site: Status, queues: Sequence[Depth], rebuild_percent: int | None, *, everything: bool) -> None:
+    if site.causes:
+        _show_causes("Failed messages", site.causes, site.seen_at)
+    if site.waiting:
+        _show_causes("Waiting messages", site.waiting, site.seen_at)
+    if site.backlog:
+        _show_backlog(site)
     if rebuild_percent is not None:
         say(f"Patient data is being rebuilt: {rebuild_percent} % of the records are read.")
-    handled = [f"{number:,} {_STATES.get(state, state)}" for state, number in totals(snapshot.passed).items()]
-    say_folded(f"Last 24 hours: {', '.join(handled) or 'nothing was handled'}.")
-    left = [
-        f"{at_most(one.count)} {_THINGS[one.channel]} {_STATES.get(one.state, one.state)}" for one in snapshot.outbox
-    ]
-    say_folded(f"Not sent: {', '.join(left) or 'nothing'}.")
-    shown = [queue for queue in queues if everything or queue.depth != 0]
-    if queues and not shown:
-        say(f"Queues: all {len(queues)} are empty.")
-    elif shown:
-        rows = [(one.name, "missing" if one.depth is None else one.depth, one.consumers) for one in shown]
-        print_table("Queues", ["queue", "messages", "workers"], rows)
+    _show_traffic(site)
+    _show_queues(queues, include_empty=everything)
     if everything:
-        sweeps = [(one.sweep, moment(one.for_date), f"{age(one.ran_at, at)} ago") for one in snapshot.sweeps]
-        print_table("Sweeps", ["sweep", "last for", "ran"], sweeps)
-        processes = [
-            (one.machine, " ".join(one.roles), one.version, f"{age(one.seen_at, at)} ago") for one in snapshot.processes
-        ]
-        print_table("Processes", ["process", "does", "version", "last sign"], processes)
+        _show_sweeps_and_processes(site)
 
 
-def _show_causes(title: str, causes: Sequence[Cause], at: datetime) -> None:
+def _show_backlog(site: Status) -> None:
+    rows = [(entry.sender, entry.queue, entry.count, age(entry.oldest_at, site.seen_at)) for entry in site.backlog]
+    print_table("Backlog: received, not processed yet", ["sender", "queue", "messages", "oldest"], rows)
+    say()
+
+
+def _show_traffic(site: Status) -> None:
+    """Print how many messages were handled in the last day, and how many outgoing ones are not sent yet."""
+    handled = [f"{count:,} {_STATE_LABELS.get(state, state)}" for state, count in totals(site.passed).items()]
+    say_folded(f"Last 24 hours: {', '.join(handled) or 'nothing was handled'}.")
+    unsent = [
+        f"{at_most(group.count)} {_CHANNEL_LABELS[group.channel]} {_STATE_LABELS.get(group.state, group.state)}"
+        for group in site.outbox
+    ]
+    say_folded(f"Not sent: {', '.join(unsent) or 'nothing'}.")
+
+
+def _show_queues(queues: Sequence[Depth], *, include_empty: bool) -> None:
     rows = [
-        (shown_kind(one.kind), one.count, age(one.oldest_at, at), one.place, f"{one.text} ({one.code})")
-        for one in causes
+        (queue.name, "missing" if queue.depth is None else queue.depth, queue.consumers)
+        for queue in queues
+        if include_empty or queue.depth != 0
+    ]
+    if rows:
+        print_table("Queues", ["queue", "messages", "workers"], rows)
+    elif queues:
+        say(f"Queues: all {len(queues)} are empty.")
+
+
+def _show_sweeps_and_processes(site: Status) -> None:
+    sweeps = [(run.sweep, moment(run.for_date), f"{age(run.ran_at, site.seen_at)} ago") for run in site.sweeps]
+    print_table("Sweeps", ["sweep", "last for", "ran"], sweeps)
+    processes = [
+        (process.machine, " ".join(process.roles), process.version, f"{age(process.seen_at, site.seen_at)} ago")
+        for process in site.processes
+    ]
+    print_table("Processes", ["process", "does", "version", "last sign"], processes)
+
+
+def _show_causes(title: str, causes: Sequence[Cause], current_time: datetime) -> None:
+    rows = [
+        (
+            shown_kind(cause.kind),
+            cause.count,
+            age(cause.oldest_at, current_time),
+            cause.place,
+            f"{cause.text} ({cause.code})",
+        )
+        for cause in causes
     ]
     print_table(title, ["kind", "number", "oldest", "place", "reason"], rows)
     say()
 
 
-def _status_json(snapshot: Status, found: Sequence[Need], queues: Sequence[Depth]) -> dict[str, object]:
+def _build_status_json(site: Status, alerts: Sequence[Need], queues: Sequence[Depth]) -> dict[str, object]:
     return {
-        "needs": found,
-        "queues": _queues_json(queues),
-        "last_day": totals(snapshot.passed),
-        "outbox": snapshot.outbox,
-        "waiting": snapshot.waiting,
-        "failures": snapshot.causes,
-        "sweeps": snapshot.sweeps,
-        "troubles": snapshot.troubles,
-        "processes": snapshot.processes,
-        "backlog": snapshot.backlog,
+        "needs": alerts,
+        "queues": _build_queues_json(queues),
+        "last_day": totals(site.passed),
+        "outbox": site.outbox,
+        "waiting": site.waiting,
+        "failures": site.causes,
+        "sweeps": site.sweeps,
+        "troubles": site.troubles,
+        "processes": site.processes,
+        "backlog": site.backlog,
     }
 
 
-def _stock_json(stock: Stock, causes: Sequence[Cause]) -> dict[str, object]:
+def _build_totals_json(stock: Stock, causes: Sequence[Cause]) -> dict[str, object]:
     return {
         "inbox": stock.inbox,
         "deferred": asdict(stock.deferred) | {"next_due_at": stock.next_due_at},
@@ -166,7 +203,7 @@ def _stock_json(stock: Stock, causes: Sequence[Cause]) -> dict[str, object]:
     }
 
 
-def _queues_json(queues: Sequence[Depth]) -> list[dict[str, object]]:
+def _build_queues_json(queues: Sequence[Depth]) -> list[dict[str, object]]:
     return [{"name": queue.name, "depth": queue.depth, "consumers": queue.consumers} for queue in queues]
 
 
@@ -186,37 +223,37 @@ async def trace(
     Exit code 1: nothing was found.
     """
 
-    async def unit(tx: Transaction) -> tuple[message_history.MessageHistory, ...]:
+    async def find_histories(tx: Transaction) -> tuple[message_history.MessageHistory, ...]:
         return await message_history.trace(tx, reference) + await message_history.in_backlog(tx, reference)
 
     async with existing_store(site_settings()) as store:
-        stories = await store.read(unit)
+        histories = await store.read(find_histories)
     if json:
-        print_json(stories)
-        return GOOD if stories else AT_FAULT
-    if not stories:
+        print_json(histories)
+        return GOOD if histories else AT_FAULT
+    if not histories:
         hint(
             "Nothing with this id, number or file name has been received. It may still be in a queue: see `pmp status`."
         )
         return AT_FAULT
-    for story in stories:
-        state = _STATES.get(story.state, story.state)
-        say_folded(f"{story.kind} from {story.sender}: {state} ({story.message_id})")
-        for event in story.events:
+    for history in histories:
+        state = _STATE_LABELS.get(history.state, history.state)
+        say_folded(f"{history.kind} from {history.sender}: {state} ({history.message_id})")
+        for event in history.events:
             say_folded(f"{event.at:%Y-%m-%d %H:%M:%S} UTC  {event.what:<10} {event.text}", indent="  ", rest=" " * 6)
-        if story.attempts:
+        if history.attempts:
             say("  Attempts:")
-        for attempt in story.attempts:
-            say_folded(_attempt_line(attempt), indent="  ", rest=" " * 6)
-        if story.lost_attempts:
-            say(f"  The process ended during {counted(story.lost_attempts, 'attempt')}.")
+        for attempt in history.attempts:
+            say_folded(_format_attempt(attempt), indent="  ", rest=" " * 6)
+        if history.lost_attempts:
+            say(f"  The process ended during {counted(history.lost_attempts, 'attempt')}.")
     return GOOD
 
 
-def _attempt_line(attempt: PastAttempt) -> str:
-    at = "" if attempt.at is None else f"{attempt.at:%Y-%m-%d %H:%M:%S} UTC  "
+def _format_attempt(attempt: PastAttempt) -> str:
+    timestamp = "" if attempt.at is None else f"{attempt.at:%Y-%m-%d %H:%M:%S} UTC  "
     number = "" if attempt.number is None else f"{attempt.number}. "
-    return f"{at}{number}{WORDS[attempt.outcome]}: {attempt.cause}"
+    return f"{timestamp}{number}{WORDS[attempt.outcome]}: {attempt.cause}"
 
 
 async def reconcile(*, json: AsJson = False) -> int:
@@ -229,57 +266,72 @@ async def reconcile(*, json: AsJson = False) -> int:
     settings = site_settings()
     async with existing_store(settings) as store:
         with progress_bar("Checking every message", quiet=json):
-            found = await store.read(lambda tx: overview.reconcile(tx, settings.keys_of_audit()))
+            reconciliation = await store.read(lambda tx: overview.reconcile(tx, settings.keys_of_audit()))
     queues, error = await queues_of(settings)
-    is_clean = found.is_clean and not any(queue.hidden for queue in queues)
+    is_clean = reconciliation.is_clean and not any(queue.hidden for queue in queues)
     if json:
-        print_json(_conservation_json(found, queues, is_clean=is_clean))
+        print_json(_build_reconciliation_json(reconciliation, queues, is_clean=is_clean))
     else:
-        show_reconciliation(found, queues, is_clean=is_clean)
+        show_reconciliation(reconciliation, queues, is_clean=is_clean)
     if not is_clean:
         return AT_FAULT
     return GOOD if error is None else exit_code(error)
 
 
-def _conservation_json(found: Reconciliation, queues: Sequence[Depth], *, is_clean: bool) -> dict[str, object]:
+def _build_reconciliation_json(
+    reconciliation: Reconciliation, queues: Sequence[Depth], *, is_clean: bool
+) -> dict[str, object]:
     return {
         "clean": is_clean,
-        "taken": found.taken,
-        "inbox": dict(found.inbox),
-        "retired": found.retired,
-        "deferred": found.deferred,
-        "backlog": found.backlog,
-        "open_dead_letters": found.open_dead_letters,
-        "offences": found.offences,
-        "queues": [one | {"hidden": queue.hidden} for one, queue in zip(_queues_json(queues), queues, strict=True)],
+        "taken": reconciliation.taken,
+        "inbox": dict(reconciliation.inbox),
+        "retired": reconciliation.retired,
+        "deferred": reconciliation.deferred,
+        "backlog": reconciliation.backlog,
+        "open_dead_letters": reconciliation.open_dead_letters,
+        "offences": reconciliation.offences,
+        "queues": [
+            document | {"hidden": queue.hidden}
+            for document, queue in zip(_build_queues_json(queues), queues, strict=True)
+        ],
     }
 
 
 def show_reconciliation(found: Reconciliation, queues: Sequence[Depth], *, is_clean: bool) -> None:
-    """Print where the messages are, and each fault."""
-    states = [f"{number:,} {state}" for state, number in found.inbox.items()]
-    states += [f"{found.retired:,} finished and deleted by age"] if found.retired else []
-    say_folded(f"{counted(found.taken, 'message')} received: {', '.join(states) or 'none'}.")
-    say(f"Waiting: {found.inbox.get('waiting', 0):,}. Planned retries: {found.deferred:,}.")
-    say(f"Failed: {found.inbox.get('dead', 0):,}. Open dead letters: {found.open_dead_letters:,}.")
-    if found.backlog:
-        say(f"In the backlog, not processed yet: {found.backlog:,}.")
-    if queues:
-        say(f"Still in queues: {sum(queue.depth or 0 for queue in queues):,}.")
-    for offence in found.offences:
-        for place in offence.places:
-            say_folded(f"WRONG: {place} {offence.text}.")
-        if offence.count > len(offence.places):
-            say(f"WRONG: … and {offence.count - len(offence.places):,} more.")
-    for queue in queues:
-        if queue.hidden:
-            hidden = counted(queue.hidden, "message")
-            say_folded(f"WRONG: {queue.name} holds {hidden} that RabbitMQ cannot move: see `pmp doctor`.")
-    if any(queue.hidden is None and queue.depth is not None for queue in queues):
-        hint("Not checked: dead letters that RabbitMQ cannot move. Its management API gave no counts.")
+    """Print where the messages are, each inconsistency, and the overall result."""
+    _show_message_counts(found, queues)
+    _show_inconsistencies(found, queues)
     if not is_clean:
         say("Something is wrong: see the lines above.")
     elif queues:
         say("OK: no message is lost, none was handled twice.")
     else:
         say("OK in the database. The queues were not checked.")
+
+
+def _show_message_counts(counts: Reconciliation, queues: Sequence[Depth]) -> None:
+    states = [f"{count:,} {state}" for state, count in counts.inbox.items()]
+    if counts.retired:
+        states.append(f"{counts.retired:,} finished and deleted by age")
+    say_folded(f"{counted(counts.taken, 'message')} received: {', '.join(states) or 'none'}.")
+    say(f"Waiting: {counts.inbox.get('waiting', 0):,}. Planned retries: {counts.deferred:,}.")
+    say(f"Failed: {counts.inbox.get('dead', 0):,}. Open dead letters: {counts.open_dead_letters:,}.")
+    if counts.backlog:
+        say(f"In the backlog, not processed yet: {counts.backlog:,}.")
+    if queues:
+        say(f"Still in queues: {sum(queue.depth or 0 for queue in queues):,}.")
+
+
+def _show_inconsistencies(reconciliation: Reconciliation, queues: Sequence[Depth]) -> None:
+    for violation in reconciliation.offences:
+        examples = violation.places  # the first few messages or rows that have this problem
+        for example in examples:
+            say_folded(f"WRONG: {example} {violation.text}.")
+        if violation.count > len(examples):
+            say(f"WRONG: … and {violation.count - len(examples):,} more.")
+    for queue in queues:
+        if queue.hidden:
+            stuck = counted(queue.hidden, "message")
+            say_folded(f"WRONG: {queue.name} holds {stuck} that RabbitMQ cannot move: see `pmp doctor`.")
+    if any(queue.hidden is None and queue.depth is not None for queue in queues):
+        hint("Not checked: dead letters that RabbitMQ cannot move. Its management API gave no counts.")

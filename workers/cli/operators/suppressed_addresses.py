@@ -1,4 +1,7 @@
-"""`pmp mail stopped` and `pmp mail restore`: the addresses that bounces have stopped."""
+"""`pmp mail stopped` and `pmp mail restore`: list and restore suppressed addresses.
+
+An address is suppressed ("stopped") after emails to it have bounced, and then gets only urgent emails.
+"""
 
 from __future__ import annotations
 
@@ -26,6 +29,7 @@ from workers.cli.app import (
     store_to_change,
 )
 from workers.cli.output import hint, moment, print_json, print_list, say
+from workers.operator_tools.operator_actions import Decision
 from workers.operator_tools.suppressed_addresses import RESTORE, cause_of, find_stopped
 from workers.settings import Settings
 
@@ -44,8 +48,12 @@ async def stopped(
     """List the addresses that get only urgent e-mails because of bounces, newest first."""
     settings = site_settings()
     async with existing_store(settings) as store:
-        found = await _find(store, settings, {"domain": domain, "status": status, "since": since, "until": until})
-    _print("Stopped addresses", found, json=json, next_steps=["Restore: `pmp mail restore ADDRESS --why …`"])
+        matches = await _find_addresses(
+            store, settings, {"domain": domain, "status": status, "since": since, "until": until}
+        )
+    _print_addresses(
+        "Stopped addresses", matches, json=json, next_steps=["Restore: `pmp mail restore ADDRESS --why …`"]
+    )
 
 
 async def restore(
@@ -68,42 +76,61 @@ async def restore(
         raise WrongUse("Give either addresses or --all-matching.")
     if addresses and any(filters.values()):
         raise WrongUse("Filters go with --all-matching, not with addresses.")
-    settings, named = site_settings(), {normalise_address(address.strip()) for address in addresses}
-    decided = decision(settings, why)
+    settings = site_settings()
+    requested = {normalise_address(address.strip()) for address in addresses}
+    operator_decision = decision(settings, why)
     async with store_to_change(settings, dry_run=dry_run) as store:
-        found = await _find(store, settings, filters)
-        chosen = [stop for stop in found if all_matching or normalise_address(stop.address) in named]
-        if not dry_run:
-            done = {
-                no async for no, is_done in RESTORE.perform(store, [stop.no for stop in chosen], decided) if is_done
-            }
-            chosen = [stop for stop in chosen if stop.no in done]
-    missed = sorted(named - {normalise_address(stop.address) for stop in chosen})
+        selected = await _find_addresses(store, settings, filters)
+        if not all_matching:
+            selected = [entry for entry in selected if normalise_address(entry.address) in requested]
+        restored = selected if dry_run else await _restore_addresses(store, selected, operator_decision)
+    not_suppressed = sorted(requested - {normalise_address(entry.address) for entry in restored})
+    _print_result(restored, not_suppressed, dry_run=dry_run, json=json)
+    return AT_FAULT if not_suppressed else GOOD
+
+
+async def _restore_addresses(
+    store: Store, entries: Sequence[StoppedAddress], operator_decision: Decision
+) -> list[StoppedAddress]:
+    """End the suppression of these addresses, and return those that were still suppressed."""
+    row_numbers = [entry.no for entry in entries]
+    outcomes = RESTORE.perform(store, row_numbers, operator_decision)
+    restored_numbers = {number async for number, was_restored in outcomes if was_restored}
+    return [entry for entry in entries if entry.no in restored_numbers]
+
+
+def _print_result(
+    restored: Sequence[StoppedAddress], not_suppressed: Sequence[str], *, dry_run: bool, json: bool
+) -> None:
+    count_text = counted(len(restored), "address", "addresses")
     if json:
-        print_json({"dry_run": dry_run, "restored": [stop.address for stop in chosen], "not_stopped": missed})
+        print_json(
+            {"dry_run": dry_run, "restored": [entry.address for entry in restored], "not_stopped": not_suppressed}
+        )
     elif dry_run:
-        _print(f"Would restore {counted(len(chosen), 'address', 'addresses')}", chosen)
+        _print_addresses(f"Would restore {count_text}", restored)
     else:
-        say(f"Restored {counted(len(chosen), 'address', 'addresses')}.")
-    if missed:
-        hint(f"Not stopped: {', '.join(missed)}")
-    return AT_FAULT if missed else GOOD
+        say(f"Restored {count_text}.")
+    if not_suppressed:
+        hint(f"Not stopped: {', '.join(not_suppressed)}")
 
 
-async def _find(store: Store, settings: Settings, filters: Mapping[str, str]) -> list[StoppedAddress]:
+async def _find_addresses(store: Store, settings: Settings, filters: Mapping[str, str]) -> list[StoppedAddress]:
     try:
         return await find_stopped(store, filters, settings.programme.zone)
     except WrongFilter as error:
         raise WrongUse(f"--{error.field}: {error.text}") from None
 
 
-def _print(title: str, stops: Sequence[StoppedAddress], *, json: bool = False, next_steps: Sequence[str] = ()) -> None:
+def _print_addresses(
+    title: str, entries: Sequence[StoppedAddress], *, json: bool = False, next_steps: Sequence[str] = ()
+) -> None:
     print_list(
         title,
-        stops,
+        entries,
         {
             "address": "address",
-            "bounced": lambda stop: moment(as_text(stop.bounced_at)),
+            "bounced": lambda entry: moment(as_text(entry.bounced_at)),
             "status": "status",
             "cause": cause_of,
         },

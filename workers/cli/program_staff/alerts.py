@@ -1,4 +1,4 @@
-"""`pmp alerts`: alerts that users posted about patients (rule 28). The operator gives a reason to read one."""
+"""`pmp alerts`: read the alerts that users posted about patients (rule 28). Reading one requires a reason, and is audited."""
 
 from __future__ import annotations
 
@@ -56,11 +56,14 @@ async def show(
 ) -> None:
     """Show one alert with its patient and text. This is recorded, with your reason."""
     settings = site_settings()
-    decided = decision(settings, why)
+    operator_decision = decision(settings, why)
     async with existing_store(settings) as store:
-        found = await read_alert(store, alert_id, decided)
-    if found is None:
+        alert = await read_alert(store, alert_id, operator_decision)
+    if alert is None:
         raise Permanent(f"There is no alert {alert_id}.")
-    row, patient_id = found
-    shown = {name: row[name] for name in _FIELDS} | {"patient_id": patient_id, "text": row["text"]}
-    (print_json if json else print_fields)(shown)
+    row, patient_id = alert
+    details = {name: row[name] for name in _FIELDS} | {"patient_id": patient_id, "text": row["text"]}
+    if json:
+        print_json(details)
+    else:
+        print_fields(details)

@@ -1,9 +1,16 @@
-"""Download and open the files of a load of drugs, and print its report."""
+"""Download and read the files from which the drug table is loaded, and print the report of a load.
+
+The main source is the FDA's directory of National Drug Codes (NDCs), with the tables ``product.txt`` and
+``package.txt``. Bulk
+ingredients, from which pharmacies compound drugs, are in a second archive. ``DrugFiles`` collects the contents of
+all files of
+one load. A remark is a message for the operator about one row.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Sequence
-from http.client import HTTPException
+from http.client import HTTPException, HTTPResponse
 from importlib import metadata
 from io import SEEK_END, BytesIO
 from pathlib import Path
@@ -34,12 +41,12 @@ _BULK_FILE: Final = "ndc_unfinished.zip"
 _BOT_FILTER: Final = "/apology_objects/"
 """The FDA redirects a client that it takes for a bot to a page in this folder, which may itself be a 404."""
 _BLOCKED: Final = "the FDA's bot filter blocks this machine"
-_SILENCE_SECONDS: Final = 60
+_READ_TIMEOUT_SECONDS: Final = 60
 _DOWNLOAD_SECONDS_MAX: Final = 3600
 _BLOCK_BYTES: Final = 256 * 1024
-_LINES_A_STEP: Final = 5000
-_LISTED: Final = 10
-_KINDS: Final = {
+_LINES_PER_PROGRESS_UPDATE: Final = 5000
+_REMARKS_SHOWN: Final = 10
+_REMARK_TITLES: Final = {
     "left_out": "left out, so histories call them unknown",
     "doubtful": "doubtful",
     "unknown": "loaded, but their substance is unknown",
@@ -54,38 +61,49 @@ _KINDS: Final = {
 
 
 def download(url: str, into: IO[bytes], *, exempt: Collection[str], quiet: bool) -> None:
-    """Write the file at an address into an open file.
+    """Download a URL into an open file. The hosts in ``exempt`` need no verified TLS, and ``quiet`` hides the progress bar.
 
     Raises:
-        Transient: the server is away, refuses, or stops before the end.
-        Misconfigured: the address, or one that it leads to, has no verified TLS (rule 63).
-        Malformed: the file is too large.
+        Transient: The server is unavailable, refuses the request, or stops before the end.
+        Misconfigured: The URL, or one that it redirects to, has no verified TLS (rule 63).
+        Malformed: The file is too large.
     """
     _check_address(url, exempt)
     request = Request(url, headers={"User-Agent": f"pmp/{metadata.version('pmp')}"})  # noqa: S310 - the setting is http or https
     try:
-        with urlopen(request, timeout=_SILENCE_SECONDS, context=client_context()) as answer:  # noqa: S310
-            _check_address(answer.url, exempt)
-            if _BOT_FILTER in answer.url:
-                raise _failed(url, _BLOCKED)
-            size, ends_at = answer.length, monotonic() + _DOWNLOAD_SECONDS_MAX
-            with progress_bar("Downloading", size, quiet=quiet) as bar:
-                while block := answer.read1(_BLOCK_BYTES):
-                    into.write(block)
-                    bar.move_to(into.tell())
-                    if max(into.tell(), size or 0) > LIMITS.bytes_max:
-                        raise Malformed(f"The download has more than {LIMITS.bytes_max:,} bytes.")
-                    if monotonic() > ends_at:
-                        raise _failed(url, "it took more than an hour")
+        with urlopen(request, timeout=_READ_TIMEOUT_SECONDS, context=client_context()) as response:  # noqa: S310
+            _check_address(response.url, exempt)
+            if _BOT_FILTER in response.url:
+                raise _build_download_error(url, _BLOCKED)
+            expected_size = response.length
+            _copy_body(response, into, url, quiet=quiet)
     except HTTPError as error:
         error.close()
-        raise _failed(url, _BLOCKED if _BOT_FILTER in error.url else f"the server answers {error.code}") from None
+        raise _build_download_error(
+            url, _BLOCKED if _BOT_FILTER in error.url else f"the server answers {error.code}"
+        ) from None
     except (OSError, HTTPException) as error:
-        if why := why_untrusted(error):
-            raise _failed(url, f"this machine does not trust the server's certificate ({why})") from None
-        raise _failed(url, str(getattr(error, "reason", error))) from None
-    if size is not None and into.tell() < size:
-        raise _failed(url, f"it ended after {into.tell():,} of {size:,} bytes")
+        if certificate_problem := why_untrusted(error):
+            raise _build_download_error(
+                url, f"this machine does not trust the server's certificate ({certificate_problem})"
+            ) from None
+        raise _build_download_error(url, str(getattr(error, "reason", error))) from None
+    if expected_size is not None and into.tell() < expected_size:
+        raise _build_download_error(url, f"it ended after {into.tell():,} of {expected_size:,} bytes")
+
+
+def _copy_body(response: HTTPResponse, output: IO[bytes], url: str, *, quiet: bool) -> None:
+    """Copy a response's body into a file, within the limits for size and time."""
+    expected_size = response.length
+    deadline = monotonic() + _DOWNLOAD_SECONDS_MAX
+    with progress_bar("Downloading", expected_size, quiet=quiet) as bar:
+        while block := response.read1(_BLOCK_BYTES):
+            output.write(block)
+            bar.move_to(output.tell())
+            if max(output.tell(), expected_size or 0) > LIMITS.bytes_max:
+                raise Malformed(f"The download has more than {LIMITS.bytes_max:,} bytes.")
+            if monotonic() > deadline:
+                raise _build_download_error(url, "it took more than an hour")
 
 
 def download_bulk(directory_url: str, ndc_digits: int, *, exempt: Collection[str], quiet: bool) -> DrugFiles:
@@ -112,9 +130,9 @@ def _check_address(url: str, exempt: Collection[str]) -> None:
         raise Misconfigured(f"PMP_DRUG_DIRECTORY_URL: {error}.") from None
 
 
-def _failed(url: str, why: str) -> Transient:
+def _build_download_error(url: str, reason: str) -> Transient:
     return Transient(
-        f"{url.partition('?')[0]} could not be downloaded: {why}. Nothing of it was loaded. Try again later, or fetch "
+        f"{url.partition('?')[0]} could not be downloaded: {reason}. Nothing of it was loaded. Try again later, or fetch "
         "the file on another machine and run `pmp drugs load FILE`."
     )
 
@@ -126,89 +144,107 @@ def read_file(path: Path, files: DrugFiles, *, quiet: bool) -> None:
 
 
 def read_stream(file: IO[bytes], name: str, files: DrugFiles, *, quiet: bool) -> None:
-    """Do the same for an open file.
+    """Add the tables in an open file to ``files``. In an archive or a workbook, skip the members that are only notes.
 
     Raises:
-        Permanent: it is wrong. The error names the file, and the line if there is one.
+        Permanent: The file is invalid. The error names the file, and the line if there is one.
     """
-    where, notes = name, []
+    location = name  # what an error message will name
+    skipped = []
     try:
         size = file.seek(0, SEEK_END)
         with (
-            parts_of(file, LIMITS, with_hidden=True) as parts,
+            parts_of(file, LIMITS, with_hidden=True) as members,
             progress_bar(f"Reading {name}", size, quiet=quiet) as bar,
         ):
-            for part in parts:
-                where = f"{name}, {part.name}" if part.name else name
+            for member in members:
+                location = f"{name}, {member.name}" if member.name else name
                 try:
-                    files.read(_with_progress(part.lines, file, bar), part.name or name, is_sheet=part.is_sheet)
+                    files.read(_with_progress(member.lines, file, bar), member.name or name, is_sheet=member.is_sheet)
                 except NoHeader:
-                    if len(parts) == 1 or not part.may_be_other:
+                    if len(members) == 1 or not member.may_be_other:  # It cannot be a page of notes.
                         raise
-                    notes.append(where)
+                    skipped.append(location)
                 else:
-                    if part.is_hidden:
+                    if member.is_hidden:
                         raise Malformed(HIDDEN_TABLE)
-            if len(notes) == len(parts):
-                where = name
+            if len(skipped) == len(members):
+                location = name
                 raise Malformed("None of its sheets has the header of a table of drugs.")
     except Permanent as error:
-        raise Permanent(f"{where}: {error.text} Nothing was loaded.", field=error.field) from None
-    for other in notes:
-        hint(f"warning: {other} is left out, because it has no header of a table of drugs.")
+        raise Permanent(f"{location}: {error.text} Nothing was loaded.", field=error.field) from None
+    for skipped_location in skipped:
+        hint(f"warning: {skipped_location} is left out, because it has no header of a table of drugs.")
 
 
 def read_strengths_file(path: Path, *, ndc_digits: int) -> dict[str, Composition]:
     """Return the strengths in a file of any form."""
-    with BytesIO(read(path)) as file, naming(path), open_table(file, [STRENGTHS], LIMITS) as found:
-        for name in found.left_out:
+    with BytesIO(read(path)) as file, naming(path), open_table(file, [STRENGTHS], LIMITS) as opened:
+        for name in opened.left_out:
             hint(f"warning: {name} is left out, because it has no header of a table of strengths.")
-        return parse_strengths_table(found.table, ndc_digits=ndc_digits)
+        return parse_strengths_table(opened.table, ndc_digits=ndc_digits)
 
 
 def _with_progress(lines: Iterator[str], file: IO[bytes], bar: Bar) -> Iterator[str]:
     for number, line in enumerate(lines):
-        if number % _LINES_A_STEP == 0:
+        if number % _LINES_PER_PROGRESS_UPDATE == 0:
             bar.move_to(file.tell())
         yield line
 
 
 def print_report(files: DrugFiles, loaded: LoadResult, *, dry_run: bool, details: bool, json: bool) -> None:
     """Print what was loaded, and what was completed, corrected or left out."""
-    if files.packages and not (files.has_products or files.bulk or loaded.number):
-        hint("warning: package.txt has only numbers, and their products are not loaded. Load it with product.txt.")
-    if len(files.examples) > loaded.number and not files.has_products:
-        hint("warning: Examples are left out where a real drug has their NDC.")
+    _warn_of_unused_rows(files, loaded_count=loaded.number)
     if json:
-        counts = {"loaded": 0 if dry_run else loaded.number, "read": loaded.number}
-        print_json(counts | ({"remarks": loaded.remarks} if details else {}))
-    else:
-        say(f"{loaded.number} monitored drugs {'would be ' if dry_run else ''}loaded.")
-        if files.unmonitored:
-            say(f"{len(files.unmonitored)} other products have no monitored substance.")
-        if files.bulk:
-            monitored, others = len(files.bulk.products), len(files.bulk.unmonitored)
-            say(f"Of the bulk ingredients, {monitored} have a monitored substance, and {others} have none.")
-    if not (json and details):
-        for line in _remark_lines(loaded.remarks, details=details):
-            (hint if json else say)(line)
+        document: dict[str, object] = {"loaded": 0 if dry_run else loaded.number, "read": loaded.number}
+        if details:
+            document["remarks"] = loaded.remarks
+        print_json(document)
+        if not details:  # Standard output must contain only the JSON.
+            for line in _format_remarks(loaded.remarks, details=False):
+                hint(line)
+        return
+    _print_counts(files, loaded_count=loaded.number, dry_run=dry_run)
+    for line in _format_remarks(loaded.remarks, details=details):
+        say(line)
 
 
-def _remark_lines(remarks: Sequence[Remark], *, details: bool) -> Iterator[str]:
-    is_cut = False
-    for kind, title in _KINDS.items():
-        of_kind = [remark for remark in remarks if remark.kind == kind]
-        shown = of_kind if details else _first(of_kind)
+def _warn_of_unused_rows(files: DrugFiles, *, loaded_count: int) -> None:
+    if files.packages and not (files.has_products or files.bulk or loaded_count):
+        hint("warning: package.txt has only numbers, and their products are not loaded. Load it with product.txt.")
+    if len(files.examples) > loaded_count and not files.has_products:
+        hint("warning: Examples are left out where a real drug has their NDC.")
+
+
+def _print_counts(files: DrugFiles, *, loaded_count: int, dry_run: bool) -> None:
+    say(f"{loaded_count} monitored drugs {'would be ' if dry_run else ''}loaded.")
+    if files.unmonitored:
+        say(f"{len(files.unmonitored)} other products have no monitored substance.")
+    if files.bulk:
+        monitored = len(files.bulk.products)
+        unmonitored = len(files.bulk.unmonitored)
+        say(f"Of the bulk ingredients, {monitored} have a monitored substance, and {unmonitored} have none.")
+
+
+def _format_remarks(remarks: Sequence[Remark], *, details: bool) -> Iterator[str]:
+    is_truncated = False
+    for kind, title in _REMARK_TITLES.items():
+        remarks_of_kind = [remark for remark in remarks if remark.kind == kind]
+        shown = remarks_of_kind if details else _select_remarks(remarks_of_kind)
         if shown:
-            yield f"\n{title.capitalize()}: {len(of_kind)}"
+            yield f"\n{title.capitalize()}: {len(remarks_of_kind)}"
         for remark in shown:
-            place = f"{remark.file}, line {remark.line}: " if remark.line else ""
-            yield f"  {place}{remark.ndc} {remark.name}: {remark.text}"
-        is_cut = is_cut or len(shown) < len(of_kind)
-    if is_cut:
+            location = f"{remark.file}, line {remark.line}: " if remark.line else ""
+            yield f"  {location}{remark.ndc} {remark.name}: {remark.text}"
+        is_truncated = is_truncated or len(shown) < len(remarks_of_kind)
+    if is_truncated:
         yield "\nRun it again with --details to see all rows."
 
 
-def _first(remarks: Sequence[Remark]) -> list[Remark]:
+def _select_remarks(remarks: Sequence[Remark]) -> list[Remark]:
     """Return the first remarks, and every one about a scheduled row that was left out."""
-    return [one for place, one in enumerate(remarks) if place < _LISTED or (one.kind == "left_out" and one.schedule)]
+    return [
+        remark
+        for index, remark in enumerate(remarks)
+        if index < _REMARKS_SHOWN or (remark.kind == "left_out" and remark.schedule)
+    ]

@@ -1,4 +1,10 @@
-"""`pmp drugs`: the table of monitored drugs (rule 44)."""
+"""`pmp drugs`: maintain the table of monitored drugs (rule 44).
+
+Drugs are identified by National Drug Code (NDC): labeler, product and package. The table is loaded from the FDA's
+directory
+and its list of bulk ingredients for compounding. A correction is an operator's own entry, which overrides the FDA's. A
+package without an entry of its own follows its product.
+"""
 
 from __future__ import annotations
 
@@ -57,19 +63,19 @@ async def update(*, dry_run: DryRun = False, details: Details = False, json: AsJ
             read_stream(file, "the download", files, quiet=json)
         if files.corrections or not files.products:
             raise Permanent("The download is not the FDA's directory. Check PMP_DRUG_DIRECTORY_URL.")
-        failure = _add_bulk(files, settings, quiet=json)
+        bulk_error = _add_bulk_ingredients(files, settings, quiet=json)
         loaded = await drug_changes.load(store, files, now=now(), dry_run=dry_run)
         # A site's own copy of the directory may never have had the second file. Its weekly job must keep succeeding.
         is_bulk_expected = _is_from_fda(settings) or await store.read(store_drugs.has_bulk)
     print_report(files, loaded, dry_run=dry_run, details=details, json=json)
-    if failure:
-        text = f"The directory {'would be' if dry_run else 'is'} loaded, but not the bulk ingredients. {failure}"
+    if bulk_error:
+        text = f"The directory {'would be' if dry_run else 'is'} loaded, but not the bulk ingredients. {bulk_error}"
         if is_bulk_expected:
-            raise Transient(text) if isinstance(failure, Transient) else Permanent(text)
+            raise Transient(text) if isinstance(bulk_error, Transient) else Permanent(text)
         hint(f"warning: {text}")
 
 
-def _add_bulk(files: DrugFiles, settings: Settings, *, quiet: bool) -> PmpError | None:
+def _add_bulk_ingredients(files: DrugFiles, settings: Settings, *, quiet: bool) -> PmpError | None:
     """Add the bulk ingredients, or return why that failed. The directory is of use without them."""
     try:
         files.bulk = download_bulk(
@@ -120,14 +126,14 @@ async def load(
     if not files and not example:
         raise WrongUse("Name a file, or use --example.")
     settings = site_settings()
-    found = DrugFiles(settings.programme.ndc_digits)
+    drug_files = DrugFiles(settings.programme.ndc_digits)
     async with store_to_change(settings, dry_run=dry_run) as store:
         if example:
-            add_examples(found)
+            add_examples(drug_files)
         for file in files or ():
-            read_file(file, found, quiet=json)
-        loaded = await drug_changes.load(store, found, now=now(), dry_run=dry_run)
-    print_report(found, loaded, dry_run=dry_run, details=details, json=json)
+            read_file(file, drug_files, quiet=json)
+        loaded = await drug_changes.load(store, drug_files, now=now(), dry_run=dry_run)
+    print_report(drug_files, loaded, dry_run=dry_run, details=details, json=json)
 
 
 @app.command
@@ -139,15 +145,14 @@ async def revert(
 ) -> None:
     """Take a correction back. The FDA's entry applies again, if there is one."""
     settings = site_settings()
-    digits = normalize_package_or_product_code(ndc, settings.programme.ndc_digits) or normalize_labeler_code(
-        ndc, settings.programme.ndc_digits
-    )
-    if digits is None:
+    ndc_length = settings.programme.ndc_digits
+    code = normalize_package_or_product_code(ndc, ndc_length) or normalize_labeler_code(ndc, ndc_length)
+    if code is None:
         raise WrongUse("Write a product as 0093-0058, a package as 0093-0058-01, or a labeler as 08290.")
     async with store_to_change(settings) as store:
-        if not await drug_changes.remove_drug_correction(store, digits, now=now()):
-            raise Permanent(f"{digits} has no correction. `pmp drugs list --corrections` shows those that exist.")
-    print_result({"reverted": digits}, f"The correction of {digits} is taken back.", json=json)
+        if not await drug_changes.remove_drug_correction(store, code, now=now()):
+            raise Permanent(f"{code} has no correction. `pmp drugs list --corrections` shows those that exist.")
+    print_result({"reverted": code}, f"The correction of {code} is taken back.", json=json)
 
 
 @app.command
@@ -165,18 +170,18 @@ async def unknown(
     """List the dispensed NDCs that the table does not know, the most frequent first."""
     settings = site_settings()
     today = settings.programme.local_date(now())
-    first = today - timedelta(days=days - 1)
+    first_day = today - timedelta(days=days - 1)
     async with existing_store(settings) as store:
-        found = await store.read(lambda tx: unknown_drugs(tx, received_from=first, received_to=today))
+        report = await store.read(lambda tx: unknown_drugs(tx, received_from=first_day, received_to=today))
     print_list(
-        f"Unknown drugs, received since {first}",
-        found.products[:most],
-        {"ndc": lambda one: one.ndc or "no NDC", "fills": "fills", "last filled": "last_filled_on"},
+        f"Unknown drugs, received since {first_day}",
+        report.products[:most],
+        {"ndc": lambda product: product.ndc or "no NDC", "fills": "fills", "last filled": "last_filled_on"},
         json=json,
         next_steps=("Run `pmp drugs update`. Add what is still unknown with `pmp drugs load FILE.csv`.",),
     )
-    if len(found.products) > most:
-        hint(f"{len(found.products) - most:,} more are not shown. Raise --most.")
+    if len(report.products) > most:
+        hint(f"{len(report.products) - most:,} more are not shown. Raise --most.")
 
 
 async def strengths(
@@ -194,26 +199,27 @@ async def strengths(
     an update. The FDA's directory has the strengths already.
     """
     settings = site_settings()
-    given = read_strengths_file(file, ndc_digits=settings.programme.ndc_digits)
+    new_strengths = read_strengths_file(file, ndc_digits=settings.programme.ndc_digits)
     async with store_to_change(settings) as store:
         entries = (await store.read(store_drugs.contents)).entries
-        own = {  # the other packages follow their products
+        # Leave out the packages that follow their product's entry.
+        current_drugs = {
             ndc: complete_drug(entry.drug) for ndc, entry in entries.items() if in_force(entries, ndc) is entry.drug
         }
-        drugs, unknown = apply_strengths(own, given)
-        await drug_changes.load(store, DrugFiles(corrections={drug.ndc: drug for drug in drugs}), now=now())
-    if unknown:
+        updated_drugs, unknown_ndcs = apply_strengths(current_drugs, new_strengths)
+        await drug_changes.load(store, DrugFiles(corrections={drug.ndc: drug for drug in updated_drugs}), now=now())
+    if unknown_ndcs:
         hint(
-            f"warning: {len(unknown)} strengths are not stored, because their drugs are not loaded (the first is "
-            f"{unknown[0]}). Run `pmp drugs load`, and then this command again."
+            f"warning: {len(unknown_ndcs)} strengths are not stored, because their drugs are not loaded (the first is "
+            f"{unknown_ndcs[0]}). Run `pmp drugs load`, and then this command again."
         )
     if json:
-        print_json({"loaded": len(given) - len(unknown), "not_loaded": unknown})
+        print_json({"loaded": len(new_strengths) - len(unknown_ndcs), "not_loaded": unknown_ndcs})
     else:
-        say(f"{len(given) - len(unknown)} strengths are loaded.")
+        say(f"{len(new_strengths) - len(unknown_ndcs)} strengths are loaded.")
 
 
-def _as_json(drug: Drug) -> dict[str, object]:
+def _build_drug_json(drug: Drug) -> dict[str, object]:
     return asdict(drug) | {"amounts": [(name, float(mg), per) for name, mg, per in drug.amounts or ()]}
 
 
@@ -225,20 +231,22 @@ async def list_(
     json: AsJson = False,
 ) -> None:
     """List the monitored drugs by NDC."""
-    wanted = read_schedule(schedule)
-    if wanted is None:
+    schedule_filter = read_schedule(schedule)
+    if schedule_filter is None:
         raise WrongUse("--schedule takes II, III, IV or V.")
     async with existing_store(site_settings()) as store:
         table = (await store.read(store_drugs.contents)).entries
-    numbers = sorted(ndc for ndc, entry in table.items() if entry.source == "operator" or not corrections)
-    found = (complete_drug(drug) for ndc in numbers if (drug := in_force(table, ndc)))
-    entries = [drug for drug in found if wanted in ("", drug.schedule)]
+    ndcs = sorted(ndc for ndc, entry in table.items() if entry.source == "operator" or not corrections)
+    effective_drugs = [in_force(table, ndc) for ndc in ndcs]  # A package may follow its product's entry.
+    drugs = [complete_drug(drug) for drug in effective_drugs if drug]
+    if schedule_filter:
+        drugs = [drug for drug in drugs if drug.schedule == schedule_filter]
     if json:
-        print_json([_as_json(drug) for drug in entries])
+        print_json([_build_drug_json(drug) for drug in drugs])
         return
     print_list(
         "Monitored drugs",
-        entries,
+        drugs,
         {
             "ndc": "ndc",
             "name": "name",
@@ -259,22 +267,24 @@ async def show(ndc: Annotated[str, Parameter(help="With or without hyphens.")], 
     Exit code 1: it is not monitored.
     """
     settings = site_settings()
-    digits = settings.programme.ndc_digits
-    normal = normalise_ndc(ndc, digits)
-    if normal is None:
-        raise WrongUse(f"An NDC has {digits} digits, or three groups with hyphens.")
+    ndc_length = settings.programme.ndc_digits
+    normalized_ndc = normalise_ndc(ndc, ndc_length)
+    if normalized_ndc is None:
+        raise WrongUse(f"An NDC has {ndc_length} digits, or three groups with hyphens.")
     async with existing_store(settings) as store:
-        known = await store.read(lambda tx: store_drugs.knowledge_of(tx, [normal]))
-    if normal not in known.monitored:
-        name = known.unmonitored.get(normal)
-        why = "It is unknown" if name is None else f"The FDA lists it as {name}, without a monitored substance"
-        raise Permanent(f"{normal} is not in the table of monitored drugs. {why}.")
-    drug = complete_drug(known.monitored[normal])
+        lookup = await store.read(lambda tx: store_drugs.knowledge_of(tx, [normalized_ndc]))
+    if normalized_ndc not in lookup.monitored:
+        name = lookup.unmonitored.get(normalized_ndc)
+        reason = "It is unknown" if name is None else f"The FDA lists it as {name}, without a monitored substance"
+        raise Permanent(f"{normalized_ndc} is not in the table of monitored drugs. {reason}.")
+    drug = complete_drug(lookup.monitored[normalized_ndc])
     if json:
-        print_json(_as_json(drug))
+        print_json(_build_drug_json(drug))
         return
-    say(f"{normal}: {drug.name}, {f'Schedule {drug.schedule}' if drug.schedule else 'not scheduled'}")
+    schedule = f"Schedule {drug.schedule}" if drug.schedule else "not scheduled"
+    say(f"{normalized_ndc}: {drug.name}, {schedule}")
     say(f"  reported: {drug.monitoring.replace('_', ' ')}; for animals: {'yes' if drug.for_animals else 'no'}")
     if drug.composition.ingredient:
         say(f"  contains: {' '.join(filter(None, drug.composition))}")
-    say(f"  entry: {drug.ndc}{f', {drug.drug_class}' if drug.drug_class else ''}")
+    class_suffix = f", {drug.drug_class}" if drug.drug_class else ""
+    say(f"  entry: {drug.ndc}{class_suffix}")

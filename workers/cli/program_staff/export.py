@@ -1,4 +1,9 @@
-"""`pmp export`: write one table of the store into a file that only its owner can read."""
+"""`pmp export`: write one table of the database to a CSV file that only its owner can read.
+
+An export table has one or more paged queries, and converts each database row to a CSV line. The line is None if the
+row cannot
+be exported. A fill is the record of one dispensed prescription.
+"""
 
 from __future__ import annotations
 
@@ -38,60 +43,67 @@ async def export(
     """Write a table as CSV, in the form that `pmp import` reads. Only you can read the file, and the audit trail has the act."""
     if (from_on or to_on) and what != "fills":
         raise WrongUse("--from and --to are only for fills.")
-    period = (
-        day_of(from_on, option="--from") if from_on else date.min,
-        day_of(to_on, option="--to") if to_on else date.max,
-    )
-    if period[0] > period[1]:
+    first_day = day_of(from_on, option="--from") if from_on else date.min
+    last_day = day_of(to_on, option="--to") if to_on else date.max
+    if first_day > last_day:
         raise WrongUse("--from is after --to.")
     settings = site_settings()
-    decided, table = decision(settings, why), TABLES[what]
-    about = f"{what} from {period[0]} to {period[1]}" if from_on or to_on else what
-    written = left_out = 0
+    operator_decision = decision(settings, why)
+    table = TABLES[what]
+    audit_subject = f"{what} from {first_day} to {last_day}" if from_on or to_on else what
+    written_count = 0
+    skipped_count = 0
     async with store_to_change(settings) as store:
         with new_private_file(file) as out, progress_bar(f"Export {what}", quiet=json) as bar:
-            # A killed export leaves data on the disk, too.
-            await store.write(lambda tx: decided.record(tx, "export begun", about))
+            # Audit the start as well, because an export that is killed also leaves data on the disk.
+            await store.write(lambda tx: operator_decision.record(tx, "export begun", audit_subject))
             writer = csv.writer(out)
             writer.writerow(table.header)
-            async for lines in _pages(store, table, period, settings.programme):
-                complete = [line for line in lines if line is not None]
-                writer.writerows(complete)
-                written, left_out = written + len(complete), left_out + len(lines) - len(complete)
-                bar.move_to(written)
-        await store.write(lambda tx: decided.record(tx, "export finished", f"{about}: {counted(written, 'row')}"))
+            async for lines in _read_pages(store, table, (first_day, last_day), settings.programme):
+                exportable = [line for line in lines if line is not None]
+                writer.writerows(exportable)
+                written_count += len(exportable)
+                skipped_count += len(lines) - len(exportable)
+                bar.move_to(written_count)
+        await store.write(
+            lambda tx: operator_decision.record(
+                tx, "export finished", f"{audit_subject}: {counted(written_count, 'row')}"
+            )
+        )
     if json:
-        print_json({"what": what, "written": written, "left_out": left_out})
+        print_json({"what": what, "written": written_count, "left_out": skipped_count})
     else:
-        say(f"Wrote {counted(written, 'row')} to {file}.")
-    if left_out:
-        hint(f"Left out: {counted(left_out, 'review')} of patients without a fill. The store has no name for them.")
+        say(f"Wrote {counted(written_count, 'row')} to {file}.")
+    if skipped_count:
+        hint(
+            f"Left out: {counted(skipped_count, 'review')} of patients without a fill. The store has no name for them."
+        )
 
 
-async def _pages(store: Store, table: Table, period: tuple[date, date], policy: Policy) -> AsyncIterator[Lines]:
-    async def read(query: Query, last: Row | None, tx: Transaction) -> tuple[Sequence[Row], Lines]:
-        rows = await query.rows(tx, last, period)
+async def _read_pages(store: Store, table: Table, period: tuple[date, date], policy: Policy) -> AsyncIterator[Lines]:
+    async def read_page(query: Query, last_row: Row | None, tx: Transaction) -> tuple[Sequence[Row], Lines]:
+        rows = await query.rows(tx, last_row, period)
         return rows, await table.lines_of(tx, rows, policy)
 
     for query in table.queries:
-        rows, lines = await store.read(partial(read, query, None))
+        rows, lines = await store.read(partial(read_page, query, None))
         while rows:
             yield lines
-            rows, lines = await store.read(partial(read, query, rows[-1]))
+            rows, lines = await store.read(partial(read_page, query, rows[-1]))
 
 
 @contextmanager
 def new_private_file(file: Path) -> Iterator[IO[str]]:
-    """Provide a file for the owner alone. It gets its name when it is complete, so that no part passes for the whole."""
+    """Yield a new file that only its owner can read. It gets its name when it is complete, so a partial file cannot mislead."""
     refuse_unwritable(file, must_be_new=True)
-    part = file.with_name(f"{file.name}.part")
-    if os.path.lexists(part):
-        raise Invalid(f"{part} exists. Another export runs, or one was killed: then delete that file.")
-    with writing(part, "x", encoding="utf-8-sig") as out:  # Excel reads UTF-8 only behind a byte order mark.
+    partial_file = file.with_name(f"{file.name}.part")
+    if os.path.lexists(partial_file):
+        raise Invalid(f"{partial_file} exists. Another export runs, or one was killed: then delete that file.")
+    with writing(partial_file, "x", encoding="utf-8-sig") as out:  # Excel reads UTF-8 only behind a byte order mark.
         try:
             yield out
             out.flush()
             os.fsync(out.fileno())
-            part.rename(file)
+            partial_file.rename(file)
         finally:
-            part.unlink(missing_ok=True)
+            partial_file.unlink(missing_ok=True)

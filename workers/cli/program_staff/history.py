@@ -1,4 +1,10 @@
-"""`pmp history`: ask for prescription histories as a portal does, and show the encrypted answers (rules 80–104)."""
+"""`pmp history`: request patient reports through RabbitMQ, as a portal does, and show the encrypted answers (rules 80–104).
+
+A patient report lists a patient's fills (dispensed prescriptions). If several people match, the answer's outcome is
+``choose``,
+and it has a numbered list of them instead of a report. A report may also name similar people, whose fills the user
+can add.
+"""
 
 from __future__ import annotations
 
@@ -6,7 +12,7 @@ import asyncio
 import hashlib
 import re
 import sys
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 from datetime import date
 from pathlib import Path
@@ -18,19 +24,22 @@ from pydantic import ValidationError
 from handlers.secrets import Vault
 from messages.card import CardChecked
 from messages.history import Animal, Criteria, HistoryActivityRequested, HistoryCopyRequested, IdentityDocument, Period
-from messages.history_report import Fill, HistoryAnswer, HistoryReport, ListedPerson
+from messages.history_report import HistoryAnswer, ListedPerson
 from workers.cli.app import AT_FAULT, DAY, GOOD, AsJson, WrongUse, broker_url, site_settings
-from workers.cli.output import counted, hint, print_json, print_list, print_table, say, say_folded
+from workers.cli.output import hint, print_json, say, say_folded
+from workers.cli.program_staff.history_output import (
+    print_activity_report,
+    print_candidates,
+    print_missing_report,
+    print_patient_report,
+)
 from workers.cli.program_staff.submissions import show_answer
 from workers.client import Publisher
 from workers.command_support.files import APP_ID, read, refuse_unwritable, writing
 from workers.factory import now
 from workers.history_client import HistoryClient, NotAnswered
-from workers.patient_report.fills import amount, dose, drug_name, has_days, has_end
-from workers.patient_report.gaps import cautions_of, included, notices_of, similar_to
-from workers.patient_report.page import answer_page, differences, report_summary
-from workers.patient_report.view import Row, view
-from workers.patient_report.wording import among_listed, brief, inline, patient_name, readable, sex
+from workers.patient_report.gaps import similar_to
+from workers.patient_report.page import answer_page
 
 app = App(name="history", help="Show prescription histories, as users of the program see them.")
 
@@ -49,11 +58,13 @@ ToOn = Annotated[date | None, DAY, Parameter(help="The last day. Without it, it 
 
 
 @dataclass(frozen=True, slots=True)
-class _Wanted:
-    """Whom the user chose beforehand, and in which forms the answer is shown."""
+class _ReportOptions:
+    """The choices that the user made in advance, and the output formats."""
 
     choose: tuple[int, ...]
+    """The numbers of the people to choose if several match."""
     add: tuple[int, ...]
+    """The numbers of the similar people whose fills are added to the report."""
     html: Path | None
     json: bool
     animal: Animal | None = None
@@ -98,17 +109,28 @@ async def patient(
     """
     if to_on is not None and from_on is None:
         raise WrongUse("--to-on needs --from-on.")
-    wanted = _Wanted(_numbers(choose, "--choose"), _numbers(add, "--add"), html, json, _animal(animal, animal_born))
-    facts = {
-        "on_behalf_of": on_behalf_of or None, "reason": reason or None, "case_number": case_number or None,
-        "date_of_death": died, "period": _period(from_on, to_on), "animal": wanted.animal,
-    }  # fmt: skip
-    criteria = _criteria(last, first, born, zip_code, middle, gender)
+    options = _ReportOptions(
+        choose=_parse_person_numbers(choose, "--choose"),
+        add=_parse_person_numbers(add, "--add"),
+        html=html,
+        json=json,
+        animal=_build_animal(animal, animal_born),
+    )
+    request_fields = {
+        "on_behalf_of": on_behalf_of or None,
+        "reason": reason or None,
+        "case_number": case_number or None,
+        "date_of_death": died,
+        "period": _build_period(from_on, to_on),
+        "animal": options.animal,
+    }
+    criteria = _build_criteria(last, first, born, zip_code, middle, gender)
 
-    async def ask(client: HistoryClient) -> int:
-        return await _show_patient(client, await client.request(criteria, **facts), criteria, wanted)
+    async def send_request(client: HistoryClient) -> int:
+        answer = await client.request(criteria, **request_fields)
+        return await _show_patient(client, answer, criteria, options)
 
-    return await _with_client(account, ask, json=json)
+    return await _run_request(account, send_request, json=json)
 
 
 @app.command
@@ -126,20 +148,20 @@ async def fills(
 
     An administrator lists those of any prescriber or pharmacy.
     """
-    asked = {"prescriber": prescriber or None, "pharmacy": pharmacy or None, "reason": reason or None}
+    request_fields = {"prescriber": prescriber or None, "pharmacy": pharmacy or None, "reason": reason or None}
 
-    async def ask(client: HistoryClient) -> int:
-        answer = await client.ask(HistoryActivityRequested, **asked, period=_period(from_on, to_on))
+    async def send_request(client: HistoryClient) -> int:
+        answer = await client.ask(HistoryActivityRequested, **request_fields, period=_build_period(from_on, to_on))
         if json:
             print_json(answer.model_dump(mode="json", exclude_none=True))
             return GOOD if answer.report else AT_FAULT
         if answer.report is not None:
-            _show_activity(answer.report)
+            print_activity_report(answer.report)
         if answer.text:
             say_folded(answer.text)
         return GOOD if answer.report else AT_FAULT
 
-    return await _with_client(account, ask, json=json)
+    return await _run_request(account, send_request, json=json)
 
 
 @app.command
@@ -159,16 +181,16 @@ async def copy(
     json: AsJson = False,
 ) -> int:
     """Make the patient's own copy, with the list of who looked. Only administrators can do this."""
-    criteria = _criteria(last, first, born, zip_code, middle, gender)
-    wanted = _Wanted(_numbers(choose, "--choose"), (), html, json)
+    criteria = _build_criteria(last, first, born, zip_code, middle, gender)
+    options = _ReportOptions(choose=_parse_person_numbers(choose, "--choose"), add=(), html=html, json=json)
     sha256 = hashlib.sha256(read(document)).hexdigest()
-    proof = IdentityDocument(kind=document_kind, sha256=sha256)
+    identity_document = IdentityDocument(kind=document_kind, sha256=sha256)
 
-    async def ask(client: HistoryClient) -> int:
-        answer = await client.ask(HistoryCopyRequested, patient=criteria, identity_document=proof)
-        return await _show_patient(client, answer, criteria, wanted)
+    async def send_request(client: HistoryClient) -> int:
+        answer = await client.ask(HistoryCopyRequested, patient=criteria, identity_document=identity_document)
+        return await _show_patient(client, answer, criteria, options)
 
-    return await _with_client(account, ask, json=json)
+    return await _run_request(account, send_request, json=json)
 
 
 @app.command
@@ -185,7 +207,7 @@ async def card(
     Exit code 1: the card is not valid.
     """
 
-    async def ask(client: HistoryClient) -> int:
+    async def send_request(client: HistoryClient) -> int:
         answer = await client.ask(CardChecked, number=card_number, date_of_birth=born)
         if json:
             print_json(answer.model_dump(mode="json", exclude_none=True))
@@ -193,17 +215,17 @@ async def card(
             say(answer.text or f"The card is {answer.card}.")
         return GOOD if answer.card == "valid" else AT_FAULT
 
-    return await _with_client(account, ask, json=json)
+    return await _run_request(account, send_request, json=json)
 
 
-async def _with_client(account: str, ask: Callable[[HistoryClient], Awaitable[int]], *, json: bool) -> int:
-    """Return the exit code of a question. If it is refused, say why."""
+async def _run_request(account: str, send_request: Callable[[HistoryClient], Awaitable[int]], *, json: bool) -> int:
+    """Call ``send_request`` with a client for the account, and return its exit code. If the workers refuse, print why."""
     settings = site_settings()
     vault = Vault(settings.private_keys())
     key = vault.sealing_key if vault.can_seal else None
     try:
         async with Publisher(broker_url(settings), app_id=APP_ID, sealing_key=key) as publisher:
-            return await ask(HistoryClient(publisher, account))
+            return await send_request(HistoryClient(publisher, account))
     except NotAnswered as refused:
         if json:
             print_json(refused.answer.model_dump(mode="json", exclude_none=True))
@@ -212,21 +234,25 @@ async def _with_client(account: str, ask: Callable[[HistoryClient], Awaitable[in
         return AT_FAULT
 
 
-def _criteria(
+def _build_criteria(
     last: str, first: str, born: date, zip_code: str, middle: str, gender: Literal["F", "M"] | None
 ) -> Criteria:
     try:
         return Criteria(
-            last_name=last, first_name=first, date_of_birth=born, zip=zip_code or None, middle_name=middle or None,
+            last_name=last,
+            first_name=first,
+            date_of_birth=born,
+            zip=zip_code or None,
+            middle_name=middle or None,
             gender=gender,
-        )  # fmt: skip
+        )
     except ValidationError:
         raise WrongUse(
             "Give both names, and the date of birth as 1980-01-31. For a person with one name, write --first FNU."
         ) from None
 
 
-def _animal(name: str | None, born: date | None) -> Animal | None:
+def _build_animal(name: str | None, born: date | None) -> Animal | None:
     if name is None and born is None:
         return None
     try:
@@ -235,14 +261,14 @@ def _animal(name: str | None, born: date | None) -> Animal | None:
         raise WrongUse("Give --animal as one short line, and --animal-born as 2019-04-01.") from None
 
 
-def _numbers(text: str, flag: str) -> tuple[int, ...]:
+def _parse_person_numbers(text: str, flag: str) -> tuple[int, ...]:
     words = text.replace(",", " ").split()
     if not all(re.fullmatch("[1-9]|10", word) for word in words):
         raise WrongUse(f"Give {flag} the numbers of persons from 1 to 10, such as 1 or 1,2.")
     return tuple(sorted({int(word) for word in words}))
 
 
-def _period(from_on: date | None, to_on: date | None) -> Period | None:
+def _build_period(from_on: date | None, to_on: date | None) -> Period | None:
     if from_on is None:
         return None
     try:
@@ -251,35 +277,48 @@ def _period(from_on: date | None, to_on: date | None) -> Period | None:
         raise WrongUse("The period ends before it begins.") from None
 
 
-async def _show_patient(client: HistoryClient, answer: HistoryAnswer, criteria: Criteria, wanted: _Wanted) -> int:
-    """Show the report. If several persons are possible, find out which one is meant."""
+async def _show_patient(
+    client: HistoryClient, answer: HistoryAnswer, criteria: Criteria, options: _ReportOptions
+) -> int:
+    """Resolve which people are meant, show the final answer, and return the exit code."""
     if answer.outcome == "choose":
-        numbers = wanted.choose
-        if not (numbers or wanted.json):
-            _list(answer, criteria)
-            numbers = await asyncio.to_thread(_read_choice, answer.persons)
-        if numbers:
-            answer = await client.choose(numbers)
-    if wanted.add and answer.report is not None:
-        if not set(wanted.add) <= {one.no for one in similar_to(answer.report, answer.persons)}:
+        answer = await _choose_patient(client, answer, criteria, options)
+    if options.add and answer.report is not None:
+        similar_numbers = {person.no for person in similar_to(answer.report, answer.persons)}
+        if not set(options.add) <= similar_numbers:
             raise WrongUse("The report names no similar person with a number of --add. Ask without it first.")
-        answer = await client.choose(wanted.add)
-    answer = answer.model_copy(update={"animal": answer.animal or wanted.animal})
-    if wanted.json:
+        answer = await client.choose(options.add)
+    answer = answer.model_copy(update={"animal": answer.animal or options.animal})
+    _print_answer(answer, criteria, options)
+    if options.html is not None:
+        page = answer_page(answer, criteria, client.account, programme_name=site_settings().programme_name)
+        await asyncio.to_thread(write_page, options.html, page)
+        hint(f"The page is {options.html}. It contains patient data. Delete it when you do not need it any more.")
+    return GOOD if answer.report else AT_FAULT
+
+
+async def _choose_patient(
+    client: HistoryClient, answer: HistoryAnswer, criteria: Criteria, options: _ReportOptions
+) -> HistoryAnswer:
+    """Return the answer for the people whom the user chooses, or the same answer if the user chooses nobody."""
+    numbers = options.choose
+    if not numbers and not options.json:
+        print_candidates(answer, criteria)
+        numbers = await asyncio.to_thread(_read_choice, answer.persons)
+    return await client.choose(numbers) if numbers else answer
+
+
+def _print_answer(answer: HistoryAnswer, criteria: Criteria, options: _ReportOptions) -> None:
+    if options.json:
         print_json(answer.model_dump(mode="json", exclude_none=True))
     elif answer.report is not None:
-        _show(answer.report, answer.persons, answer.animal)
+        print_patient_report(answer.report, answer.persons, answer.animal)
     elif answer.outcome != "choose":
-        _say_why(answer, criteria)
+        print_missing_report(answer, criteria)
     if answer.outcome == "choose":
         hint("To choose without being asked, ask again with --choose and the numbers.")
-    elif answer.report and not wanted.add and similar_to(answer.report, answer.persons):
+    elif answer.report and not options.add and similar_to(answer.report, answer.persons):
         hint("To include the fills of a similar person, ask again with --add and the number.")
-    if wanted.html is not None:
-        page = answer_page(answer, criteria, client.account, programme_name=site_settings().programme_name)
-        await asyncio.to_thread(write_page, wanted.html, page)
-        hint(f"The page is {wanted.html}. It contains patient data. Delete it when you do not need it any more.")
-    return GOOD if answer.report else AT_FAULT
 
 
 def write_page(file: Path, page: str) -> None:
@@ -288,94 +327,9 @@ def write_page(file: Path, page: str) -> None:
         out.write(page)
 
 
-def _list(answer: HistoryAnswer, criteria: Criteria) -> None:
-    print_list(
-        "Which patient is it?",
-        answer.persons,
-        {
-            "no": lambda one: one.no,
-            "name": patient_name,
-            "born": lambda one: inline(one.date_of_birth),
-            "sex": lambda one: sex(one.gender),
-            "town": lambda one: readable(one.town),
-            "compared with your request": lambda one: "same" if one.is_exact else f"other {differences(one, criteria)}",
-        },
-        json=False,
-    )
-    for person in filter(among_listed, answer.persons):
-        say_folded(f"{person.no}. {among_listed(person)}")
-    if answer.text:
-        hint(answer.text)
-
-
-def _read_choice(listed: tuple[ListedPerson, ...]) -> tuple[int, ...]:
+def _read_choice(candidates: tuple[ListedPerson, ...]) -> tuple[int, ...]:
     """Read numbers from standard input. An empty line or other numbers choose nobody."""
     hint("Type the number, or several with commas if they are one patient. Press Enter to end.")
-    given = {word.strip() for word in sys.stdin.readline().split(",")}
-    chosen = tuple(one.no for one in listed if str(one.no) in given)
-    return chosen if len(chosen) == len(given) else ()
-
-
-def _say_why(answer: HistoryAnswer, criteria: Criteria) -> None:
-    asked = f"{criteria.first_name} {criteria.last_name}, born {inline(criteria.date_of_birth)}"
-    if answer.animal is not None:
-        asked = f"an animal of {asked}"
-    say(f"Nobody found for {asked}." if answer.outcome == "no-data" else f"There is no report for {asked}.")
-    if answer.text:
-        say_folded(answer.text)
-
-
-def _show(report: HistoryReport, listed: Sequence[ListedPerson], animal: Animal | None) -> None:
-    """Print the summary of the page, then the fills as a table, and who looked."""
-    for line in report_summary(report, listed, animal).splitlines():
-        say_folded(line.lstrip(), indent=line[: len(line) - len(line.lstrip())], rest=" " * 16) if line else say()
-    say()
-    shown = view(report)
-    rows = [_cells(row, is_clinical=shown.is_clinical) for _, group in shown.groups for row in group]
-    columns = ("no", "filled", "drug", "qty", "days", "until", "MME a day", "prescriber", "pharmacy", "note")
-    print_table(counted(len(rows), "fill"), columns, rows)
-    for one in report.alerts or ():
-        say_folded(f"Alert of {inline(one.posted_at.date())} by {one.author} ({one.concern}): {one.text}")
-    if report.access is not None:
-        say()
-        looked = [(inline(one.at.date()), one.name, one.role, one.on_behalf_of) for one in report.access]
-        print_table("Who looked", ("day", "name", "role", "on behalf of"), looked, empty="nobody")
-    _say_notices(report)
-
-
-def _say_notices(report: HistoryReport) -> None:
-    say()
-    for notice in notices_of(report):
-        say_folded(notice)
-
-
-def _cells(row: Row, *, is_clinical: bool) -> tuple[object, ...]:
-    fill = row.fill
-    return (
-        fill.no, inline(fill.filled_on), drug_name(fill), amount(fill),
-        fill.days_supply if has_days(fill) else "unknown", brief(fill.ends_on) if has_end(fill) else "unknown",
-        dose(fill) if is_clinical else "", readable(row.prescriber.name),
-        readable(row.pharmacy.name), row.note,
-    )  # fmt: skip
-
-
-def _show_activity(report: HistoryReport) -> None:
-    """Print the fills of a prescriber or a pharmacy, newest first."""
-    days = f"{inline(report.period.from_on)} to {inline(report.period.to_on)}"
-    columns = ("no", "filled", "patient", "born", "drug", "qty", "days", "prescription", "prescriber", "pharmacy")
-    rows = [_activity_cells(report, fill) for fill in report.fills]
-    print_table(f"{counted(len(rows), 'fill')} of {report.subject}, {days}", columns, rows)
-    for caution in cautions_of(report):
-        say_folded(caution.text)
-    say_folded(included(report))
-    _say_notices(report)
-
-
-def _activity_cells(report: HistoryReport, fill: Fill) -> tuple[object, ...]:
-    patient = (report.patients or ())[fill.identity - 1]
-    prescriber, pharmacy = report.prescribers[fill.prescriber - 1], report.pharmacies[fill.pharmacy - 1]
-    return (
-        fill.no, inline(fill.filled_on), patient_name(patient), inline(patient.date_of_birth),
-        drug_name(fill), amount(fill), fill.days_supply if has_days(fill) else "unknown", fill.prescription_number,
-        readable(prescriber.name), readable(pharmacy.name),
-    )  # fmt: skip
+    typed_numbers = {word.strip() for word in sys.stdin.readline().split(",")}
+    chosen = tuple(person.no for person in candidates if str(person.no) in typed_numbers)
+    return chosen if len(chosen) == len(typed_numbers) else ()

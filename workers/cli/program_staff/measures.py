@@ -1,4 +1,7 @@
-"""`pmp measures`: write a quarter's figures into a file that only its owner can read."""
+"""`pmp measures`: write a quarter's prescribing statistics to a file that only its owner can read.
+
+A small cell is a count of 1 to 10 people. It is hidden by default, because it could identify them.
+"""
 
 from __future__ import annotations
 
@@ -30,23 +33,33 @@ async def measures(
     """Write a quarter's figures as CSV, with small cells hidden. Only you can read the file, and the audit trail has the act."""
     try:
         period = Quarter.parse(quarter)
-    except Invalid as fault:
-        raise WrongUse(fault.text) from None
+    except Invalid as error:
+        raise WrongUse(error.text) from None
     settings = site_settings()
-    decided = decision(settings, why)
-    about = f"{period}, {'by prescriber' if by_prescriber else 'exact' if exact else 'small cells hidden'}"
+    operator_decision = decision(settings, why)
+    if by_prescriber:
+        variant = "by prescriber"
+    elif exact:
+        variant = "exact"
+    else:
+        variant = "small cells hidden"
+    audit_subject = f"{period}, {variant}"
     async with store_to_change(settings) as store:
         with new_private_file(file) as out:
-            await store.write(lambda tx: decided.record(tx, "measures begun", about))
-            figures = await measure(store.read, period, settings.programme, decided.now())
-            out.write(prescribers_csv(figures) if by_prescriber else measures_csv(figures, is_exact=exact))
-        written = len(figures.prescribers if by_prescriber else MEASURES)
-        await store.write(lambda tx: decided.record(tx, "measures finished", f"{about}: {counted(written, 'row')}"))
+            await store.write(lambda tx: operator_decision.record(tx, "measures begun", audit_subject))
+            statistics = await measure(store.read, period, settings.programme, operator_decision.now())
+            out.write(prescribers_csv(statistics) if by_prescriber else measures_csv(statistics, is_exact=exact))
+        row_count = len(statistics.prescribers if by_prescriber else MEASURES)
+        await store.write(
+            lambda tx: operator_decision.record(
+                tx, "measures finished", f"{audit_subject}: {counted(row_count, 'row')}"
+            )
+        )
     if json:
-        print_json({"quarter": str(period), "written": written, "notes": [*figures.notes, *figures.hints]})
+        print_json({"quarter": str(period), "written": row_count, "notes": [*statistics.notes, *statistics.hints]})
         return
-    say(f"Wrote {counted(written, 'row')} to {file}.")
-    for sentence in (*figures.notes, *figures.hints):
+    say(f"Wrote {counted(row_count, 'row')} to {file}.")
+    for sentence in (*statistics.notes, *statistics.hints):
         hint(sentence)
     if exact or by_prescriber:
         hint("The file shows small cells. Do not publish it.")

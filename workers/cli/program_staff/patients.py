@@ -1,6 +1,8 @@
-"""`pmp patients`: which patients may be one person, and which one may be two (rules 117 to 119).
+"""`pmp patients`: review possible patient matches and mix-ups (rules 117 to 119).
 
-An administrator sees the persons side by side, and decides by the number of the proposal. Each decision is sent as a message.
+A proposal says that two patients may be one person (a match), or that one patient may be two people (a mix-up,
+``is_mix``). An
+administrator compares them side by side, and decides by the proposal's number. Each decision is sent as a message.
 """
 
 from __future__ import annotations
@@ -51,8 +53,7 @@ No = Annotated[int, Parameter(help="The number from `pmp patients list`.", valid
 Administrator = Annotated[str, Parameter(name="--as", help="Your e-mail address as an administrator.")]
 
 _FIELDS: Final = "no patient_id other_id evidence state found_at decided_at decided_by".split()
-_SECONDS: Final = 30.0
-_QUESTIONS: Final = {True: "Does one report show two persons?", False: "Are they one person?"}
+_TIMEOUT_SECONDS: Final = 30.0
 
 
 @app.command(name="list")
@@ -65,16 +66,16 @@ async def list_(
 ) -> None:
     """List the proposals without names: open ones with the likeliest first, others with the newest."""
     async with existing_store(site_settings()) as store:
-        found = await store.read(lambda tx: proposals.ranked(tx, state, before=before, limit=most))
-    at = now()
+        ranked_proposals = await store.read(lambda tx: proposals.ranked(tx, state, before=before, limit=most))
+    current_time = now()
     print_list(
         f"Patients to compare ({state.replace('_', ' ')})",
-        found,
+        ranked_proposals,
         {
             "no": "no",
-            "found": lambda one: f"{age(one.found_at, at)} ago",
-            "question": lambda one: _QUESTIONS[one.is_mix],
-            "evidence": lambda one: _evidence(one.evidence, with_details=False),
+            "found": lambda proposal: f"{age(proposal.found_at, current_time)} ago",
+            "question": _phrase_question,
+            "evidence": lambda proposal: _format_evidence(proposal.evidence, with_details=False),
         },
         json=json,
         fields=_FIELDS,
@@ -86,29 +87,38 @@ async def list_(
 async def show(no: No, /, *, why: Why, json: AsJson = False) -> None:
     """Show the persons of a proposal side by side. This is recorded, with your reason."""
     settings = site_settings()
-    decided, policy = decision(settings, why), programme_of(settings).policy
+    operator_decision = decision(settings, why)
+    policy = programme_of(settings).policy
     async with existing_store(settings) as store:
-        stored = await store.read(lambda tx: proposals.get(tx, no))
-        if stored is None:
-            raise _unknown(no)
-        await store.write(lambda tx: decided.record(tx, "patients compared", f"proposal {no}"))
-        found = await store.read(lambda tx: describe(tx, stored, policy, now=decided.now()))
+        proposal = await store.read(lambda tx: proposals.get(tx, no))
+        if proposal is None:
+            raise _build_not_found_error(no)
+        await store.write(lambda tx: operator_decision.record(tx, "patients compared", f"proposal {no}"))
+        comparison = await store.read(lambda tx: describe(tx, proposal, policy, now=operator_decision.now()))
     if json:
-        print_json(found.model_dump(mode="json", exclude_none=True))
+        print_json(comparison.model_dump(mode="json", exclude_none=True))
         return
-    say(f"Proposal {no}: {_QUESTIONS[stored.is_mix]}")
-    say_folded(f"Evidence: {_evidence(stored.evidence) or 'none. An administrator merged them without a proposal'}.")
-    if further := _evidence([fact for fact in found.evidence if fact not in stored.evidence]):
-        say_folded(f"Also compared: {further}.")
-    if found.text:
-        say_folded(f"The user wrote: {found.text}")
-    if stored.reason:
-        say_folded(f"{stored.state.replace('_', ' ').capitalize()} by {stored.decided_by}: {stored.reason}")
+    say(f"Proposal {no}: {_phrase_question(proposal)}")
+    say_folded(
+        f"Evidence: {_format_evidence(proposal.evidence) or 'none. An administrator merged them without a proposal'}."
+    )
+    additional_evidence = _format_evidence([fact for fact in comparison.evidence if fact not in proposal.evidence])
+    if additional_evidence:
+        say_folded(f"Also compared: {additional_evidence}.")
+    if comparison.text:
+        say_folded(f"The user wrote: {comparison.text}")
+    if proposal.reason:
+        say_folded(f"{proposal.state.replace('_', ' ').capitalize()} by {proposal.decided_by}: {proposal.reason}")
     say()
-    columns = [f"person {place}" for place in range(1, len(found.persons) + 1)]
-    print_table("Side by side", ["", *columns, "compared"], _rows(found), empty="These persons have no fills any more.")
+    columns = [f"person {number}" for number in range(1, len(comparison.persons) + 1)]
+    print_table(
+        "Side by side",
+        ["", *columns, "compared"],
+        _build_comparison_rows(comparison),
+        empty="These persons have no fills any more.",
+    )
     say()
-    for step in _next_steps(found):
+    for step in _list_next_steps(comparison):
         say_folded(f"→ {step}")
 
 
@@ -128,15 +138,21 @@ async def merge(
 
     Exit code 1: it was refused. The output says why.
     """
-    stored = await _stored(no)
-    if stored.is_mix != bool(zip_codes) or len(zip_codes) == 1:
+    proposal = await _load_proposal(no)
+    are_options_valid = len(zip_codes) >= 2 if proposal.is_mix else not zip_codes
+    if not are_options_valid:
         raise WrongUse(
             f"Only after `pmp patients tell-apart`, --zip says what to merge, at least twice. See `show {no}`."
         )
-    key = stored.patient_id
-    into, *others = [key + hash_id_suffix(key, plain_zip(one)) for one in zip_codes] or [key, stored.other_id]
-    done = "Merged. `pmp patients list --state merged` shows the number with which you can undo it."
-    return await _send(PatientMerged, {"patient_id": into, "same_as": tuple(others)}, why, by, done)
+    if zip_codes:  # Each person who was told apart has the shared ID plus a suffix that is derived from the ZIP code.
+        shared_id = proposal.patient_id
+        patient_ids = [shared_id + hash_id_suffix(shared_id, plain_zip(zip_code)) for zip_code in zip_codes]
+    else:
+        patient_ids = [proposal.patient_id, proposal.other_id]
+    target_id, *other_ids = patient_ids
+    fields = {"patient_id": target_id, "same_as": tuple(other_ids)}
+    success_text = "Merged. `pmp patients list --state merged` shows the number with which you can undo it."
+    return await _send_decision(PatientMerged, fields, why, by, success_text)
 
 
 @app.command
@@ -145,7 +161,7 @@ async def decline(no: No, /, *, why: Why, by: Administrator) -> int:
 
     Exit code 1: it was refused. The output says why.
     """
-    return await _send(PatientMergeDeclined, {"proposal": no}, why, by, "Declined.")
+    return await _send_decision(PatientMergeDeclined, {"proposal": no}, why, by, "Declined.")
 
 
 @app.command
@@ -154,7 +170,7 @@ async def undo(no: No, /, *, why: Why, by: Administrator) -> int:
 
     Exit code 1: it was refused. The output says why.
     """
-    return await _send(PatientMergeUndone, {"proposal": no}, why, by, "The patients are separate again.")
+    return await _send_decision(PatientMergeUndone, {"proposal": no}, why, by, "The patients are separate again.")
 
 
 @app.command(name="tell-apart", alias="told-apart")
@@ -163,72 +179,80 @@ async def tell_apart(no: No, /, *, why: Why, by: Administrator) -> int:
 
     Exit code 1: it was refused. The output says why.
     """
-    stored = await _stored(no)
-    if not stored.is_mix:
+    proposal = await _load_proposal(no)
+    if not proposal.is_mix:
         raise WrongUse(f"The persons of proposal {no} are separate. `pmp patients decline` keeps them separate.")
-    done = "The persons are told apart. Each has a report of their own now."
-    return await _send(PatientToldApart, {"patient_id": stored.patient_id}, why, by, done)
+    success_text = "The persons are told apart. Each has a report of their own now."
+    return await _send_decision(PatientToldApart, {"patient_id": proposal.patient_id}, why, by, success_text)
 
 
-async def _stored(no: int) -> proposals.Proposal:
+async def _load_proposal(number: int) -> proposals.Proposal:
     async with existing_store(site_settings()) as store:
-        found = await store.read(lambda tx: proposals.get(tx, no))
-    if found is None:
-        raise _unknown(no)
-    return found
+        proposal = await store.read(lambda tx: proposals.get(tx, number))
+    if proposal is None:
+        raise _build_not_found_error(number)
+    return proposal
 
 
-def _unknown(no: int) -> Permanent:
-    return Permanent(f"There is no proposal {no}. `pmp patients list` shows all.")
+def _build_not_found_error(number: int) -> Permanent:
+    return Permanent(f"There is no proposal {number}. `pmp patients list` shows all.")
 
 
-async def _send(kind: type[FromAdministrator], about: Mapping[str, object], why: str, by: str, done: str) -> int:
+def _phrase_question(proposal: proposals.Proposal) -> str:
+    return "Does one report show two persons?" if proposal.is_mix else "Are they one person?"
+
+
+async def _send_decision(
+    model: type[FromAdministrator], fields: Mapping[str, object], reason: str, administrator: str, success_text: str
+) -> int:
     """Send the decision through RabbitMQ, as a portal does, and print what became of it."""
     try:
-        message = kind.model_validate({**about, "administrator": by, "reason": why})
+        message = model.model_validate({**fields, "administrator": administrator, "reason": reason})
     except ValueError:
         raise WrongUse("--why needs a reason, and --as an e-mail address. Nothing was changed.") from None
     async with Publisher(broker_url(site_settings()), app_id=APP_ID) as publisher:
-        answer = await publisher.ask(message, timeout_seconds=_SECONDS)
+        answer = await publisher.ask(message, timeout_seconds=_TIMEOUT_SECONDS)
     if answer.status != "accepted":
         show_answer("Decision", answer)
         return AT_FAULT
-    say_folded(done)
+    say_folded(success_text)
     return GOOD
 
 
-def _evidence(facts: Sequence[str], *, with_details: bool = True) -> str:
+def _format_evidence(evidence: Sequence[str], *, with_details: bool = True) -> str:
     """Return the evidence as a phrase. Details, such as a prescription's number, follow a colon."""
-    told = dict.fromkeys(fact if with_details else fact.partition(":")[0] for fact in sorted(facts, key=str.casefold))
-    return ", ".join(told)
+    phrases = sorted(evidence, key=str.casefold)
+    if not with_details:
+        phrases = [phrase.partition(":")[0] for phrase in phrases]
+    return ", ".join(dict.fromkeys(phrases))
 
 
-def _rows(found: Proposal) -> list[list[str]]:
+def _build_comparison_rows(comparison: Proposal) -> list[list[str]]:
     """Return a row for each fact that is known, with a word that says whether it is the same."""
     return [
-        [fact.name, *fact.texts, "DIFFERENT" if fact.verdict == "different" else fact.verdict or ""]
-        for fact in side_by_side(found)
-        if any(fact.texts)
+        [attribute.name, *attribute.texts, "DIFFERENT" if attribute.verdict == "different" else attribute.verdict or ""]
+        for attribute in side_by_side(comparison)
+        if any(attribute.texts)
     ]
 
 
-def _next_steps(found: Proposal) -> list[str]:
-    no = found.no
-    if found.state == "merged":
-        return [f"Two persons after all: `pmp patients undo {no} --why … --as …`"]
-    if found.state == "told_apart":
-        return [f"One of them has moved: `pmp patients merge {no} --zip OLD --zip NEW --why … --as …`"]
-    if found.kind == "tell_apart":
+def _list_next_steps(proposal: Proposal) -> list[str]:
+    number = proposal.no
+    if proposal.state == "merged":
+        return [f"Two persons after all: `pmp patients undo {number} --why … --as …`"]
+    if proposal.state == "told_apart":
+        return [f"One of them has moved: `pmp patients merge {number} --zip OLD --zip NEW --why … --as …`"]
+    if proposal.kind == "tell_apart":
         undo_first = [
-            f"This patient was merged. If that was wrong: `pmp patients undo {one} --why … --as …`"
-            for one in found.merges
+            f"This patient was merged. If that was wrong: `pmp patients undo {merge_number} --why … --as …`"
+            for merge_number in proposal.merges
         ]
         return [
             *undo_first,
-            f"Two persons: `pmp patients tell-apart {no} --why … --as …`",
-            f"One person: `pmp patients decline {no} --why … --as …`",
+            f"Two persons: `pmp patients tell-apart {number} --why … --as …`",
+            f"One person: `pmp patients decline {number} --why … --as …`",
         ]
     return [
-        f"One person: `pmp patients merge {no} --why … --as …`",
-        f"Two persons: `pmp patients decline {no} --why … --as …`",
+        f"One person: `pmp patients merge {number} --why … --as …`",
+        f"Two persons: `pmp patients decline {number} --why … --as …`",
     ]

@@ -1,9 +1,16 @@
-"""`pmp submissions`: files and lists of records that pharmacies sent, and their reports (rules 46, 47)."""
+"""`pmp submissions`: show the files and records that pharmacies sent, and their status reports (rules 46, 47).
+
+A submission is one file in the ASAP format, or one list of records. Its status report has counts for each pharmacy,
+and the
+validation errors (``faults``). Its verdict refines its status: it may be a test, a zero report (nothing was
+dispensed), or a
+void of an earlier transaction. Other commands also use this module to print the workers' replies.
+"""
 
 from __future__ import annotations
 
 import json as jsonlib
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Annotated, Literal
 
 from cyclopts import App, Parameter
@@ -25,13 +32,13 @@ Number = Annotated[int, Parameter(help="The number from `pmp submissions list`."
 _FIELDS = (
     "no sender transaction_control status verdict version file_name body_bytes received_at seq open_errors".split()
 )
-_CHECKED = {
+_TEST_COUNT_TITLES = {
     "total": "total",
     "valid": "checked, not stored",
     "with_errors": "with errors",
     "with_warnings": "with warnings",
 }
-_COUNTS = "total stored duplicates revised voided voids_not_found with_errors with_warnings".split()
+_COUNT_KEYS = "total stored duplicates revised voided voids_not_found with_errors with_warnings".split()
 
 
 @app.command(name="list")
@@ -57,7 +64,7 @@ async def list_(
             "no": "no",
             "received": lambda row: moment(row["received_at"]),
             "sender": "sender",
-            "status": _shown,
+            "status": _format_status,
             "to correct": lambda row: row["open_errors"] or None,
             "transaction": "transaction_control",
             "file": "file_name",
@@ -71,32 +78,34 @@ async def list_(
 @app.command
 async def show(no: Number, /, *, json: AsJson = False) -> None:
     """Show one submission, and for each pharmacy what happened to its records."""
-    row = await _one(no)
+    row = await _load_submission(no)
     report = jsonlib.loads(row["report"])
-    shown = {name: row[name] for name in (*_FIELDS, "created_at")}
+    pharmacies = report["pharmacies"]
+    details = {name: row[name] for name in (*_FIELDS, "created_at")}
     if json:
-        print_json(shown | {"pharmacies": report["pharmacies"]})
+        print_json(details | {"pharmacies": pharmacies})
         return
-    print_fields(shown)
-    counts = {
-        name: name.replace("_", " ")
-        for name in _COUNTS
-        if name == "total" or any(one[name] for one in report["pharmacies"])
-    }
-    if row["verdict"] == "test":
-        counts = _CHECKED
-    print_table(
-        "Records",
-        ["dea", "npi", "ncpdp", *counts.values()],
-        [[one["dea"], one["npi"], one["ncpdp"], *(one[name] for name in counts)] for one in report["pharmacies"]],
-    )
+    print_fields(details)
+    count_titles = _TEST_COUNT_TITLES if row["verdict"] == "test" else _choose_count_columns(pharmacies)
+    keys = ["dea", "npi", "ncpdp", *count_titles]
+    table_rows = [[pharmacy[key] for key in keys] for pharmacy in pharmacies]
+    print_table("Records", ["dea", "npi", "ncpdp", *count_titles.values()], table_rows)
     say(f"→ `pmp submissions report {no}` lists the problems ({report['faults_total']}).")
+
+
+def _choose_count_columns(pharmacies: Sequence[Report]) -> dict[str, str]:
+    """Return the key and title of the total, and of each count that is not zero for every pharmacy."""
+    return {
+        key: _replace_underscores(key)
+        for key in _COUNT_KEYS
+        if key == "total" or any(pharmacy[key] for pharmacy in pharmacies)
+    }
 
 
 @app.command(name="report")
 async def report_(no: Number, /, *, json: AsJson = False) -> None:
     """Show the report that the sender got. --json prints exactly that."""
-    report = jsonlib.loads((await _one(no))["report"])
+    report = jsonlib.loads((await _load_submission(no))["report"])
     if json:
         print_json(report)
         return
@@ -106,41 +115,41 @@ async def report_(no: Number, /, *, json: AsJson = False) -> None:
         {
             "check": "check",
             "severity": "severity",
-            "pharmacy": lambda one: one.get("pharmacy"),
+            "pharmacy": lambda error: error.get("pharmacy"),
             "prescription": "prescription",
-            "filled": lambda one: one.get("fill_date"),
-            "field": lambda one: one["field"] or one["segment"],
+            "filled": lambda error: error.get("fill_date"),
+            "field": lambda error: error["field"] or error["segment"],
             "message": "message",
         },
         json=False,
     )
 
 
-def _shown(row: Row) -> str:
+def _format_status(row: Row) -> str:
     """Return the status, and the type of a submission without records to store."""
-    form = row["verdict"] if row["verdict"] in ("zero_report", "test", "void") else ""
-    return _words(f"{row['status']} ({form})" if form else row["status"])
+    submission_type = row["verdict"] if row["verdict"] in ("zero_report", "test", "void") else ""
+    return _replace_underscores(f"{row['status']} ({submission_type})" if submission_type else row["status"])
 
 
-async def _one(no: int) -> Row:
+async def _load_submission(number: int) -> Row:
     async with existing_store(site_settings()) as store:
-        row = await store.read(lambda tx: submissions.get(tx, no))
+        row = await store.read(lambda tx: submissions.get(tx, number))
     if row is None:
-        raise Permanent(f"There is no submission {no}.")
+        raise Permanent(f"There is no submission {number}.")
     return row
 
 
 def show_answer(name: str, answer: Answer) -> None:
-    """Print an answer and the next step."""
-    report = answer.result if answer.result is not None and "pharmacies" in answer.result else None  # a record has none
-    if report is not None:
-        show_report(name, report)
+    """Print the workers' reply to the file or message ``name``, and what to do next."""
+    if answer.result is not None and "pharmacies" in answer.result:  # The reply to a single record has no report.
+        show_report(name, answer.result)
         return
+    text = f" {answer.text}" if answer.text else ""
     code = f" ({answer.code})" if answer.code else ""
     result = f" {jsonlib.dumps(answer.result)}" if answer.result else ""
-    say_folded(f"{name}: {_words(answer.status)}.{f' {answer.text}' if answer.text else ''}{code}{result}")
-    for fault in answer.faults:
-        say_folded(f"{fault.field}: {fault.text} ({fault.code})", indent="  ", rest="    ")
+    say_folded(f"{name}: {_replace_underscores(answer.status)}.{text}{code}{result}")
+    for error in answer.faults:
+        say_folded(f"{error.field}: {error.text} ({error.code})", indent="  ", rest="    ")
     if answer.until is not None:
         say(f"  It waits until {answer.until:%Y-%m-%d %H:%M} UTC at most. `pmp trace {answer.message_id}` shows more.")
     if answer.status == "failed":
@@ -148,35 +157,52 @@ def show_answer(name: str, answer: Answer) -> None:
 
 
 def show_report(name: str, report: Report) -> None:
-    """Print a report: status, counts for each pharmacy, and the problems."""
-    blocks = _rows(report, "pharmacies")
-    what = f"ASAP {report['version']}, transaction {report['transaction']}" if report["version"] else "no ASAP version"
-    say_folded(f"{name}: {_words(report.get('status', 'accepted'))}. {report.get('text', '')} ({what})")
+    """Print a file's status report: the status, the counts for each pharmacy, and the validation errors."""
+    pharmacies = _get_report_rows(report, "pharmacies")
+    source = (
+        f"ASAP {report['version']}, transaction {report['transaction']}" if report["version"] else "no ASAP version"
+    )
+    status = _replace_underscores(report.get("status", "accepted"))
+    say_folded(f"{name}: {status}. {report.get('text', '')} ({source})")
     if "voided" in report:
         say(f"  records voided: {report['voided']}, transactions not found: {report['voids_not_found']}")
-    if blocks:
-        columns = list(blocks[0])
-        titles = [column.replace("_", " ") for column in columns]
-        print_table("Records by pharmacy", titles, [[block[column] for column in columns] for block in blocks])
-    faults = _rows(report, "faults")
-    for fault in faults:
-        filled = f", filled {fault['fill_date']}" if fault.get("fill_date") else ""
-        of = f", {fault['pharmacy']}" if len(blocks) > 1 and fault.get("pharmacy") else ""
-        about = f"{of}, prescription {fault['prescription']}{filled}" if fault.get("prescription") else of
-        say_folded(f"{fault['check']} {fault['severity']}{about}: {fault['message']}", indent="  ", rest="    ")
+    if pharmacies:
+        keys = list(pharmacies[0])
+        titles = [_replace_underscores(key) for key in keys]
+        print_table("Records by pharmacy", titles, [[pharmacy[key] for key in keys] for pharmacy in pharmacies])
+    _show_validation_errors(report, with_pharmacy=len(pharmacies) > 1)
+
+
+def _show_validation_errors(report: Report, *, with_pharmacy: bool) -> None:
+    """Print the errors for the pharmacy's staff, and then again in technical terms for its software vendor."""
+    errors = _get_report_rows(report, "faults")
+    for error in errors:
+        location = _describe_location(error, with_pharmacy=with_pharmacy)
+        say_folded(f"{error['check']} {error['severity']}{location}: {error['message']}", indent="  ", rest="    ")
     total = report.get("faults_total")
-    if isinstance(total, int) and total > len(faults):
-        say(f"  … and {total - len(faults)} more.")
-    if faults:
+    if isinstance(total, int) and total > len(errors):
+        say(f"  … and {total - len(errors)} more.")
+    if errors:
         say("For the software vendor:")
-    for fault in faults:
-        say(f"  {fault['check']} {fault.get('for_vendor', '')}")
+    for error in errors:
+        say(f"  {error['check']} {error.get('for_vendor', '')}")
 
 
-def _rows(report: Report, name: str) -> list[Report]:
-    found = report.get(name)
-    return [row for row in found if isinstance(row, Mapping)] if isinstance(found, list | tuple) else []
+def _describe_location(error: Report, *, with_pharmacy: bool) -> str:
+    location = ""
+    if with_pharmacy and error.get("pharmacy"):
+        location += f", {error['pharmacy']}"
+    if error.get("prescription"):
+        location += f", prescription {error['prescription']}"
+        if error.get("fill_date"):
+            location += f", filled {error['fill_date']}"
+    return location
 
 
-def _words(status: object) -> str:
+def _get_report_rows(report: Report, name: str) -> list[Report]:
+    value = report.get(name)
+    return [row for row in value if isinstance(row, Mapping)] if isinstance(value, list | tuple) else []
+
+
+def _replace_underscores(status: object) -> str:
     return str(status).replace("_", " ")

@@ -1,4 +1,9 @@
-"""`pmp kinds` and `pmp publish`: what each kind of message must contain, and how to send one."""
+"""`pmp kinds` and `pmp publish`: show what each kind of message must contain, and send a message.
+
+A kind is a message type, such as ``ticket.opened``, and each has a pydantic model. The body is JSON, except for
+files in ASAP,
+the format in which pharmacies report dispensed prescriptions. An ``Answer`` is the workers' reply.
+"""
 
 from __future__ import annotations
 
@@ -40,7 +45,7 @@ def list_(*, json: AsJson = False) -> None:
     """
     print_list(
         "Kinds of messages",
-        [_description(model) for model in kinds().values()],
+        [_describe_kind(model) for model in kinds().values()],
         {"kind": "kind", "waits for": "builds_on", "meaning": "says"},
         json=json,
         next_steps=["`pmp kinds show KIND` shows properties, JSON Schema, a sample and the answer"],
@@ -51,19 +56,21 @@ def list_(*, json: AsJson = False) -> None:
 def show(kind: KindName, /, *, json: AsJson = False) -> None:
     """Show how to send one kind: AMQP properties, JSON Schema of the body, a sample, and JSON Schema of the answer."""
     model = model_of(kind)
-    schema, sample, answer = schema_of(model), _sample(model), Answer.model_json_schema()
+    schema = schema_of(model)
+    sample = _build_sample(model)
+    answer_schema = Answer.model_json_schema()
     if json:
         print_json(
-            _description(model)
-            | {"properties": properties_of(model), "schema": schema, "sample": sample, "answer_schema": answer}
+            _describe_kind(model)
+            | {"properties": properties_of(model), "schema": schema, "sample": sample, "answer_schema": answer_schema}
         )
         return
-    say_folded(f"{kind}: {_says(model)}")
-    rows = [(one["name"], "yes" if one["required"] else "no", one["value"]) for one in properties_of(model)]
+    say_folded(f"{kind}: {_summarize_docstring(model)}")
+    rows = [(entry["name"], "yes" if entry["required"] else "no", entry["value"]) for entry in properties_of(model)]
     print_table("AMQP properties", ["property", "required", "value"], rows)
     say(f"Body: {jsonlib.dumps(schema, indent=2) if schema else 'the bytes of an ASAP file. `pmp check` checks one.'}")
     say(f"Sample: {sample if isinstance(sample, str) else jsonlib.dumps(sample, indent=2)}")
-    say(f"Answer: {jsonlib.dumps(answer, indent=2)}")
+    say(f"Answer: {jsonlib.dumps(answer_schema, indent=2)}")
 
 
 @app.command
@@ -82,10 +89,9 @@ def model_of(kind: str) -> type[Message]:
     """
     model = kinds().get(kind)
     if model is None:
-        near = get_close_matches(kind, kinds()) or [
-            one for one in kinds() if one.startswith(f"{kind.partition('.')[0]}.")
-        ]
-        advice = f"Did you mean {' or '.join(near)}?" if near else "`pmp kinds list` shows all."
+        family = kind.partition(".")[0]
+        suggestions = get_close_matches(kind, kinds()) or [name for name in kinds() if name.startswith(f"{family}.")]
+        advice = f"Did you mean {' or '.join(suggestions)}?" if suggestions else "`pmp kinds list` shows all."
         raise WrongUse(f'Unknown kind of message "{kind}". {advice}')
     return model
 
@@ -108,16 +114,19 @@ def properties_of(model: type[Message]) -> list[dict[str, object]]:
         (
             "user_id",
             True,
-            "your broker user. It must be allowed to send this kind (PMP_PUBLISHERS)" + _speaks_for(model),
+            "your broker user. It must be allowed to send this kind (PMP_PUBLISHERS)"
+            + _describe_required_groups(model),
         ),
         ("content_encoding", False, "gzip, if the body is compressed"),
         ("reply_to", False, "the queue for the answer. Its correlation_id is your message_id"),
-        *([("header file_name", False, "the name of the file, for reports")] if is_file else []),
     ]
+    if is_file:
+        rows.append(("header file_name", False, "the name of the file, for reports"))
     return [{"name": name, "required": required, "value": value} for name, required, value in rows]
 
 
-def _speaks_for(model: type[Message]) -> str:
+def _describe_required_groups(model: type[Message]) -> str:
+    """Name the groups of people on whose behalf the sender must be allowed to act, unless it may act on its own."""
     groups = [group.replace("_", " ") for group in model.acted_by.values() if group != "anyone"]
     return f" and speak for {' or '.join(groups)} (PMP_SPEAKS_FOR)" if groups and not model.sender_may_act else ""
 
@@ -130,21 +139,21 @@ def schema_of(model: type[Message]) -> Mapping[str, object] | None:
     return {"$schema": dialect} | model.model_json_schema() | {"title": model.kind}
 
 
-def _description(model: type[Message]) -> dict[str, object]:
+def _describe_kind(model: type[Message]) -> dict[str, object]:
     return {
         "kind": model.kind,
         "family": model.family,
         "content_type": model.content_type,
         "builds_on": model.builds_on or None,
-        "says": _says(model),
+        "says": _summarize_docstring(model),
     }
 
 
-def _says(model: type[Message]) -> str:
+def _summarize_docstring(model: type[Message]) -> str:
     return " ".join((model.__doc__ or "").split("\n\n")[0].replace("``", "`").split())
 
 
-def _sample(model: type[Message]) -> object:
+def _build_sample(model: type[Message]) -> object:
     text = sample_of(model)
     return jsonlib.loads(text) if model.content_type == JSON else text
 
@@ -163,32 +172,46 @@ async def publish(
 
     Exit code 1: the answer is not "accepted".
     """
-    settings, model = site_settings(), model_of(kind)
-    body, own_id, answer = read(file), message_id or new_message_id(), None
-    if model.content_type == JSON:
+    settings = site_settings()
+    model = model_of(kind)
+    body = read(file)
+    message_id = message_id or new_message_id()
+    if model.content_type == JSON:  # The workers unpack ASAP files themselves, but not JSON.
         with naming(file):
             body = only_file_of(body, ArchiveLimits(settings.file_bytes_max))
+    answer = None
     async with Publisher(broker_url(settings), app_id=APP_ID) as publisher:
         try:
             if wait:
                 with telling_of_silence(file.name, timeout_seconds):
                     answer = await publisher.ask_body(
-                        kind, body, content_type=model.content_type, message_id=own_id, file_name=file.name,
+                        kind,
+                        body,
+                        content_type=model.content_type,
+                        message_id=message_id,
+                        file_name=file.name,
                         timeout_seconds=timeout_seconds,
-                    )  # fmt: skip
+                    )
             else:
                 await publisher.publish_body(
-                    kind, body, content_type=model.content_type, message_id=own_id, file_name=file.name
+                    kind, body, content_type=model.content_type, message_id=message_id, file_name=file.name
                 )
         except (BrokerAway, CancelledError):
-            hint(f"It may have arrived. Repeat the command with --message-id {own_id}: then it takes effect only once.")
+            hint(
+                f"It may have arrived. Repeat the command with --message-id {message_id}: then it takes effect only once."
+            )
             raise
-    if json:
-        print_json(
-            {"message_id": own_id, "kind": kind} | ({"answer": answer.model_dump(mode="json")} if answer else {})
-        )
-    elif answer is not None:
-        show_answer(own_id, answer)
-    else:
-        say(f"Sent as {own_id}. `pmp trace {own_id}` shows what happens to it.")
+    _print_outcome(kind, message_id, answer, json=json)
     return GOOD if answer is None or answer.status == "accepted" else AT_FAULT
+
+
+def _print_outcome(kind: str, message_id: str, answer: Answer | None, *, json: bool) -> None:
+    if json:
+        document: dict[str, object] = {"message_id": message_id, "kind": kind}
+        if answer is not None:
+            document["answer"] = answer.model_dump(mode="json")
+        print_json(document)
+    elif answer is not None:
+        show_answer(message_id, answer)
+    else:
+        say(f"Sent as {message_id}. `pmp trace {message_id}` shows what happens to it.")

@@ -1,4 +1,9 @@
-"""`pmp lists`: read a list through RabbitMQ, as a portal or a pharmacy does."""
+"""`pmp lists`: read a list through RabbitMQ, as a portal or a pharmacy does.
+
+A list is a named, paged query, such as the reviews that are due. A request on behalf of a person, or for a public
+list, gets an
+encrypted reply. Without a person, the broker user reads one of its own lists, as a pharmacy does.
+"""
 
 from __future__ import annotations
 
@@ -24,7 +29,7 @@ from workers.history_client import NotAnswered, ask_privately
 from workers.patient_report.wording import inline
 from workers.patient_report.wording import readable as readable_name
 
-_SECONDS = 30.0
+_TIMEOUT_SECONDS = 30.0
 
 
 async def lists(
@@ -48,26 +53,31 @@ async def lists(
     Exit code 1: the reader may not see this list.
     """
     if name is None:
-        _list_all(json=json)
+        _print_available_lists(json=json)
         return GOOD
-    people = [account, applicant, administrator, staff, address]
-    if sum(map(bool, people)) > 1:
+    people = {
+        "reader": account,
+        "applicant": applicant,
+        "administrator": administrator,
+        "staff": staff,
+        "address": address,
+    }
+    named_people = [person for person in people.values() if person]
+    if len(named_people) > 1:
         raise WrongUse("Give one of --as, --applicant, --administrator, --staff and --address.")
-    if (state or search) and not any(people) and name not in PUBLIC_LISTS:
+    is_own_list = not named_people and name not in PUBLIC_LISTS
+    if is_own_list and (state or search):
         raise WrongUse("--state and --search need a person who reads, such as --administrator.")
+    options = people | {"on_behalf_of": on_behalf_of, "only": only, "after": after, "state": state, "search": search}
+    request_fields = {field: value or None for field, value in options.items()}
     async with Publisher(broker_url(site_settings()), app_id=APP_ID) as publisher:
         try:
-            if any(people) or name in PUBLIC_LISTS:
-                page = await ask_privately(
-                    publisher, ListRequested, ListPage, list=name, reader=account or None, applicant=applicant or None,
-                    administrator=administrator or None, on_behalf_of=on_behalf_of or None, only=only or None,
-                    after=after or None, staff=staff or None, address=address or None, state=state or None,
-                    search=search or None,
-                )  # fmt: skip
+            if is_own_list:
+                page = await _request_own_page(publisher, name, only=only, after=after)
             else:
-                page = await _own_page(publisher, name, only=only, after=after)
-        except NotAnswered as refused:
-            show_answer("List", refused.answer)
+                page = await ask_privately(publisher, ListRequested, ListPage, list=name, **request_fields)
+        except NotAnswered as refusal:
+            show_answer("List", refusal.answer)
             return AT_FAULT
     if json:
         print_json(page.model_dump(mode="json", exclude_none=True))
@@ -76,36 +86,41 @@ async def lists(
     return GOOD
 
 
-async def _own_page(publisher: Publisher, name: ListName, *, only: str, after: str) -> ListPage:
-    if name not in get_args(DispensationListRequested.model_fields["list"].annotation):
+async def _request_own_page(publisher: Publisher, name: ListName, *, only: str, after: str) -> ListPage:
+    pharmacy_lists = get_args(DispensationListRequested.model_fields["list"].annotation)
+    if name not in pharmacy_lists:
         raise WrongUse("Say who reads this list. `pmp lists` shows which option it needs.")
     question = {"list": name, "only": only or None, "after": after or None}
-    answer = await publisher.ask(DispensationListRequested.model_validate(question), timeout_seconds=_SECONDS)
+    answer = await publisher.ask(DispensationListRequested.model_validate(question), timeout_seconds=_TIMEOUT_SECONDS)
     if answer.result is None:
         raise NotAnswered(answer)
     return ListPage.model_validate(answer.result, strict=False)
 
 
-def _list_all(*, json: bool) -> None:
-    handlers()
+def _print_available_lists(*, json: bool) -> None:
+    handlers()  # Importing the handlers registers their lists.
     rows = [
         {
             "list": name,
-            "content": (one.build.__doc__ or "").rstrip("."),
-            "reader": _as_options(READERS[one.owners.__name__]),
+            "content": (definition.build.__doc__ or "").rstrip("."),
+            "reader": _replace_fields_with_options(READERS[definition.owners.__name__]),
         }
-        for name, one in sorted(readable.items())
+        for name, definition in sorted(readable.items())
     ]
     print_list("Lists", rows, {name: name for name in ("list", "content", "reader")}, json=json)
 
 
-def _as_options(readers: str) -> str:
+def _replace_fields_with_options(readers: str) -> str:
     """Return a text about fields with the options of this command instead."""
     options = {
-        "`reader`": "--as", "`applicant`": "--applicant", "`administrator`": "--administrator", "`staff`": "--staff",
+        "`reader`": "--as",
+        "`applicant`": "--applicant",
+        "`administrator`": "--administrator",
+        "`staff`": "--staff",
         "`address`": "--address",
-        "`on_behalf_of`": "--on-behalf-of", "the sender itself": "no option: your broker user",
-    }  # fmt: skip
+        "`on_behalf_of`": "--on-behalf-of",
+        "the sender itself": "no option: your broker user",
+    }
     for field, option in options.items():
         readers = readers.replace(field, option)
     return readers
@@ -114,13 +129,13 @@ def _as_options(readers: str) -> str:
 def _show(page: ListPage) -> None:
     """Print a table of the fields that fit into one. --json has all."""
     columns = list(type(page.items[0]).model_fields) if page.items else []
-    rows = [[_cell(getattr(one, column)) for column in columns] for one in page.items]
+    rows = [[_format_cell(getattr(item, column)) for column in columns] for item in page.items]
     print_table(page.list.replace("_", " ").capitalize(), [name.replace("_", " ") for name in columns], rows)
     if page.next:
         hint(f"There are more: add --after '{page.next}'.")
 
 
-def _cell(value: object) -> object:
+def _format_cell(value: object) -> object:
     cell = value
     match value:
         case ListedPatient():
@@ -128,12 +143,13 @@ def _cell(value: object) -> object:
             cell = f"{readable_name(value.first_name)} {readable_name(value.last_name)}{born}"
         case LinkedPerson():
             cell = f"{value.name} ({value.id})"
-        case Mapping():  # a report, or a fault in one
+        case Mapping():  # a file status report, or a validation error in one
             cell = value.get("text") or value.get("message")
         case datetime():
             cell = moment(value.isoformat())
         case tuple():
-            cell = "; ".join(str(text) for one in value if (text := _cell(one)))
+            item_cells = [_format_cell(item) for item in value]
+            cell = "; ".join(str(item_cell) for item_cell in item_cells if item_cell)
         case ListedStep():
             cell = f"{value.act}: {value.text}" if value.text else value.act
         case TodayRow():

@@ -1,4 +1,9 @@
-"""`pmp check` and `pmp submit`: check ASAP files, or send them."""
+"""`pmp check` and `pmp submit`: validate ASAP files locally, or send them to the workers.
+
+ASAP is the file format in which pharmacies report dispensed prescriptions. The workers reply to each file with a
+status report.
+They handle each message ID only once, so a file can safely be sent again under the same ID.
+"""
 
 from __future__ import annotations
 
@@ -35,8 +40,15 @@ def check(
     """
     settings = site_settings()
     body = packed(file, use_gzip=None, bytes_max=settings.file_bytes_max)  # what `pmp submit` would send
-    envelope = Envelope("check", DispensationFileSubmitted.kind, "", body.wire, ASAP, body.content_encoding or "")
-    with naming(file):
+    envelope = Envelope(
+        message_id="check",
+        kind=DispensationFileSubmitted.kind,
+        sender="",
+        body=body.wire,
+        content_type=ASAP,
+        content_encoding=body.content_encoding or "",
+    )
+    with naming(file):  # Decoding unpacks the file with the workers' limits, and encoding returns its plain bytes.
         content, _ = encode(decode(envelope, Limits(file_bytes_max=settings.file_bytes_max)))
     report = check_file(content, file_rules(settings.programme, now())).as_json()
     if json:
@@ -61,60 +73,64 @@ async def submit(
     Exit code 1: not everything was accepted.
     """
     if watch is not None:
-        return await _watch(watch, timeout_seconds)
+        return await _watch_folder(watch, timeout_seconds)
     if not files:
         raise WrongUse("Name at least one file.")
     if message_id and len(files) > 1:
         raise WrongUse("--message-id needs exactly one file.")
     refuse_unreadable(files)
-    settings, code = site_settings(), GOOD
+    settings = site_settings()
+    exit_code = GOOD
+    # A file's status is "not_sent" at first, "unknown" while it is being sent, and finally that of its reply.
     results: list[Report] = [{"status": "not_sent", "file_name": file.name} for file in files]
     try:
         async with Publisher(broker_url(settings), app_id=APP_ID) as publisher:
             with progress_bar("Sending", len(files), quiet=json) as bar:
-                for place, file in enumerate(files):
+                for index, file in enumerate(files):
                     body = packed(file, use_gzip=gzip, bytes_max=settings.file_bytes_max)
-                    own_id = message_id or new_message_id()
-                    results[place] = {"status": "unknown", "file_name": file.name, "message_id": own_id}
-                    answer = await ask_about(publisher, file, body, message_id=own_id, timeout_seconds=timeout_seconds)
-                    results[place] = _as_json(answer)
+                    file_message_id = message_id or new_message_id()
+                    results[index] = {"status": "unknown", "file_name": file.name, "message_id": file_message_id}
+                    answer = await ask_about(
+                        publisher, file, body, message_id=file_message_id, timeout_seconds=timeout_seconds
+                    )
+                    results[index] = _build_result(answer)
                     bar.advance()
                     if answer.status != "accepted":
-                        code = AT_FAULT
+                        exit_code = AT_FAULT
                     if not json:
                         with bar.aside():
                             show_answer(file.name, answer)
     except (PmpError, CancelledError):  # Ctrl-C cancels
-        _hint_at_the_rest(results)
+        _report_unfinished_files(results)
         raise
     finally:
         if json:
             print_json(results[0] if len(files) == 1 else results)
-    return code
+    return exit_code
 
 
-def _as_json(answer: Answer) -> Report:
+def _build_result(answer: Answer) -> Report:
     """Return the answer. Scripts also find the main fields of its report at the top."""
     report = answer.result or {}
     names = ("version", "transaction", "verdict", "pharmacies", "faults_total")
     return {name: report[name] for name in names if name in report} | answer.model_dump(mode="json", exclude_none=True)
 
 
-def _hint_at_the_rest(results: Sequence[Report]) -> None:
+def _report_unfinished_files(results: Sequence[Report]) -> None:
     """Print which files have no answer, and what to do."""
-    for one in results:
-        if one["status"] == "unknown":
-            again = f"Send it again with --message-id {one['message_id']}: then it counts once."
-            hint(f"{one['file_name']} may have arrived. {again}")
-    if rest := [str(one["file_name"]) for one in results if one["status"] == "not_sent"]:
-        hint(f"Not sent: {', '.join(rest)}.")
+    for result in results:
+        if result["status"] == "unknown":
+            advice = f"Send it again with --message-id {result['message_id']}: then it counts once."
+            hint(f"{result['file_name']} may have arrived. {advice}")
+    if unsent_names := [str(result["file_name"]) for result in results if result["status"] == "not_sent"]:
+        hint(f"Not sent: {', '.join(unsent_names)}.")
 
 
-async def _watch(folder: Path, timeout_seconds: float) -> int:
+async def _watch_folder(folder: Path, timeout_seconds: float) -> int:
     try:
         with explaining(folder):
             os.scandir(folder).close()
-    except PmpError as error:  # Units know this as exit code 2.
+    except PmpError as error:  # Existing systemd units expect exit code 2 for this.
         raise WrongUse(str(error)) from None
     settings = site_settings()
     async with Publisher(broker_url(settings), app_id=APP_ID) as publisher:

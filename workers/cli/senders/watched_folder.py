@@ -1,6 +1,10 @@
-"""Find the files of a watched folder that must be sent. Content decides, because other machines set a file's time.
+"""Find the files in a watched folder that must be sent. Their content decides, because other machines set their timestamps.
 
-A hidden marker lies beside a file from its first sending until its report. All retries in that time are one message.
+A file is done when a report (``NAME.report.txt``) with the hash of its current content lies beside it. From the
+first attempt
+to send a file until its report is written, it also has a hidden marker (``.NAME.pmp-sent``). The marker's timestamp
+becomes part
+of the message ID, so all retries in that time are one message.
 """
 
 from __future__ import annotations
@@ -19,11 +23,11 @@ from messages.files.uploads import is_system_file, is_unfinished
 
 SETTLED_SECONDS: Final = 5.0
 """A file that changed more recently may still be written."""
-_REPORT: Final = ".report.txt"
-_ABOUT: Final = "SHA-256 of the file: "
-_LAST_LINE: Final = re.compile(rb"%b([0-9a-f]{64})\s*\Z" % _ABOUT.encode())
+_REPORT_SUFFIX: Final = ".report.txt"
+_DIGEST_PREFIX: Final = "SHA-256 of the file: "
+_LAST_LINE: Final = re.compile(rb"%b([0-9a-f]{64})\s*\Z" % _DIGEST_PREFIX.encode())
 _LAST_LINE_BYTES: Final = 128
-_NOT_TAKEN: Final = re.compile(rb":\s+(refused|partly\s+accepted)\.")
+_REFUSED_STATUS: Final = re.compile(rb":\s+(refused|partly\s+accepted)\.")
 _FIRST_LINE_BYTES: Final = 300
 """Enough for the longest file name and the status."""
 _MARKER: Final = ".pmp-sent"
@@ -32,88 +36,97 @@ _MARKER: Final = ".pmp-sent"
 
 @dataclass(slots=True)
 class Version:
-    """A file as it has been since ``seen_at``. Any write changes its ``stamp``."""
+    """A file with the content that it has had since ``seen_at``."""
 
     file: Path
     stamp: tuple[int, ...]
+    """The file's inode, size and timestamps. Any write changes them."""
     seen_at: float
     digest: str = ""
+    """The SHA-256 of the content. It is computed once the file has stopped changing."""
     is_given_up: bool = False
+    """Whether its report could not be written. Such a version is not sent again."""
 
     def is_current(self) -> bool:
         """Return whether the file is still the same."""
-        return _stamp_of(self.file) == self.stamp
+        return _read_stamp(self.file) == self.stamp
 
 
 @dataclass(slots=True)
 class Look:
-    """The files to send, and why each of the others is skipped. Files with a report are in neither."""
+    """The result of one scan: the files to send, and why each of the others is skipped. Files with a report are in neither."""
 
     new: list[Version] = field(default_factory=list)
     skipped: dict[Path, str] = field(default_factory=dict)
 
 
 class WatchedFolder:
-    """A folder, and in it the one named after the state, where clearinghouse senders put their files."""
+    """A folder, with its subfolder named after the US state (such as ``CT``), where clearinghouses put their files."""
 
     def __init__(self, folder: Path, state: str, *, settled_seconds: float = SETTLED_SECONDS) -> None:
-        self._folder, self._state, self._settled_seconds = folder, state.upper(), settled_seconds
+        self._folder = folder
+        self._state = state.upper()
+        self._settled_seconds = settled_seconds
         self._versions: dict[Path, Version] = {}
 
     def look(self, now: float) -> Look:
-        """Return what is new and has stopped changing. ``now`` is from any clock that counts seconds."""
-        look, earlier = Look(), self._versions
+        """Scan for files that are new and have stopped changing. ``now`` is from any clock that counts seconds."""
+        scan = Look()
+        previous_versions = self._versions
         self._versions = {}
-        files = list(self._files(self._folder, look))
-        with suppress(OSError):  # A folder that takes no markers takes no reports either, which the sender says.
-            self._adopt(files)
+        files = list(self._list_files(self._folder, scan))
+        with suppress(OSError):  # If markers cannot be written, neither can reports, and that failure is printed later.
+            self._mark_existing_files(files)
         for file in files:
             try:
-                stamp, version = _stamp_of(file), earlier.get(file)
+                stamp = _read_stamp(file)
+                version = previous_versions.get(file)
                 if version is None or version.stamp != stamp:
-                    version = Version(file, stamp, now)
+                    version = Version(file, stamp, seen_at=now)
                 self._versions[file] = version
-                if now - version.seen_at >= self._settled_seconds and not version.is_given_up:
-                    version.digest = version.digest or _digest_of(file)
-                    if not _is_reported(version):
-                        look.new.append(version)
-                    elif os.path.lexists(_marker_of(file)):  # A crash came right after the report.
-                        _marker_of(file).unlink()
+                has_settled = now - version.seen_at >= self._settled_seconds
+                if not has_settled or version.is_given_up:
+                    continue
+                version.digest = version.digest or _hash_file(file)
+                if not _is_reported(version):
+                    scan.new.append(version)
+                elif os.path.lexists(_get_marker_path(file)):  # A crash came right after the report was written.
+                    _get_marker_path(file).unlink()
             except FileNotFoundError:
                 continue  # It was renamed or removed meanwhile.
             except OSError as error:
-                look.skipped[file] = f"it cannot be read ({error.strerror})"
-        return look
+                scan.skipped[file] = f"it cannot be read ({error.strerror})"
+        return scan
 
-    def _adopt(self, files: Sequence[Path]) -> None:
+    def _mark_existing_files(self, files: Sequence[Path]) -> None:
         """Mark the files without a report, once. Release 0.4.0 may have sent them, so they keep its message id."""
         if os.path.lexists(self._folder / _MARKER):
             return
         for file in files:
-            if not os.path.lexists(_report_of(file)):
-                with suppress(OSError), _marker_of(file).open("x") as marker:
+            if not os.path.lexists(_get_report_path(file)):
+                with suppress(OSError), _get_marker_path(file).open("x") as marker:
                     marker.write("found at the first start\n")
         (self._folder / _MARKER).touch(exist_ok=False)
 
-    def _files(self, folder: Path, look: Look) -> Iterator[Path]:
+    def _list_files(self, folder: Path, scan: Look) -> Iterator[Path]:
         try:
-            with os.scandir(folder) as found:
-                entries = sorted(found, key=lambda entry: entry.name)
+            with os.scandir(folder) as listing:
+                entries = sorted(listing, key=lambda entry: entry.name)
         except OSError as error:
-            look.skipped[folder] = f"it cannot be read ({error.strerror})"
+            scan.skipped[folder] = f"it cannot be read ({error.strerror})"
             return
         for entry in entries:
             path = folder / entry.name
-            if entry.name.endswith((_REPORT, _MARKER)):
+            if entry.name.endswith((_REPORT_SUFFIX, _MARKER)):
                 continue
             if folder == self._folder and entry.name.upper() == self._state and entry.is_dir(follow_symlinks=False):
-                yield from self._files(path, look)
-            elif why := self._why_skipped(entry):
-                look.skipped[path] = why
+                yield from self._list_files(path, scan)
+            elif reason := self._find_skip_reason(entry):
+                scan.skipped[path] = reason
             else:
                 yield path
 
-    def _why_skipped(self, entry: os.DirEntry[str]) -> str:
+    def _find_skip_reason(self, entry: os.DirEntry[str]) -> str:
         if entry.is_symlink():
             return "it is a link, which could lead to any file of this machine"
         if entry.is_dir():
@@ -126,65 +139,69 @@ class WatchedFolder:
 
 
 def begin_attempt(file: Path) -> str:
-    """Return what tells this attempt to send a file from earlier ones. It stays the same until the report is written.
+    """Return a string that distinguishes this attempt to send a file from earlier ones.
 
-    It is empty for an adopted file, and if there can be no marker. Then name and content alone make the message id.
+    It stays the same until the report is written. It is empty if the file was found at the first start, or if no
+    marker can be
+    written. The message ID then depends only on the file's name and content.
     """
-    marker = _marker_of(file)
+    marker = _get_marker_path(file)
     try:
         with suppress(FileExistsError):
             marker.touch(exist_ok=False)  # this never follows a link
             sync(marker.parent)
-        found = marker.lstat()
+        marker_stat = marker.lstat()
     except OSError:
         return ""
-    return "" if found.st_size else str(found.st_mtime_ns)
+    was_found_at_first_start = marker_stat.st_size > 0  # Only those markers have text.
+    return "" if was_found_at_first_start else str(marker_stat.st_mtime_ns)
 
 
 def remove_report(file: Path) -> None:
     """Remove the report on earlier content, which would pass for the answer to the new one."""
-    _report_of(file).unlink(missing_ok=True)
+    _get_report_path(file).unlink(missing_ok=True)
 
 
 def write_report(version: Version, text: str) -> None:
     """Write the report in one step, so that nobody reads half of it. Its last line says which content it is about."""
-    unfinished = version.file.with_name(f".{version.file.name}{_REPORT}")
+    unfinished = version.file.with_name(f".{version.file.name}{_REPORT_SUFFIX}")
     unfinished.unlink(missing_ok=True)
     with unfinished.open("x", encoding="utf-8") as report:  # this never follows a link
-        report.write(f"{text}{_ABOUT}{version.digest}\n")
-    unfinished.replace(_report_of(version.file))
-    _marker_of(version.file).unlink(missing_ok=True)
+        report.write(f"{text}{_DIGEST_PREFIX}{version.digest}\n")
+    unfinished.replace(_get_report_path(version.file))
+    _get_marker_path(version.file).unlink(missing_ok=True)
 
 
 def _is_reported(version: Version) -> bool:
-    report = _report_of(version.file)
+    report = _get_report_path(version.file)
     if report.is_symlink() or not report.is_file():
         return False
-    of_report, of_file = report.stat(), version.file.stat()
+    report_stat = report.stat()
+    file_stat = version.file.stat()
     with report.open("rb") as opened:
-        if of_file.st_ctime_ns > of_report.st_ctime_ns and _NOT_TAKEN.search(opened.read(_FIRST_LINE_BYTES)):
-            return False  # It was put here again, and the register may have changed.
-        opened.seek(max(0, of_report.st_size - _LAST_LINE_BYTES))
-        about = _LAST_LINE.search(opened.read())
-    if about:
-        return about[1].decode() == version.digest
+        if file_stat.st_ctime_ns > report_stat.st_ctime_ns and _REFUSED_STATUS.search(opened.read(_FIRST_LINE_BYTES)):
+            return False  # A refused file was put here again. Its pharmacy may have been registered since.
+        opened.seek(max(0, report_stat.st_size - _LAST_LINE_BYTES))
+        digest_match = _LAST_LINE.search(opened.read())
+    if digest_match:
+        return digest_match[1].decode() == version.digest
     # Reports of release 0.2.0 have no digest. Copying can keep a file's mtime, but never its ctime.
-    return of_report.st_mtime >= of_file.st_mtime and of_report.st_ctime >= of_file.st_ctime
+    return report_stat.st_mtime >= file_stat.st_mtime and report_stat.st_ctime >= file_stat.st_ctime
 
 
-def _report_of(file: Path) -> Path:
-    return file.with_name(file.name + _REPORT)
+def _get_report_path(file: Path) -> Path:
+    return file.with_name(file.name + _REPORT_SUFFIX)
 
 
-def _marker_of(file: Path) -> Path:
+def _get_marker_path(file: Path) -> Path:
     return file.with_name(f".{file.name}{_MARKER}")
 
 
-def _stamp_of(file: Path) -> tuple[int, ...]:
-    found = file.lstat()
-    return found.st_ino, found.st_size, found.st_mtime_ns, found.st_ctime_ns
+def _read_stamp(file: Path) -> tuple[int, ...]:
+    stat = file.lstat()
+    return stat.st_ino, stat.st_size, stat.st_mtime_ns, stat.st_ctime_ns
 
 
-def _digest_of(file: Path) -> str:
+def _hash_file(file: Path) -> str:
     with file.open("rb") as opened:
         return hashlib.file_digest(opened, "sha256").hexdigest()

@@ -18,7 +18,7 @@ ROOT = Path(__file__).resolve().parents[3]
 
 async def demo() -> int:
     """Play one day of a small state, as `make demo` does. It needs a checkout."""
-    return await _command("tests.simulation.demo.__main__", "demo")()
+    return await _import_make_target("tests.simulation.demo.__main__", "demo")()
 
 
 async def simulate(
@@ -36,11 +36,11 @@ async def simulate(
 
     Exit code 1: the result differs from a simple model of the rules.
     """
-    play = _command("tests.simulation.__main__", "simulate")
-    return await play(days=days, seed=seed, folder=folder, postgres=postgres, drill=drill, json=json)
+    run_simulation = _import_make_target("tests.simulation.__main__", "simulate")
+    return await run_simulation(days=days, seed=seed, folder=folder, postgres=postgres, drill=drill, json=json)
 
 
-def _command(module: str, name: str) -> Callable[..., Awaitable[int]]:
+def _import_make_target(module: str, name: str) -> Callable[..., Awaitable[int]]:
     """Return the function behind a target of the Makefile.
 
     Raises:

@@ -1,4 +1,4 @@
-"""`pmp portal`: serve the pages for people."""
+"""`pmp portal`: serve the website for applicants, users and administrators."""
 
 from __future__ import annotations
 
@@ -30,10 +30,10 @@ def portal(
         print_json(list(sent_kinds(has_ehr=bool(own_settings().portal_ehrs))))
         return
     settings = running_site(own_settings(level=logging.INFO), is_portal=True)
-    broker_url(settings)
+    broker_url(settings)  # This raises an error if no broker is set.
 
-    def ready() -> None:
+    def on_ready() -> None:
         tune_interpreter()
         hint(f"Ready: portal at {settings.portal_url}")
 
-    run_to_end(run_portal(settings, on_ready=ready))
+    run_to_end(run_portal(settings, on_ready=on_ready))

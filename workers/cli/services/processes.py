@@ -1,4 +1,10 @@
-"""`pmp up`, `run`, `worker`, `relay`, `scheduler`, `migrate`, `sweep` and `rebuild`: start processes, or do their work once."""
+"""The commands that start processes (`pmp up`, `run`, `worker`, and so on), and `migrate`, `sweep` and `rebuild`.
+
+A role is one job of a process: worker, relay, scheduler or web. A sweep is a daily scheduled job, and most sweeps send
+notices (emails). The projection computes patients' treatments and alerts from the dispensation records. The
+programme holds
+the state program's rules and settings.
+"""
 
 from __future__ import annotations
 
@@ -6,6 +12,7 @@ import asyncio
 import logging
 import sys
 from collections import Counter
+from datetime import date
 from typing import Annotated
 
 from cyclopts import App, Parameter
@@ -30,7 +37,7 @@ from workers.cli.app import (
     site_settings,
     store_to_change,
     warn,
-)  # fmt: skip
+)
 from workers.cli.output import Bar, counted, hint, print_json, progress_bar, say, say_folded
 from workers.factory import now, open_store, programme_of
 from workers.infrastructure.priority import lower_priority
@@ -60,10 +67,10 @@ async def up(
     settings = await with_own_keys(own_settings(level=logging.INFO))
     warn(settings)
     tune_interpreter()
-    await start(settings, _say_at_once, no_samples=no_samples)
+    await start(settings, _print_and_flush, no_samples=no_samples)
 
 
-def _say_at_once(line: str) -> None:
+def _print_and_flush(line: str) -> None:
     """Print a line without delay, because a script may wait for "Ready" in a file or a pipe."""
     say(line)
     sys.stdout.flush()
@@ -71,27 +78,27 @@ def _say_at_once(line: str) -> None:
 
 def run() -> None:
     """Run worker, relay, scheduler and web together. SIGTERM stops it after the current work."""
-    _run(*ROLES)
+    _start_roles(*ROLES)
 
 
 def worker() -> None:
     """Handle the messages from RabbitMQ. SIGTERM stops it after the current work."""
-    _run("worker")
+    _start_roles("worker")
 
 
 def relay() -> None:
     """Send e-mails, events and answers, and retry waiting messages. SIGTERM stops it."""
-    _run("relay")
+    _start_roles("relay")
 
 
 def scheduler() -> None:
     """Start each sweep at its time. It runs once, even with several schedulers. SIGTERM stops it."""
-    _run("scheduler")
+    _start_roles("scheduler")
 
 
 def web() -> None:
     """Serve the HTTP API, FHIR, the console, and the metrics of the whole site. SIGTERM stops it."""
-    _run("web")
+    _start_roles("web")
 
 
 async def migrate(*, json: AsJson = False) -> None:
@@ -102,32 +109,34 @@ async def migrate(*, json: AsJson = False) -> None:
         is_new = not await store.read(age.applied_migrations)
         with progress_bar("Updating the tables", quiet=json):
             applied = list(await store.migrate())
-        if is_new and url and (found := await note_creation_if_in_use(store, url)):
-            hint(f"warning: No process will start. {found.sentence}")
+        if is_new and url:  # The broker's virtual host may already belong to another database.
+            conflict = await note_creation_if_in_use(store, url)
+            if conflict:
+                hint(f"warning: No process will start. {conflict.sentence}")
     if json:
         print_json({"applied": applied})
     else:
         say(f"Applied: {', '.join(applied)}." if applied else "The tables are up to date.")
 
 
-def _run(*roles: Role) -> None:
+def _start_roles(*roles: Role) -> None:
     settings = site_settings(level=logging.INFO)
     if {"worker", "relay"} & set(roles):  # the others need no broker
         broker_url(settings)
     warn(settings)
 
-    def ready() -> None:
+    def on_ready() -> None:
         tune_interpreter()
         if roles == ("scheduler",):  # All its work is bulk work, so it needs no second process.
             lower_priority()
         hint(f"Ready: {', '.join(roles)}.")
 
-    run_to_end(run_roles(settings, roles, on_ready=ready, bulk_command=BULK_COMMAND))
+    run_to_end(run_roles(settings, roles, on_ready=on_ready, bulk_command=BULK_COMMAND))
 
 
 rebuild_app = App(name="rebuild", help="Compute patient data again from the records.", help_format="plaintext")
 
-_LOOK_SECONDS = 0.5
+_POLL_SECONDS = 0.5
 
 
 @rebuild_app.command
@@ -141,19 +150,19 @@ async def treatments(*, json: AsJson = False) -> None:
         projection = TreatmentsProjection(store, programme_of(settings), now, f"{settings.machine}:rebuild")
         await projection.begin_again()
         with progress_bar("Reading the records", 100, quiet=json) as bar:
-            await _finish(projection, store, bar)
+            await _run_projection(projection, store, bar)
         counts = await store.read(stored_treatments.counts)
     if json:
         print_json(dict(counts))
     else:
-        say(f"Done: {', '.join(f'{number:,} {what}' for what, number in counts.items())}.")
+        say(f"Done: {', '.join(f'{count:,} {label}' for label, count in counts.items())}.")
 
 
-async def _finish(projection: TreatmentsProjection, store: Store, bar: Bar) -> None:
+async def _run_projection(projection: TreatmentsProjection, store: Store, bar: Bar) -> None:
     """Compute until all is done, and show the progress. A running scheduler may do the work instead."""
     while not await projection.is_done():
         if not await projection.run_once():
-            await asyncio.sleep(_LOOK_SECONDS)
+            await asyncio.sleep(_POLL_SECONDS)
         percent = (await store.read(projection_progress.progress)).rebuild_percent
         bar.move_to(100 if percent is None else percent)
 
@@ -172,8 +181,8 @@ async def sweep(
     --dry-run counts the e-mails that it would send, also for future dates.
     """
     settings = site_settings()
-    found = sweeps().get(name)
-    if found is None:
+    job = sweeps().get(name)
+    if job is None:
         raise WrongUse(f"There is no sweep {name}. There are: {', '.join(sweeps())}.")
     programme = programme_of(settings)
     today = now().astimezone(programme.policy.zone).date()
@@ -181,27 +190,30 @@ async def sweep(
     if day > today and not dry_run:
         raise WrongUse("Future dates need --dry-run.")
     async with store_to_change(settings, dry_run=dry_run) as store:
-        scheduler = Scheduler(store, programme, now, settings.machine)
+        job_scheduler = Scheduler(store, programme, now, settings.machine)
         if dry_run:
-            notices = await scheduler.rehearse_sweep(found, day)
-            written: int | None = sum(notices.values())
+            counts_by_notice = await job_scheduler.rehearse_sweep(job, day)
         else:
-            notices = Counter()
-            written = await run_sweep(store, scheduler, found, day, decision(settings, why))
+            count = await run_sweep(store, job_scheduler, job, day, decision(settings, why))
+    if dry_run:
+        _print_sweep_preview(name, day, counts_by_notice, json=json)
+    elif json:
+        print_json({"sweep": name, "on": day.isoformat(), "ran": count is not None, "notices": count})
+    elif count is None:
+        say(f"{name} has already run for {day}. Nothing was done.")
+    elif isinstance(job, ChoreSweep):  # a maintenance job, which counts rows instead of emails
+        say(f"{name} ran for {day}: {counted(count, 'row')} checked.")
+    else:
+        say(f"{name} ran for {day}: {counted(count, 'notice')} written. A relay sends them.")
+
+
+def _print_sweep_preview(name: str, day: date, counts_by_notice: Counter[str], *, json: bool) -> None:
+    total = sum(counts_by_notice.values())
     if json:
         print_json(
-            {"sweep": name, "on": day.isoformat(), "ran": written is not None and not dry_run, "notices": written}
-            | ({"by_notice": notices} if dry_run else {})
+            {"sweep": name, "on": day.isoformat(), "ran": False, "notices": total, "by_notice": counts_by_notice}
         )
-    elif dry_run:
-        say_folded(
-            f"{name} for {day} would write {counted(written or 0, 'notice')}, including any that were sent before."
-        )
-        for notice, number in sorted(notices.items()):
-            say(f"  {number:>6}  {notice}")
-    elif written is None:
-        say(f"{name} has already run for {day}. Nothing was done.")
-    elif isinstance(found, ChoreSweep):
-        say(f"{name} ran for {day}: {counted(written, 'row')} checked.")
-    else:
-        say(f"{name} ran for {day}: {counted(written, 'notice')} written. A relay sends them.")
+        return
+    say_folded(f"{name} for {day} would write {counted(total, 'notice')}, including any that were sent before.")
+    for notice, count in sorted(counts_by_notice.items()):
+        say(f"  {count:>6}  {notice}")

@@ -1,4 +1,8 @@
-"""`pmp sftp`: take pharmacies' files by SFTP."""
+"""`pmp sftp`: receive pharmacies' files by SFTP.
+
+Uploads wait in the spool, a folder on this machine, until they are published to RabbitMQ. A client that uploads under a
+temporary name completes the upload by renaming the file.
+"""
 
 from __future__ import annotations
 
@@ -31,44 +35,45 @@ def sftp(
     """
     settings = site_settings(level=logging.INFO)
     if waiting:
-        _show_waiting(settings, as_json=json)
+        _print_waiting_uploads(settings, as_json=json)
         return
-    need_sftp()
-    broker_url(settings)
+    need_sftp()  # This raises an error if the optional SFTP library is not installed.
+    broker_url(settings)  # This raises an error if no broker is set.
     from workers.startup.sftp_role import run_sftp  # noqa: PLC0415 - it needs the extra
 
-    def ready(fingerprints: Sequence[str]) -> None:
+    def on_ready(fingerprints: Sequence[str]) -> None:
         tune_interpreter()
         hint(f"Ready: SFTP at {settings.sftp_listen}. Host keys: {', '.join(fingerprints)}")
 
-    run_to_end(run_sftp(settings, on_ready=ready))
+    run_to_end(run_sftp(settings, on_ready=on_ready))
 
 
-def _show_waiting(settings: Settings, *, as_json: bool) -> None:
+def _print_waiting_uploads(settings: Settings, *, as_json: bool) -> None:
     """Print the uploads without their clients' file names, which may have patient data."""
-    folder, now = settings.sftp_spool, factory.now()
+    folder = settings.sftp_spool
+    now = factory.now()
     try:
-        entries = entries_in(folder)
+        uploads = entries_in(folder)
     except OSError as error:
         raise Misconfigured(f"The folder {folder} (PMP_SFTP_SPOOL) cannot be read: {error.strerror}.") from None
     if as_json:
         print_json(
             [
                 {
-                    "file": str(folder / f"{entry.id}.data"),
-                    "login": entry.owner.login,
-                    "user": entry.owner.user,
-                    "size_bytes": entry.size_bytes,
-                    "stored_at": entry.stored_at.isoformat(),
-                    "is_complete": entry.is_complete,
-                    "is_late": entry.is_late(now),
+                    "file": str(folder / f"{upload.id}.data"),
+                    "login": upload.owner.login,
+                    "user": upload.owner.user,
+                    "size_bytes": upload.size_bytes,
+                    "stored_at": upload.stored_at.isoformat(),
+                    "is_complete": upload.is_complete,
+                    "is_late": upload.is_late(now),
                 }
-                for entry in entries
+                for upload in uploads
             ]
         )
         return
-    for entry in entries:
-        state = "complete" if entry.is_complete else "not renamed"
-        say(f"{folder / entry.id}.data  {entry.owner.login}  {state}, waiting for {age(entry.stored_at, now)}")
-    if not entries:
+    for upload in uploads:
+        state = "complete" if upload.is_complete else "not renamed"
+        say(f"{folder / upload.id}.data  {upload.owner.login}  {state}, waiting for {age(upload.stored_at, now)}")
+    if not uploads:
         say("No upload waits.")
