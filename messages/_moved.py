@@ -420,6 +420,7 @@ MOVED = {
     "workers.cli.importing.fills": "workers.data_import.fills",
     "workers.cli.importing.profile": "workers.data_import.profile",
     "workers.cli.importing.refused": "workers.data_import.refused",
+    "workers.cli.importing.run:Counts": "workers.data_import.job",
     "workers.cli.importing.sending": "workers.data_import.sending",
     "workers.cli.importing.sent_fills": "workers.data_import.sent_fills",
     "workers.cli.importing.snapshot": "workers.data_import.snapshot",
