@@ -15,7 +15,7 @@ from datetime import timedelta
 from handlers.accounts.signed_in import user_of
 from handlers.context import AnyContext, Context, HandlerContext
 from handlers.outcomes import DONE, Done, Refuse
-from handlers.registry import handles
+from handlers.registry import ReplyPolicy, handles
 from messages.session import SessionChecked, SessionEnded, SignedIn
 from store.accounts import launches, sessions
 from store.accounts.sessions import Holder, Session
@@ -79,7 +79,7 @@ async def check_still_running(context: AnyContext, _: object) -> None:
         raise SESSION_OVER
 
 
-@handles(SessionChecked, only_reads=True, is_recorded=False)
+@handles(SessionChecked, reply=ReplyPolicy.unrecorded())
 async def check_session(context: HandlerContext[SessionChecked]) -> Done:
     """Return the user of a session, and record the activity (rule 120)."""
     session = await running_for(context, context.message.session, context.message.request_id)

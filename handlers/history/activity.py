@@ -21,7 +21,7 @@ from handlers.history.requests import find_existing_request, new_request, store
 from handlers.history.supplies import FILLS_MAX, Dispensed, build_fills_from_rows, filter_visible_fills
 from handlers.outcomes import Done, Refuse
 from handlers.patients.search import resolve_patient_ids
-from handlers.registry import handles
+from handlers.registry import ReplyPolicy, handles
 from handlers.reviews.attribution import attribute_rows
 from handlers.reviews.projection import read_patient_record
 from handlers.reviews.treatments import DAY
@@ -48,7 +48,7 @@ class _NewestFills(NamedTuple):
     """If this is set, records that were received after it may be missing."""
 
 
-@handles(HistoryActivityRequested, private_answer=sealed_answer)
+@handles(HistoryActivityRequested, reply=ReplyPolicy.private(sealed_answer))
 async def activity_requested(context: HandlerContext[HistoryActivityRequested]) -> Done:
     """Return the newest fills of the period. If there are too many, the answer says for which days to ask next."""
     message = context.message

@@ -19,7 +19,7 @@ from handlers.outcomes import Done, Refuse
 from handlers.patients.candidates import LISTED_MAX
 from handlers.patients.matches import Match
 from handlers.patients.search import Search as PatientSearch
-from handlers.registry import handles
+from handlers.registry import ReplyPolicy, handles
 from messages.history import Criteria, HistoryPatientAudited, HistoryUserAudited
 from messages.history_report import AuditedPerson, SearchAudit
 from store.accounts import accounts
@@ -38,7 +38,7 @@ _INCOMPLETE: Final = (
 )
 
 
-@handles(HistoryUserAudited, private_answer=sealed_answer)
+@handles(HistoryUserAudited, reply=ReplyPolicy.private(sealed_answer))
 async def user_audited(context: HandlerContext[HistoryUserAudited]) -> Done:
     """Return the searches by a user and for that user. The id may have no account, as when FHIR refused a stranger."""
     message = context.message
@@ -61,7 +61,7 @@ async def user_audited(context: HandlerContext[HistoryUserAudited]) -> Done:
     return await answer(context, "", "complete", record=message.account_id, audit=audit)
 
 
-@handles(HistoryPatientAudited, private_answer=sealed_answer)
+@handles(HistoryPatientAudited, reply=ReplyPolicy.private(sealed_answer))
 async def patient_audited(context: HandlerContext[HistoryPatientAudited]) -> Done:
     """Return the searches for a patient, or the persons to choose from. Either answer is recorded."""
     message = context.message

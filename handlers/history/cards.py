@@ -19,7 +19,7 @@ from handlers.history.permission import check_can_answer
 from handlers.history.sealing import seal
 from handlers.outcomes import DONE, Done, Refuse
 from handlers.patients.keys import keyed_hash
-from handlers.registry import handles
+from handlers.registry import ReplyPolicy, handles
 from messages.card import CardChecked, CardListLoaded, CardRosterReceived, CardUnlistedEnded
 from messages.history_report import HistoryAnswer
 from messages.results import EndedCards
@@ -96,7 +96,7 @@ async def validity(context: HandlerContext[CardChecked]) -> Mapping[str, JsonVal
     return {"request_id": message.request_id, "sealed": sealed}
 
 
-@handles(CardChecked, private_answer=validity)
+@handles(CardChecked, reply=ReplyPolicy.private(validity))
 async def checked(context: HandlerContext[CardChecked]) -> Done:
     """Check that the answer can be sent. The answer is made after the commit."""
     validate_reply_key(context.message.answer_key)

@@ -10,7 +10,7 @@ from handlers.history.permission import Asker
 from handlers.history.requests import own_request, respond
 from handlers.outcomes import DONE, Done, Refuse
 from handlers.program.dates import moment_text
-from handlers.registry import handles
+from handlers.registry import ReplyPolicy, handles
 from handlers.rights.patients import reader_of
 from messages.history import HistoryReportCollected, HistoryRequestDecided, Period
 from store.accounts import accounts
@@ -47,7 +47,7 @@ async def decided(context: HandlerContext[HistoryRequestDecided]) -> Done:
     return DONE
 
 
-@handles(HistoryReportCollected, private_answer=sealed_answer)
+@handles(HistoryReportCollected, reply=ReplyPolicy.private(sealed_answer))
 async def collected(context: HandlerContext[HistoryReportCollected]) -> Done:
     """Search for the person only now, and return the report of the approved period."""
     message = context.message

@@ -24,7 +24,7 @@ from handlers.patients.namesakes import collect_name_variants, group_by_traits, 
 from handlers.patients.search import Search
 from handlers.patients.value_frequencies import read_counts
 from handlers.program.policy import Policy
-from handlers.registry import handles
+from handlers.registry import ReplyPolicy, handles
 from messages.history_report import Proposal, ProposedPerson
 from messages.patient import PatientMixReported, PatientProposalsListed
 from store.contract import Transaction
@@ -54,7 +54,7 @@ async def mix_reported(context: HandlerContext[PatientMixReported]) -> Done:
     return DONE
 
 
-@handles(PatientProposalsListed, private_answer=sealed_answer)
+@handles(PatientProposalsListed, reply=ReplyPolicy.private(sealed_answer))
 async def proposals_listed(context: HandlerContext[PatientProposalsListed]) -> Done:
     """Return a page of proposals, with both persons of each. Only the asking program can open it (rule 117)."""
     validate_reply_key(context.message.answer_key)  # Refuses a key to which the reply cannot be encrypted.

@@ -17,7 +17,7 @@ from handlers.history.release import record_release
 from handlers.history.requests import extract_warning, persons_to_choose, record_foreign_request
 from handlers.outcomes import Done, Refuse
 from handlers.program.roles import Role
-from handlers.registry import handles
+from handlers.registry import ReplyPolicy, handles
 from handlers.rights.patients import check_earlier_request
 from handlers.rights.users import active_account
 from messages.history import Animal, Criteria, HistoryReportReopened, HistoryRequestsListed, Period
@@ -36,7 +36,7 @@ async def check_repeated_list(context: AnyContext, _: object) -> None:
         await check_earlier_request(context, context.message.requester, context.message.only)
 
 
-@handles(HistoryRequestsListed, private_answer=sealed_answer, check_repeat=check_repeated_list)
+@handles(HistoryRequestsListed, reply=ReplyPolicy.private(sealed_answer), check_repeat=check_repeated_list)
 async def requests_listed(context: HandlerContext[HistoryRequestsListed]) -> Done:
     """Return a page of the user's own requests, those of delegates, or all for administrators (rule 114)."""
     message = context.message
@@ -109,7 +109,7 @@ def _redact_request(message: HistoryRequestsListed, request: ListedRequest) -> L
     return request.model_copy(update={"patient": None, "animal": None, "reason": ""})
 
 
-@handles(HistoryReportReopened, private_answer=sealed_answer)
+@handles(HistoryReportReopened, reply=ReplyPolicy.private(sealed_answer))
 async def reopened(context: HandlerContext[HistoryReportReopened]) -> Done:
     """Return an answer again, exactly as it was, and store the reason (rule 112)."""
     message = context.message

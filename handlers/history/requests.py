@@ -26,7 +26,7 @@ from handlers.patients.keys import split_patient_id
 from handlers.patients.matches import Match
 from handlers.patients.names import all_words
 from handlers.patients.search import Search
-from handlers.registry import handles
+from handlers.registry import ReplyPolicy, handles
 from handlers.rights.patients import reader_of
 from handlers.rights.refused_queries import note_refusal
 from messages.history import Animal, Criteria, HistoryCopyRequested, HistoryPersonChosen, HistoryRequested, Period
@@ -58,7 +58,7 @@ Candidates = Mapping[str, ListedPerson]
 """The candidates from which the user may choose, by patient ID."""
 
 
-@handles(HistoryRequested, private_answer=sealed_answer, check_repeat=check_launch)
+@handles(HistoryRequested, reply=ReplyPolicy.private(sealed_answer), check_repeat=check_launch)
 async def requested(context: HandlerContext[HistoryRequested]) -> Done:
     """Answer a request at once, or let an investigator's request wait for an administrator (rules 81, 96)."""
     message = context.message
@@ -85,7 +85,7 @@ async def requested(context: HandlerContext[HistoryRequested]) -> Done:
     return await respond(context, asker, request)
 
 
-@handles(HistoryCopyRequested, private_answer=sealed_answer)
+@handles(HistoryCopyRequested, reply=ReplyPolicy.private(sealed_answer))
 async def copy_requested(context: HandlerContext[HistoryCopyRequested]) -> Done:
     """Return the patient's own copy to an administrator who has checked the patient's identity (rule 104)."""
     message = context.message
@@ -292,7 +292,7 @@ def _identify_animal(patient_ids: Sequence[str], candidates: Candidates, search:
     return None
 
 
-@handles(HistoryPersonChosen, private_answer=sealed_answer, check_repeat=check_launch)
+@handles(HistoryPersonChosen, reply=ReplyPolicy.private(sealed_answer), check_repeat=check_launch)
 async def person_chosen(context: HandlerContext[HistoryPersonChosen]) -> Done:
     """Return the report of the persons that the user chose from a list, or adds to a report (rules 83–85)."""
     message = context.message

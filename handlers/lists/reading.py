@@ -25,7 +25,7 @@ from handlers.history.answers import validate_reply_key
 from handlers.history.sealing import seal
 from handlers.outcomes import Done, Refuse
 from handlers.patients.keys import split_patient_id
-from handlers.registry import handles
+from handlers.registry import ReplyPolicy, handles
 from messages.dispensation import DispensationListRequested
 from messages.history_report import Shown
 from messages.list import Item, ListPage, ListRequested
@@ -124,9 +124,7 @@ async def _sealed_page(context: AnyContext) -> Mapping[str, JsonValue]:
     return {"sealed": seal(page.model_dump_json(exclude_none=True), key)}
 
 
-@handles(
-    ListRequested, only_reads=True, private_answer=_sealed_page, reads_long=lambda asked: readable[asked.list].is_slow
-)
+@handles(ListRequested, reply=ReplyPolicy.read_only(_sealed_page, is_slow=lambda asked: readable[asked.list].is_slow))
 async def list_requested(context: HandlerContext[ListRequested]) -> Done:
     """Return a page of a list to a user, encrypted (rules 60, 108)."""
     definition = readable[context.message.list]
@@ -139,7 +137,7 @@ async def list_requested(context: HandlerContext[ListRequested]) -> Done:
     return Done()
 
 
-@handles(DispensationListRequested, only_reads=True)
+@handles(DispensationListRequested, reply=ReplyPolicy.read_only())
 async def list_of_sender(context: HandlerContext[DispensationListRequested]) -> Done:
     """Return a page of the sender's own submissions, errors or missing days (rules 42, 47)."""
     page = await _read_page(context)

@@ -25,7 +25,7 @@ from handlers.registration import notices
 from handlers.registration.form import accepted_form, check_consent, numbers_in_use
 from handlers.registration.states import Facts, state_of
 from handlers.registration.transitions import close, load_for_step, role_of, save
-from handlers.registry import handles
+from handlers.registry import ReplyPolicy, handles
 from handlers.rights.users import check_address_free, check_supervisor
 from handlers.secrets.links import new_link
 from messages.errors import FieldFault
@@ -85,7 +85,7 @@ async def register(context: HandlerContext[RegistrationSubmitted, str]) -> Done:
     return Done(brings=(f"registration_id:{registration_id}",))
 
 
-@handles(RegistrationFormChecked, only_reads=True)
+@handles(RegistrationFormChecked, reply=ReplyPolicy.read_only())
 async def check_form(context: HandlerContext[RegistrationFormChecked]) -> Done:
     """Validate a form without storing it. A refusal has the errors of all its parts (rules 2, 3, 7)."""
     message = context.message

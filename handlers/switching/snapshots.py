@@ -8,12 +8,12 @@ from __future__ import annotations
 
 from handlers.context import HandlerContext
 from handlers.outcomes import Done, Refuse
-from handlers.registry import handles
+from handlers.registry import ReplyPolicy, handles
 from messages.import_ import ImportComparison, ImportWithdrawal
 from store.switching import snapshots
 
 
-@handles(ImportComparison, only_reads=True)
+@handles(ImportComparison, reply=ReplyPolicy.read_only())
 async def compare_fills(context: HandlerContext[ImportComparison]) -> Done:
     """Count one page of imported fills."""
     counts = await snapshots.compare(context.tx, context.message, seq=context.seq)

@@ -121,7 +121,7 @@ class Entrance:
         envelope = await posted.sealed_as_at_first(self._store)
         async with self.sending(request) as publisher:
             reply = await _publish_and_wait(publisher, envelope, _wait_seconds(request))
-        if reply is None and not handlers()[model.kind].is_recorded:  # There will be no stored reply to poll for.
+        if reply is None and not handlers()[model.kind].reply.is_recorded:  # There will be no stored reply to poll for.
             raise Unanswered("No answer came in time, and none is kept for this kind.")
         return _reply_response(reply, key, _make_receipt(publisher.user, key))
 
