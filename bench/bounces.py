@@ -10,7 +10,7 @@ import sys
 from collections import defaultdict
 from pathlib import Path
 
-from notifier.delivery_reports import Failure, failures_in, files_in
+from notifier.delivery_reports import Failure, list_email_files, parse_delivery_report
 from notifier.mailboxes import open_mailbox
 
 _REASONS = r'for my $f (@ARGV) { printf "%s\t%s\t%s\n", $f, $_->recipient->address, $_->reason for @{Sisimai->rise($f) // []} }'
@@ -28,13 +28,13 @@ def _sisimai_reasons(files: list[Path]) -> dict[Path, dict[str, str]]:
 
 def _permanent_in(file: Path) -> set[str]:
     with open_mailbox(file, to_change=False) as box:
-        found = [failure for mail in box.mails() for failure in failures_in(mail.beginning) or ()]
+        found = [failure for mail in box.mails() for failure in parse_delivery_report(mail.beginning) or ()]
     bounces = [failure.bounced for failure in found if isinstance(failure, Failure)]
     return {bounce.address.casefold() for bounce in bounces if bounce.permanence == "permanent"}
 
 
 def _compare(folder: Path) -> str:
-    files = files_in(folder)
+    files = list_email_files(folder)
     reasons = _sisimai_reasons(files)
     ours = [(file.name, reasons[file].get(address, "no verdict")) for file in files for address in _permanent_in(file)]
     others = [f"  {name}: {reason}" for name, reason in ours if reason not in _HARD_BOUNCES]

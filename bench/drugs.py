@@ -128,7 +128,7 @@ def _digits(row: Row) -> str:
 
 async def _scheduled(store: Store, rows: Sequence[Row], said: str) -> Counter[str]:
     """Count the scheduled rows by what became of them."""
-    loaded = await store.read(lambda tx: drugs.by_ndc(tx, {f"{_digits(row)}00" for row in rows})) or {}
+    loaded = await store.read(lambda tx: drugs.load_by_ndc(tx, {f"{_digits(row)}00" for row in rows})) or {}
     named, counts = set(re.findall(r"[\d-]{9,}", said)), Counter[str]()
     for row in rows:
         drug = loaded.get(f"{_digits(row)}00")

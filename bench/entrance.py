@@ -25,7 +25,7 @@ from bench.load import RECORD_KIND, RECORD_QUEUE, record_body
 from bench.stage import Stage
 from messages.envelope import JSON
 from workers import factory
-from workers.broker.management import Management, vhost_of
+from workers.broker.management import Management, parse_vhost
 
 CLIENTS: Final = 50
 _REPEATED: Final = 20
@@ -75,7 +75,7 @@ async def entrance(stage: Stage, size: Size) -> list[Row]:
 
 async def _add_users(stage: Stage, users: list[str]) -> None:
     """Add a broker user for each pharmacy. The password is its name."""
-    management = Management(stage.management_url, vhost_of(stage.amqp_url))
+    management = Management(stage.management_url, parse_vhost(stage.amqp_url))
     for user in users:
         await management.ask("PUT", f"users/{user}", body={"password": user, "tags": ""})
         await management.ask("PUT", f"permissions/{quote(management.vhost, safe='')}/{user}", body=_RIGHTS)

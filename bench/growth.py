@@ -23,7 +23,7 @@ from workers.consumer.attempt import Attempt
 from workers.factory import now, open_store, use_patient_secret
 from workers.infrastructure.process import tune_interpreter
 from workers.settings import load_settings
-from workers.startup.process import processor_of
+from workers.startup.process import build_processor
 
 _FILE_RECORDS, _FILES = 5_000, 10
 _LOADS = (Load(5, 250), Load(10, 500), Load(20, 1_000), Load(30, 1_500))
@@ -137,7 +137,7 @@ async def _store_reviews(site: Site) -> dict[int, bytes]:
 async def _store_files(site: Site, files: dict[int, bytes]) -> float:
     """Store the files. Return the records a second."""
     with ThreadPoolExecutor(2) as threads:
-        processor = processor_of(load_settings(publishers={"bench": ("dispensation.*",)}), site.store, threads)
+        processor = build_processor(load_settings(publishers={"bench": ("dispensation.*",)}), site.store, threads)
         begun = time.perf_counter()
         for file, body in files.items():
             await processor.process(

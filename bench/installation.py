@@ -27,7 +27,7 @@ from store.engines.postgres import PostgresStore
 from tests.helpers.databases import change, rows
 from tests.helpers.postgres import own_database
 from workers.factory import now, open_store
-from workers.local.private import private_node
+from workers.local.private import run_private_server
 from workers.settings import load_settings
 
 _KEY: Final = bytes(range(32))
@@ -152,7 +152,7 @@ async def _prepare(template: Template, people: int, drugs: Path | None) -> None:
 @asynccontextmanager
 async def _durable_postgres() -> AsyncIterator[str]:
     """Provide a private cluster that syncs its commits, as a real one does."""
-    with private_node("private-postgres", print) as node:
+    with run_private_server("private-postgres", print) as node:
         connection = await asyncpg.connect(node.facts["url"])
         await connection.execute("ALTER SYSTEM SET fsync = on")
         await connection.execute("SELECT pg_reload_conf()")

@@ -90,7 +90,7 @@ async def _load(site: Site, factor: int) -> None:
 async def _own_fills(tx: Transaction) -> Sized:
     """Read up to today, because the user's fills have fixed dates, and the others' are of the last year."""
     from_on = NOW.date() - timedelta(days=90)
-    return (await fills.of_prescriber(tx, {"AS1234563"}, from_on=from_on, to_on=now().date(), most=2001)).rows
+    return (await fills.load_by_prescriber(tx, {"AS1234563"}, from_on=from_on, to_on=now().date(), limit=2001)).rows
 
 
 async def _nobody_by_name(tx: Transaction) -> Sized:
@@ -103,7 +103,7 @@ async def _nobody_by_name(tx: Transaction) -> Sized:
 
 _READS: Final[Mapping[str, tuple[Callable[[Transaction], Awaitable[Sized]], int]]] = {
     "one user's own fills": (_own_fills, _OWN),
-    "one user's request history": (partial(requests.listed, account_id="OWN", before=1 << 62, most=101), _OWN),
+    "one user's request history": (partial(requests.load_page, account_id="OWN", before=1 << 62, limit=101), _OWN),
     "a search of accounts for part of a name": (_nobody_by_name, 0),
 }
 """What is read, and how many rows it finds."""

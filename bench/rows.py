@@ -8,7 +8,7 @@ from datetime import UTC, datetime
 from pathlib import Path
 
 from messages.dispensation import DispensationRecordSubmitted
-from store.contract import as_text
+from store.contract import format_db_timestamp
 
 _INBOX = (
     "INSERT INTO inbox (sender, message_id, kind, digest, body_bytes, state, traceparent, received_at, settled_at) "
@@ -41,7 +41,7 @@ def opened(path: Path) -> sqlite3.Connection:
 def keep(connection: sqlite3.Connection, message_id: str, body: bytes) -> None:
     """Validate a message, and store its rows in one transaction."""
     record = DispensationRecordSubmitted.model_validate_json(body)
-    now = as_text(datetime.now(UTC))
+    now = format_db_timestamp(datetime.now(UTC))
     digest = hashlib.blake2b(body, digest_size=16).hexdigest()
     patient, prescriber = record.patient, record.prescriber
     connection.execute("BEGIN IMMEDIATE")

@@ -21,7 +21,7 @@ from bench.load import user
 from messages.errors import Misconfigured
 from messages.message import GROUPS
 from store.engines.sqlite import open_sqlite
-from workers.broker.database_marker import Mark
+from workers.broker.database_marker import DatabaseMarker
 
 _DEADLINE_SECONDS = 600.0
 _PMP = ("-c", "import sys; from workers.cli import main; sys.exit(main())")
@@ -59,7 +59,7 @@ class Stage:
 
     async def _free_host(self) -> None:
         """Let the next store claim the virtual host, which all figures share."""
-        async with aclosing(Mark(self.amqp_url)) as mark:
+        async with aclosing(DatabaseMarker(self.amqp_url)) as mark:
             await mark.remove()
 
     def environment(self, store: Path | str) -> dict[str, str]:

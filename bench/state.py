@@ -25,7 +25,7 @@ from store.dispensing.drugs import Composition, Drug
 from store.messaging import inbox
 from store.reviews import reviews
 from store.reviews.reviews import Numbers
-from store.reviews.treatments import PatientRecord, month_of
+from store.reviews.treatments import PatientRecord, to_month_number
 from tests.helpers.asap_writer import Dispensing, write_transaction
 from tests.helpers.databases import change
 
@@ -150,12 +150,12 @@ async def add_people(store: Store, numbers: range, today: date) -> None:
         for day in _days(pattern, doctor, today)
     ]
     await _create(store, "made_people", map(_person_row, sorted(numbers, key=lambda no: no % _PATTERNS)))
-    await _create(store, "made_fills", ((*one, month_of(one[2])) for one in fills))
+    await _create(store, "made_fills", ((*one, to_month_number(one[2])) for one in fills))
     await _create(store, "made_courses", _courses(today))
     days = sorted({day for *_, day in fills})
     computed = [
         "INSERT INTO record_months SELECT DISTINCT month FROM made_fills WHERE true ON CONFLICT DO NOTHING",
-        *(_BY_PATIENT.format(month=month) for month in sorted(set(map(month_of, days)))),
+        *(_BY_PATIENT.format(month=month) for month in sorted(set(map(to_month_number, days)))),
         *(_MISSED.format(day=day) for day in days),
         *(sql.format(pattern=pattern) for sql in (_IDENTITIES, _TREATMENTS) for pattern in range(_PATTERNS)),
     ]

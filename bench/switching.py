@@ -14,9 +14,9 @@ from bench.figures import Row, Size
 from bench.load import FILE_KIND, dea_number, file_body, fill, user
 from bench.stage import Stage, reading
 from bench.usage import peak_mib
-from messages.asap.stream import records_of
+from messages.asap.stream import split_records
 from messages.errors import Misconfigured
-from messages.fill_columns import COLUMNS, EXTRACTED_AT, cells_in
+from messages.fill_columns import COLUMNS, EXTRACTED_AT, convert_record_to_row
 from messages.values.identifiers import npi_is_valid
 from tests.helpers.vendor import PHARMACY, account, spreadsheet
 
@@ -152,7 +152,7 @@ def _write_csv(file: Path, fills: int, pharmacies: int) -> None:
 
 def _as_table(body: bytes) -> tuple[str, str]:
     """Return the header and the rows of a file, with the columns that it uses."""
-    rows = [cells_in(record, datetime.now(UTC)) for record in records_of(io.BytesIO(body))]
+    rows = [convert_record_to_row(record, datetime.now(UTC)) for record in split_records(io.BytesIO(body))]
     used = [place for place, name in enumerate(COLUMNS) if rows[0][place] and name != EXTRACTED_AT]
     header, *lines = (",".join(row[place] for place in used) + "\n" for row in (COLUMNS, *rows))
     return header, "".join(lines)

@@ -16,7 +16,7 @@ from cyclopts import App
 
 from docs.commands import commands, description, has_dry_run, options, publishes_change_record
 from handlers.lists.owners import READERS
-from handlers.lists.reading import readable
+from handlers.lists.reading import REGISTERED_LISTS
 from handlers.operations.alert_help import HELP
 from handlers.program.policy import Policy
 from handlers.registry import handlers
@@ -24,11 +24,11 @@ from handlers.sweeps import ChoreSweep, IntervalSweep, Sweep, sweeps
 from messages.message import Message, kinds
 from messages.problems import problems
 from messages.rights import STANDINGS
-from messages.samples import sample_of
-from notifier.catalog import catalogue
+from messages.samples import load_sample
+from notifier.catalog import load_catalog
 from notifier.pages import PAGES, SECRET_PAGES
 from workers.cli.commands import COMMANDS, EXITS
-from workers.settings.descriptions import fields, shown
+from workers.settings.descriptions import fields, format_value
 from workers.web.specifications import asyncapi, openapi
 
 ROOT = Path(__file__).resolve().parents[1]
@@ -69,7 +69,7 @@ def outdated() -> list[tuple[Path, str]]:
         path: _BLOCK.sub(lambda block: block[1] + TABLES[block[2]]() + block[3], text) for path, text in texts.items()
     }
     renewed |= _api_files()
-    renewed |= {ROOT / f"messages/samples/{kind}.json": sample_of(one) for kind, one in kinds().items() if one.sample}
+    renewed |= {ROOT / f"messages/samples/{kind}.json": load_sample(one) for kind, one in kinds().items() if one.sample}
     return [(path, text) for path, text in renewed.items() if not path.exists() or text != path.read_text("utf-8")]
 
 
@@ -114,7 +114,7 @@ def _lists() -> str:
             f"`{name}`", (one.build.__doc__ or "").rstrip("."), READERS[one.owners.__name__],
             f"`{one.build.__annotations__['return'].removeprefix('Sequence')[1:-1]}`",
         )
-        for name, one in readable.items()
+        for name, one in REGISTERED_LISTS.items()
     ]  # fmt: skip
     return _table(["list", "content", "who reads it", "each item"], rows)
 
@@ -134,7 +134,7 @@ def _settings() -> str:
 
 def _default(name: str, field: object) -> str:
     default = field.get_default(call_default_factory=name != "operator")  # type: ignore[attr-defined]
-    text = shown(name, default) if name != "operator" else "the login name"
+    text = format_value(name, default) if name != "operator" else "the login name"
     return f"`{text}`" if text and text != "not set" else ""
 
 
@@ -181,12 +181,12 @@ def _when_and_what(sweep: Sweep | IntervalSweep | ChoreSweep) -> tuple[str, str]
 def _emails() -> str:
     return _table(
         ["notice", "to", "when", "rule"],
-        [(f"`{one.name}`", one.audience, one.purpose, str(one.rule)) for one in catalogue()],
+        [(f"`{one.name}`", one.audience, one.purpose, str(one.rule)) for one in load_catalog()],
     )
 
 
 def _pages() -> str:
-    linked = {one.name: _linked_pages(one.name, str(one.sample.get("link"))) for one in catalogue()}
+    linked = {one.name: _linked_pages(one.name, str(one.sample.get("link"))) for one in load_catalog()}
     rows = []
     for name, path in PAGES.items():
         address = f"`{path}#secret`, for `{SECRET_PAGES[name]}`" if name in SECRET_PAGES else f"`{path}`"

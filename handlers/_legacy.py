@@ -50,7 +50,7 @@ from messages.account import AccountEmailChangeRequested, AccountLoginAttempted,
 from messages.files.tables import Table
 from messages.history import Animal, Criteria
 from messages.history_report import Indicator
-from messages.message import normalise_address
+from messages.message import normalize_address
 from messages.values.identifiers import NDC_DIGITS
 from store._legacy import page_end, whole_messages
 from store.accounts import accounts
@@ -105,7 +105,7 @@ async def check_may_decide(
     context: AnyContext, registration: Registration, actor: str, *, field: str = "administrator"
 ) -> None:
     """Refuse the message unless the actor is an administrator, and not the applicant (rule 6)."""
-    if normalise_address(actor) == normalise_address(registration.email):
+    if normalize_address(actor) == normalize_address(registration.email):
         raise Refuse("own_registration", "Nobody decides on their own registration (rule 6).", field=field)
     await check_administrator(context, actor, field=field)
 

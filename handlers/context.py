@@ -19,7 +19,7 @@ from messages.lists.programme import Office
 from messages.message import Message
 from store.contract import Transaction
 from store.messaging.outbox import OutgoingMessage
-from store.operations.audit import Keys
+from store.operations.audit import AuditKeys
 
 M = TypeVar("M", bound=Message)
 P = TypeVar("P", default=None)
@@ -40,7 +40,7 @@ class Programme:
     roles: Roles = field(default_factory=standard_roles)
     publishers: Publishers = field(default_factory=lambda: Publishers({}))
     """Which broker user may send what (rule 61)."""
-    audit_keys: Keys = field(default_factory=Keys)
+    audit_keys: AuditKeys = field(default_factory=AuditKeys)
     """The keys that protect the audit trail (rule 60)."""
     report_keys: Mapping[str, bytes] = field(default_factory=dict, repr=False)
     """The keys that encrypt stored patient reports, with the current one first (rule 112)."""

@@ -15,7 +15,7 @@ from typing import TypeVar
 
 from handlers.context import Context
 from handlers.registry import feature_modules
-from messages.earlier_digest import fields_of_row
+from messages.earlier_digest import parse_digest_row
 from store.operations import digest_sections, follow_ups
 
 ROWS_MAX = 50
@@ -27,7 +27,7 @@ T = TypeVar("T")
 
 
 @dataclass(frozen=True, slots=True)
-class Entry:
+class DigestEntry:
     """One row of a section."""
 
     text: str
@@ -57,7 +57,7 @@ class Entry:
 
 
 @dataclass(frozen=True, slots=True)
-class Rows:
+class SectionRows:
     """The content of a section."""
 
     rows: tuple[str, ...] = ()
@@ -66,7 +66,7 @@ class Rows:
     """How many items are pending. If this is 0 in every section, the email is not sent."""
     left_out: int = 0
     """How many rows did not fit."""
-    entries: tuple[Entry, ...] = field(default=(), compare=False)
+    entries: tuple[DigestEntry, ...] = field(default=(), compare=False)
 
     def __post_init__(self) -> None:
         if not self.entries:
@@ -103,7 +103,7 @@ class DigestContext(Context):
         return days if days == "today" else f"{days} ago"
 
 
-Find = Callable[[DigestContext], Awaitable[Rows]]
+Find = Callable[[DigestContext], Awaitable[SectionRows]]
 IsSlow = Callable[[DigestContext], Awaitable[bool]]
 
 
@@ -170,14 +170,14 @@ def digest_section(
 
 def follow_up_section(
     place: int, title: str, to_do: str, *, page: str = "", about: str = "", is_slow: IsSlow | None = None
-) -> Callable[[Callable[[DigestContext], Awaitable[Iterable[Entry]]]], Find]:
+) -> Callable[[Callable[[DigestContext], Awaitable[Iterable[DigestEntry]]]], Find]:
     """Register a section of follow-ups. The function returns all tasks, and those that are marked as done are left out."""
 
-    def register(load_tasks: Callable[[DigestContext], Awaitable[Iterable[Entry]]]) -> Find:
+    def register(load_tasks: Callable[[DigestContext], Awaitable[Iterable[DigestEntry]]]) -> Find:
         name = load_tasks.__name__.replace("_", "-")
 
         @wraps(load_tasks)
-        async def find(context: DigestContext) -> Rows:
+        async def find(context: DigestContext) -> SectionRows:
             return await open_tasks(context, name, await load_tasks(context))
 
         return digest_section(place, title, to_do, page=page, about=about, is_slow=is_slow, follow_up=name)(find)
@@ -185,9 +185,9 @@ def follow_up_section(
     return register
 
 
-async def open_tasks(context: Context, follow_up: str, tasks: Iterable[Entry]) -> Rows:
+async def open_tasks(context: Context, follow_up: str, tasks: Iterable[DigestEntry]) -> SectionRows:
     """Return the tasks that nobody has marked as done, or that have had a newer event since then."""
-    done_through = await follow_ups.done(context.tx, follow_up, since=context.now - _DONE_FLAG_LIFETIME)
+    done_through = await follow_ups.list_done(context.tx, follow_up, since=context.now - _DONE_FLAG_LIFETIME)
     pending = [entry for entry in tasks if entry.task not in done_through or done_through[entry.task] < entry.newest]
     return first_rows(pending, sum(entry.number for entry in pending))
 
@@ -199,58 +199,58 @@ def sections() -> tuple[Section, ...]:
     return tuple(sorted(_registered, key=lambda section: section.place))
 
 
-async def keep_rows(context: Context, section: Section, found: Rows) -> None:
+async def store_section_rows(context: Context, section: Section, section_rows: SectionRows) -> None:
     """Store today's rows of a section, so that the task list can show them without running a slow query."""
     # The sentences are the keys, so that 0.4.0 reads them as its list after a rollback.
-    rows = {entry.sentence(): asdict(entry) for entry in found.entries}
-    await digest_sections.keep(
-        context.tx, section.place, context.today, json.dumps([rows, found.number, found.left_out])
+    rows = {entry.sentence(): asdict(entry) for entry in section_rows.entries}
+    await digest_sections.save(
+        context.tx, section.place, context.today, json.dumps([rows, section_rows.number, section_rows.left_out])
     )
 
 
-async def kept_rows(context: Context, section: Section) -> tuple[date, Rows] | None:
+async def load_section_rows(context: Context, section: Section) -> tuple[date, SectionRows] | None:
     """Return the date of the last digest and the section's rows in it, or None if none are stored."""
-    stored = await digest_sections.kept(context.tx, section.place)
+    stored = await digest_sections.load(context.tx, section.place)
     if stored is None:
         return None
     stored_on, content_json = stored
     rows, number, left_out = json.loads(content_json)
     # Release 0.4.0 stored a list of sentences instead.
-    entries = [Entry(**fields) for fields in rows.values()] if isinstance(rows, dict) else rows
+    entries = [DigestEntry(**fields) for fields in rows.values()] if isinstance(rows, dict) else rows
     return stored_on, _build_rows(entries, number, left_out)
 
 
-def first_rows(rows: Sequence[Entry | str], number: int | None = None) -> Rows:
+def first_rows(rows: Sequence[DigestEntry | str], number: int | None = None) -> SectionRows:
     """Return the rows that fit into a section. ``number`` is the count of pending items, if a row can stand for several."""
     item_count = len(rows) if number is None else number
     left_out = max(len(rows) - ROWS_MAX, 0)
     return _build_rows(rows[:ROWS_MAX], item_count, left_out)
 
 
-async def rows_of(pages: AsyncIterator[Sequence[T]], write: Callable[[T], Entry | str]) -> Rows:
-    """Return the first rows of a paginated query, and count the rest. ``write`` formats one item as a row."""
-    rows: list[Entry | str] = []
+async def collect_rows(pages: AsyncIterator[Sequence[T]], format_row: Callable[[T], DigestEntry | str]) -> SectionRows:
+    """Return the first rows of a paginated query, and count the rest. ``format_row`` formats one item as a row."""
+    rows: list[DigestEntry | str] = []
     item_count = 0
     async for page in pages:
         item_count += len(page)
         room = ROWS_MAX - len(rows)
-        rows += [write(item) for item in page[:room]]
+        rows += [format_row(item) for item in page[:room]]
     return _build_rows(rows, item_count, left_out=item_count - len(rows))
 
 
-def _build_rows(rows: Sequence[Entry | str], number: int, left_out: int) -> Rows:
+def _build_rows(rows: Sequence[DigestEntry | str], number: int, left_out: int) -> SectionRows:
     entries = tuple(map(_to_entry, rows))
-    return Rows(tuple(entry.sentence() for entry in entries), number, left_out, entries)
+    return SectionRows(tuple(entry.sentence() for entry in entries), number, left_out, entries)
 
 
-def _to_entry(row: Entry | str) -> Entry:
+def _to_entry(row: DigestEntry | str) -> DigestEntry:
     """Return a row as an entry. A plain sentence is parsed into its fields."""
     if not isinstance(row, str):
         return row
-    fields = fields_of_row(row)
-    return Entry(fields["text"], fields["reference"], fields["by"], fields.get("separator", ","))
+    fields = parse_digest_row(row)
+    return DigestEntry(fields["text"], fields["reference"], fields["by"], fields.get("separator", ","))
 
 
-def times(number: int) -> str:
+def format_times(number: int) -> str:
     """Format how often something happened: ``once``, ``3 times``."""
     return "once" if number == 1 else f"{number} times"

@@ -25,7 +25,7 @@ from handlers.context import Context
 from handlers.registry import feature_modules
 from store.messaging.outbox import OutgoingMessage
 
-Notices = Callable[[Context], AsyncIterator[None]]
+SweepFunction = Callable[[Context], AsyncIterator[None]]
 """A sweep's function. It adds emails, events and changes to its context. At each ``yield``, the scheduler may commit them."""
 
 Change = Callable[[Context], Awaitable[object]]
@@ -56,7 +56,7 @@ class Sweep:
 
     name: str
     at: time
-    notices: Notices
+    notices: SweepFunction
     """The function to run."""
     is_for_staff: bool = False
     """Whether its emails go to the program's staff, who get them even before the program goes live."""
@@ -72,7 +72,7 @@ class IntervalSweep:
 
     name: str
     every: timedelta
-    notices: Notices
+    notices: SweepFunction
     is_for_staff: bool = False
 
     def slot(self, moment: datetime) -> datetime:
@@ -95,19 +95,19 @@ AnySweep = Sweep | IntervalSweep | ChoreSweep
 
 def daily(
     at: str, *, is_for_staff: bool = False, catches_up: bool = False, waits_for_reports: bool = False
-) -> Callable[[Notices], Sweep]:
+) -> Callable[[SweepFunction], Sweep]:
     """Run the function once a day at this time, in the program's time zone."""
     return lambda notices: Sweep(
         notices.__name__, time.fromisoformat(at), notices, is_for_staff, catches_up, waits_for_reports
     )
 
 
-def every(*, minutes: int, is_for_staff: bool = False) -> Callable[[Notices], IntervalSweep]:
+def every(*, minutes: int, is_for_staff: bool = False) -> Callable[[SweepFunction], IntervalSweep]:
     """Run the function every few minutes."""
     return lambda notices: IntervalSweep(notices.__name__, timedelta(minutes=minutes), notices, is_for_staff)
 
 
-async def pages_of(sweep: Sweep | IntervalSweep, context: Context) -> AsyncIterator[Sequence[OutgoingMessage]]:
+async def run_in_pages(sweep: Sweep | IntervalSweep, context: Context) -> AsyncIterator[Sequence[OutgoingMessage]]:
     """Run a sweep. Yield what it sends, a page at a time; the last page may be empty."""
     suppresses_email = context.today < context.policy.first_day and not sweep.is_for_staff
 

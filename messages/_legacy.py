@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from messages.events import _declared_by
 from messages.message import kinds
-from messages.values.typed import _PHONE, _ZIP, PHONE_ADVICE, plain_zip, read_phone_with_remark
+from messages.values.typed import _PHONE, _ZIP, PHONE_ADVICE, normalize_zip, read_phone_with_remark
 
 
 def read_phone(text: str) -> str:
@@ -16,7 +16,7 @@ def read_phone(text: str) -> str:
 
 def read_zip(text: str) -> str:
     """Return a ZIP code of five or nine digits. Zeros that a spreadsheet dropped are not guessed."""
-    if not _ZIP.fullmatch(code := plain_zip(text)):
+    if not _ZIP.fullmatch(code := normalize_zip(text)):
         raise ValueError("must be a ZIP code like 06103 or 06103-1234, with its leading zeros")
     return code
 

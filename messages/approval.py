@@ -24,8 +24,8 @@ from messages.message import (
     Reference,
     ShortLine,
     codes,
+    flatten_to_line,
     from_text,
-    plain_line,
     publishes,
 )
 from messages.registration import Sha256
@@ -126,7 +126,7 @@ class ApprovalAdministratorDecided(FromAdministrator):
 class ListedPerson(Part):
     """A person on an agency's list. People are matched by email address, so the name may be empty."""
 
-    name: Annotated[str, StringConstraints(max_length=200), from_text(plain_line)]
+    name: Annotated[str, StringConstraints(max_length=200), from_text(flatten_to_line)]
     email: Email
 
 

@@ -24,7 +24,7 @@ from messages.dispensation import DispensationFileSubmitted, DispensationFileUpl
 from messages.envelope import ASAP, JSON, Envelope
 from messages.errors import FieldFault, Invalid, Malformed, UnknownKind
 from messages.files.archives import is_archive
-from messages.files.documents import not_json, plain_json
+from messages.files.documents import build_json_error, convert_json_to_utf8
 from messages.files.gunzip import gunzip
 from messages.message import Message, field_names, kinds
 
@@ -129,7 +129,7 @@ def decode(envelope: Envelope, limits: Limits) -> Message:
     body = _unpack(envelope, limits, model)
     if model is DispensationFileSubmitted:
         return DispensationFileSubmitted(body=body, file_name=envelope.file_name)
-    return _from_json(model, plain_json(body))
+    return _from_json(model, convert_json_to_utf8(body))
 
 
 def unpacked_size(body: bytes, content_encoding: str) -> int:
@@ -229,7 +229,7 @@ def _check_keys(body: bytes, kind: str) -> None:
         # The hook returns nothing and numbers become their lengths, so the parsed body needs no memory.
         json.loads(body, object_pairs_hook=check_object, parse_int=len, parse_float=len)
     except (ValueError, RecursionError):
-        raise not_json(body) from None
+        raise build_json_error(body) from None
 
 
 def _count_keys(value: object) -> int:
@@ -250,7 +250,7 @@ def _count_keys(value: object) -> int:
 def _translate_validation_error(error: ValidationError, kind: str, body: bytes) -> Malformed | Invalid:
     details = error.errors(include_input=False, include_url=False)
     if details[0]["type"] == "json_invalid":
-        return not_json(body)
+        return build_json_error(body)
     del details[_FAULTS_MAX:]
     document = from_json(body) if any(detail["type"] == "extra_forbidden" for detail in details) else None
     faults = tuple(fault_of(detail, document) for detail in details)

@@ -36,7 +36,7 @@ from messages.message import (
 from messages.results import RegisteredDispenser
 from messages.rights import allow
 from messages.values.formats import Format
-from messages.values.typed import plain_number
+from messages.values.typed import normalize_identifier
 
 __all__ = [
     "FURTHER_CONTACTS_MAX",
@@ -63,7 +63,7 @@ __all__ = [
 Number = Annotated[
     str,
     Format(r"^[A-Z0-9]{7,10}$", "must be a DEA number, NPI or NCPDP number, like AB1234563"),
-    from_text(plain_number),
+    from_text(normalize_identifier),
 ]
 """Any of a registered dispenser's numbers: DEA, NPI or NCPDP."""
 

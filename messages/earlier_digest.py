@@ -8,7 +8,7 @@ _BEGINS_WITH_ID = re.compile(r"(\S+)([,:]) (.+)|(\S+)")
 _BY_USER = re.compile(r"\bby ([^\s,]+)")
 
 
-def fields_of_row(sentence: str) -> dict[str, str]:
+def parse_digest_row(sentence: str) -> dict[str, str]:
     """Return the fields of ``handlers.digest.Entry`` that give this sentence."""
     fields = {"text": sentence, "reference": "", "by": ""}
     if match := _BEGINS_WITH_ID.fullmatch(sentence):

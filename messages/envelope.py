@@ -27,7 +27,7 @@ Key = tuple[str, str]
 """Sender and message ID. Together they identify a message."""
 
 
-class Whole(NamedTuple):
+class OriginalBody(NamedTuple):
     """The size and digest of a body as it was sent. They are kept when the body itself is not."""
 
     size: int
@@ -58,7 +58,7 @@ class Envelope:
     """False if the sender gave no ``message_id``, so that it was derived from the content."""
     original_id: str = ""
     """The sender's ID, if ``message_id`` had to be changed because another message already had it."""
-    whole: Whole | None = None
+    whole: OriginalBody | None = None
     """Set if ``body`` is no longer the original, because it was truncated, encrypted or removed."""
     sealed_with: str = ""
     """The ID of the key with which ``body`` is encrypted. Empty if it is not encrypted."""
@@ -80,7 +80,7 @@ class Envelope:
 
     def digest(self) -> str:
         """Return the digest of the content. It shows whether two messages with the same ID are the same."""
-        return digest_of(self.body, self.kind) if self.whole is None else self.whole.digest
+        return compute_digest(self.body, self.kind) if self.whole is None else self.whole.digest
 
     def with_derived_id(self) -> Envelope:
         """Give a message without ``message_id`` an ID that is computed from its content, so that it can be stored."""
@@ -124,11 +124,11 @@ class Envelope:
             sender=sender,
             body=body,
             sent_at=datetime.fromisoformat(sent_at) if sent_at else None,
-            whole=Whole(*whole) if whole else None,
+            whole=OriginalBody(*whole) if whole else None,
             **fields,
         )
 
 
-def digest_of(body: bytes, kind: str) -> str:
+def compute_digest(body: bytes, kind: str) -> str:
     """Return the digest of a body. The same body has another digest under another kind."""
     return hashlib.blake2b(body, digest_size=16, person=kind.encode()[:16]).hexdigest()

@@ -9,9 +9,9 @@ from importlib import resources
 from types import MappingProxyType
 
 from messages.errors import Misconfigured
-from messages.message import Message, declared, kinds
+from messages.message import Message, collect_declared, kinds
 
-OF_SWEEPS = frozenset({"account.reinstated", "account.suspended", "conduct.reported", "registration.expired"})
+SWEEP_EVENTS = frozenset({"account.reinstated", "account.suspended", "conduct.reported", "registration.expired"})
 """The events that scheduled jobs publish. These jobs have no message model that could declare them."""
 
 
@@ -39,5 +39,5 @@ def _declared_by(model: type[Message]) -> Mapping[str, Mapping[str, str] | None]
     """Return a model's events by full name. The fields are None for an event that is described elsewhere."""
     return {
         name if fields is None else f"{model.family}.{name}": fields
-        for name, fields in declared(model, "events").items()
+        for name, fields in collect_declared(model, "events").items()
     }

@@ -18,12 +18,12 @@ from typing import Final
 
 from messages.asap.dispensing import COMPOUND, NDC
 from messages.asap.escapes import ESCAPE, Escapes
-from messages.asap.stream import OLD_VERSION, CutRecord
-from messages.asap.table import table
+from messages.asap.stream import OLD_VERSION, RawRecord
+from messages.asap.table import get_segment_fields
 from messages.asap.values import Memo, iso_date
 from messages.files.text import UTF_8
 from messages.record_layout import JSON_NAMES, VERSION
-from messages.values.amounts import plain_amount
+from messages.values.amounts import normalize_amount
 from messages.values.identifiers import NCPDP_LENGTH, NDC_DIGITS, is_digits
 from messages.values.patient_codes import UNKNOWN_SPECIES, sex_code, species_code
 from messages.values.typed import read_date
@@ -68,7 +68,7 @@ STATUSES: Mapping[str, str] = MappingProxyType({"new": "00", "revise": "01", "vo
 SEPARATOR: Final = "\t"
 TERMINATOR: Final = "\n"
 
-_FIELD_DEFINITIONS: Final = {field.name: field for fields in table(VERSION).values() for field in fields}
+_FIELD_DEFINITIONS: Final = {field.name: field for fields in get_segment_fields(VERSION).values() for field in fields}
 DATES: Final = tuple(column for column, field in FIELDS.items() if _FIELD_DEFINITIONS[field].type == "DT")
 _INDEX: Final = {column: index for index, column in enumerate(COLUMNS)}
 _CONTROLS_TO_SPACES: Final = dict.fromkeys((*range(32), 127), " ")
@@ -116,7 +116,7 @@ class FillRows:
         ndc_digits: int = NDC_DIGITS,
         *,
         read_birth_day: Callable[[str], date] | None = None,
-        read_amount: Callable[[str], str] = plain_amount,
+        read_amount: Callable[[str], str] = normalize_amount,
     ) -> None:
         self._ndc_digits = ndc_digits
         dates, birth_dates = (Memo(partial(_format_asap_date, read)) for read in (read_day, read_birth_day or read_day))
@@ -194,7 +194,7 @@ class FillRows:
             raise _build_lost_zeros_error("dispenser.ncpdp")
 
 
-def cells_in(record: CutRecord, extracted_at: datetime) -> list[str]:
+def convert_record_to_row(record: RawRecord, extracted_at: datetime) -> list[str]:
     """Return a record of an ASAP file as a row, in the order of ``COLUMNS``."""
     header, separator, terminator = record.transaction
     values: dict[str, str] = {}
@@ -203,7 +203,7 @@ def cells_in(record: CutRecord, extracted_at: datetime) -> list[str]:
     for segment in escapes.hide(record.text.encode(), UTF_8).decode().split(terminator):
         name, *texts = segment.split(separator)
         segment_values = {
-            f"{name}{position:02}": escapes.meant(text).strip() for position, text in enumerate(texts, start=1)
+            f"{name}{position:02}": escapes.unescape(text).strip() for position, text in enumerate(texts, start=1)
         }
         values = segment_values | values  # If a segment repeats, the first one wins.
         if name == "CDI":
@@ -232,7 +232,9 @@ def _format_asap_date(read_day: Callable[[str], date], text: str) -> str:
 
 def _build_cell_picker(segment: str) -> Callable[[Sequence[str]], Sequence[str]]:
     """Return a function that picks a segment's values from a row, in the order of the segment's fields."""
-    return itemgetter(*(_INDEX.get(JSON_NAMES.get(field.name, ""), len(COLUMNS)) for field in table(VERSION)[segment]))
+    return itemgetter(
+        *(_INDEX.get(JSON_NAMES.get(field.name, ""), len(COLUMNS)) for field in get_segment_fields(VERSION)[segment])
+    )
 
 
 def _find_trailing_point_zero(cells: Sequence[str]) -> list[int]:

@@ -34,7 +34,7 @@ from messages.results import DisallowedQuery
 from messages.rights import allow
 from messages.session import SessionHash
 from messages.values.formats import Format
-from messages.values.typed import plain_registrant
+from messages.values.typed import normalize_registrant
 
 __all__ = [
     "OTHER_NAMES_MAX",
@@ -68,7 +68,7 @@ Coordinate = Annotated[
 RegistrantNumber = Annotated[
     str,
     Format(r"^[A-Za-z0-9-]{5,20}$", "must be a DEA number, NPI or NCPDP number, like AB1234563"),
-    from_text(plain_registrant),
+    from_text(normalize_registrant),
 ]
 """A DEA number, an NPI, or the NCPDP number of a pharmacy."""
 

@@ -39,8 +39,8 @@ from messages.values.identifiers import FIRST_YEAR
 from messages.values.typed import (
     PHONE_ADVICE,
     PHONE_PATTERN,
-    plain_phone,
-    plain_zip,
+    normalize_phone,
+    normalize_zip,
     read_date,
     read_dea,
     read_ncpdp,
@@ -180,9 +180,9 @@ class Message(BaseModel):
         cls.kind = f"{family}." + re.sub(r"_v(\d+)$", r".v\1", snake_case_name)
 
 
-def declared(model: type[Message], what: Literal["refusals", "events"]) -> Mapping[str, Any]:
+def collect_declared(model: type[Message], attribute: Literal["refusals", "events"]) -> Mapping[str, Any]:
     """Return the codes or events of a model together with those of its base classes."""
-    return {name: value for base in reversed(model.__mro__) for name, value in vars(base).get(what, {}).items()}
+    return {name: value for base in reversed(model.__mro__) for name, value in vars(base).get(attribute, {}).items()}
 
 
 class Part(BaseModel):
@@ -256,7 +256,7 @@ def _validate_line(value: str) -> str:
     return value.strip() or value
 
 
-def plain_line(text: str) -> str:
+def flatten_to_line(text: str) -> str:
     """Return a cell of a table as one line: a line break or another control character becomes a blank."""
     return _CONTROL_OR_BREAK.sub(" ", text).strip()
 
@@ -301,7 +301,9 @@ ShortLine = Annotated[str, StringConstraints(min_length=1, max_length=60), After
 PersonName = Annotated[ShortLine, AfterValidator(person_name)]
 """The name of a person, or a part of it; never a web or email address."""
 
-Phone = Annotated[str, StringConstraints(max_length=60), Format(PHONE_PATTERN, PHONE_ADVICE), from_text(plain_phone)]
+Phone = Annotated[
+    str, StringConstraints(max_length=60), Format(PHONE_PATTERN, PHONE_ADVICE), from_text(normalize_phone)
+]
 """A telephone number, with or without an extension. Emails show it, so it can never be a link."""
 
 Dea = Annotated[str, StringConstraints(min_length=9, max_length=9), from_text(read_dea)]
@@ -316,7 +318,7 @@ Npi = Annotated[str, StringConstraints(min_length=10, max_length=10), from_text(
 Ncpdp = Annotated[str, StringConstraints(min_length=7, max_length=7), from_text(read_ncpdp)]
 """The NCPDP provider ID of a pharmacy."""
 
-Zip = Annotated[ShortLine, AfterValidator(plain_zip)]
+Zip = Annotated[ShortLine, AfterValidator(normalize_zip)]
 """A ZIP code as five or nine digits, or a foreign postal code as it is."""
 
 Prose = Annotated[str, StringConstraints(min_length=1, max_length=4000), AfterValidator(_validate_prose)]
@@ -373,7 +375,7 @@ Day = Annotated[date, Field(ge=date(FIRST_YEAR, 1, 1)), from_text(_parse_date)]
 """A date without a time. The year 9999 may stand for "no end date"."""
 
 
-def normalise_address(email: str) -> str:
+def normalize_address(email: str) -> str:
     """Return the form of an email address in which two addresses are compared, without regard to case (rule 2)."""
     return email.casefold()
 

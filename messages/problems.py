@@ -17,9 +17,9 @@ from types import MappingProxyType
 
 from messages.asap.severities import CHECKS
 from messages.errors import Misconfigured
-from messages.message import declared, kinds
+from messages.message import collect_declared, kinds
 
-OF_ANY_KIND = frozenset({"request", "message", "field", "processing"})
+GENERAL_TOPICS = frozenset({"request", "message", "field", "processing"})
 """The topics of the codes that any message can get, because the HTTP API or the worker produces them."""
 
 
@@ -49,9 +49,9 @@ def problems() -> Mapping[str, Problem]:
     return MappingProxyType({code: by_code[code] for codes in codes_by_topic.values() for code in codes})
 
 
-def refusals_of(kind: str) -> Sequence[Problem]:
+def list_refusal_codes(kind: str) -> Sequence[Problem]:
     """Return the codes with which the handler of a message type can reply, in alphabetical order."""
-    return [problems()[code] for code in sorted(declared(kinds()[kind], "refusals"))]
+    return [problems()[code] for code in sorted(collect_declared(kinds()[kind], "refusals"))]
 
 
 def _load_catalog_problems() -> Iterator[Problem]:
@@ -61,7 +61,7 @@ def _load_catalog_problems() -> Iterator[Problem]:
 
 def _collect_model_problems() -> Iterator[Problem]:
     for model in kinds().values():
-        for code, texts in declared(model, "refusals").items():
+        for code, texts in collect_declared(model, "refusals").items():
             if texts:  # Without a cause and a remedy, the model only refers to a code that is explained elsewhere.
                 yield Problem(code, model.family, *texts)
 

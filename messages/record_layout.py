@@ -17,8 +17,8 @@ from functools import cache
 from types import MappingProxyType
 from typing import Any, Final, NamedTuple, TypeVar, get_args
 
-from messages.asap.normalization import plain_value, with_suffix_apart
-from messages.asap.table import table
+from messages.asap.normalization import normalize_value, split_dea_suffix
+from messages.asap.table import get_segment_fields
 from messages.asap.validation_errors import Fault
 from messages.dispensation import Prescriber, Record
 from messages.dispensation_details import Asap, Ingredient
@@ -29,7 +29,7 @@ _STATUSES: Final = {"new": "00", "revise": "01", "void": "02"}
 _INGREDIENTS: Final = "ingredients"
 _SEGMENTS_OF_THEIR_OWN = frozenset({"dispenser", "prescriber", _INGREDIENTS})
 _BLANK: Mapping[str, Sequence[str]] = MappingProxyType(
-    {name: (name, *[""] * len(table(VERSION)[name])) for name in table(VERSION)}
+    {name: (name, *[""] * len(get_segment_fields(VERSION)[name])) for name in get_segment_fields(VERSION)}
 )
 _ASAP_NAME = re.compile(r"\b(?:PHA|PAT|DSP|PRE|CDI|AIR|TH)[0-9]{2}\b|\bCDI\b")
 
@@ -79,7 +79,7 @@ def to_segment(segment: str, values: Mapping[str, object], model: type[Part]) ->
 _Part = TypeVar("_Part", bound=Part)
 
 
-def folded(part: _Part) -> _Part:
+def normalize_strings(part: _Part) -> _Part:
     """Return a copy of a record or nested model with every string normalized, as it would be in a file."""
     return _normalize_model(part, _build_field_map(type(part)))
 
@@ -94,13 +94,13 @@ def _normalize_model(part: _Part, field_map: _FieldMap) -> _Part:
             elif value is not None:
                 updates[name] = _normalize_model(value, target)
         elif target.write is str and isinstance(value, str):
-            updates[name] = plain_value(f"{target.segment}{target.position:02}", value)
+            updates[name] = normalize_value(f"{target.segment}{target.position:02}", value)
     if isinstance(part, Prescriber) and part.dea:
-        updates["dea"], updates["dea_suffix"] = with_suffix_apart(updates["dea"], updates.get("dea_suffix", ""))
+        updates["dea"], updates["dea_suffix"] = split_dea_suffix(updates["dea"], updates.get("dea_suffix", ""))
     return part.model_copy(update=updates)
 
 
-def with_json_names(fault: Fault) -> Fault:
+def translate_to_json_names(fault: Fault) -> Fault:
     """Return the validation error with JSON field names in place of ASAP's, and without a segment."""
     ingredient_index = "N" if fault.ingredient is None else fault.ingredient
 
@@ -142,7 +142,7 @@ def _build_field_map(model: type[Part], names: str = "") -> _FieldMap:
 
 def _look_up_asap_field(name: str) -> _AsapField:
     segment, position = name[:-2], int(name[-2:])
-    field = table(VERSION)[segment][position - 1]
+    field = get_segment_fields(VERSION)[segment][position - 1]
     write = _STATUSES.__getitem__ if name == "DSP01" else _WRITERS.get(field.type, str)
     return _AsapField(segment, position, write)
 

@@ -10,17 +10,17 @@ import re
 from collections import Counter
 from collections.abc import Iterator
 
-from messages.asap.validation_errors import shape
+from messages.asap.validation_errors import mask_with_length
 from messages.codec import safe_field_name
-from messages.files.documents import plain_json
+from messages.files.documents import convert_json_to_utf8
 
 _SEGMENT = re.compile(r"[A-Z][A-Z0-9]{1,2}")
 _FIELDS_MAX = 200
 
 
-def shapes_of(body: bytes) -> list[tuple[str, str]]:
+def describe_redacted_body(body: bytes) -> list[tuple[str, str]]:
     """Return each field with the shape of its value. For an ASAP file, return each segment type with its count."""
-    size, body = len(body), plain_json(body)
+    size, body = len(body), convert_json_to_utf8(body)
     if body.startswith(b"TH"):
         return _count_segments(body)
     try:
@@ -57,9 +57,9 @@ def _describe_leaf(value: object) -> str:
         case bool():
             return "true or false"
         case str():
-            return shape(value)
+            return mask_with_length(value)
         case _:
-            return f"number {shape(str(value))}"
+            return f"number {mask_with_length(str(value))}"
 
 
 def _count_segments(body: bytes) -> list[tuple[str, str]]:

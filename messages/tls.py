@@ -21,7 +21,7 @@ def client_context(
     return context
 
 
-def why_untrusted(error: BaseException | None) -> str | None:
+def explain_certificate_error(error: BaseException | None) -> str | None:
     """Return why a certificate was rejected, such as ``certificate has expired``, or None if the error has another cause."""
     seen = set()
     while error is not None and id(error) not in seen:  # aiormq raises errors that are their own cause

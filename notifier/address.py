@@ -11,7 +11,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 
 from messages.errors import Misconfigured, RecipientRefused
-from notifier.pages import pages
+from notifier.pages import page_url_builder
 from notifier.template_variables import one_line
 
 _ATOM = re.compile(r"[A-Za-z0-9!#$%&'*+/=?^_`{|}~-]+")
@@ -20,14 +20,14 @@ _LABEL = re.compile(r"[A-Za-z0-9](?:[A-Za-z0-9-]{0,61}[A-Za-z0-9])?")
 _FORBIDDEN_CATEGORIES = frozenset({"Cc", "Cf", "Cs", "Co", "Cn", "Zs", "Zl", "Zp"})
 """Spaces, and characters that are hidden or control the text. International mailbox names cannot contain them."""
 
-WARRANTY = (
+DEFAULT_DISCLAIMER = (
     "{programme_short} does not warrant that prescription data are correct or complete. Check important entries with the "
     "pharmacy or prescriber."
 )
 """The last line of emails about prescription data (rule 50)."""
 
 
-def mailbox(address: str) -> str:
+def normalize_mailbox(address: str) -> str:
     """Return an address as the mail server gets it, with the domain in lowercase ASCII.
 
     Quoted names and IP addresses are rejected. Nobody registers with one, but attackers use them.
@@ -91,7 +91,7 @@ class Sender:
     programme_short: str
     portal_url: str
     reply_to: str | None = None
-    disclaimer: str = WARRANTY
+    disclaimer: str = DEFAULT_DISCLAIMER
     """The last line of emails about prescription data."""
     language: str = "en"
     list_id_domain: str | None = None
@@ -106,7 +106,7 @@ class Sender:
         for name in ("from_address", "contact_email", "reply_to"):
             value = getattr(self, name)
             try:
-                if value is not None and not mailbox(value).isascii():
+                if value is not None and not normalize_mailbox(value).isascii():
                     raise Misconfigured(f"sender.{name} must be an ASCII address")
             except RecipientRefused as error:
                 raise Misconfigured(f"sender.{name}: {error.text}") from None
@@ -126,4 +126,4 @@ class Sender:
                 raise Misconfigured(f"sender.{name} must be letters, digits, dots and hyphens")
         if not re.fullmatch(r"https?://[\x21-\x7e]+", self.portal_url):
             raise Misconfigured("sender.portal_url must be a web address")
-        pages(self.portal_url, self.portal_pages)  # Raises if a page's name or address is invalid.
+        page_url_builder(self.portal_url, self.portal_pages)  # Raises if a page's name or address is invalid.

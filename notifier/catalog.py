@@ -16,11 +16,11 @@ from types import MappingProxyType
 from typing import Literal
 
 from messages.errors import Misconfigured
-from notifier.template_variables import ROWS_SHOWN, SHAPES, Fact, Table
+from notifier.template_variables import ROWS_SHOWN, SHAPES, CsvAttachmentRule, Fact
 
 TEMPLATES = Path(__file__).parent / "templates"
 AUDIENCES = frozenset({"applicant", "user", "submitter", "requester", "practitioner", "administrators", "agency"})
-LIST = "notices"
+LIST_VARIABLE = "notices"
 """The variable of a notice that combines others. Each row has ``title``, ``opening``, ``link`` and the other's variables."""
 _MIN_ROWS_TO_ATTACH = MappingProxyType({"always": 1, "when_cut": ROWS_SHOWN + 1})
 
@@ -53,7 +53,7 @@ class Template:
     on_unknown: Literal["resend", "hold"]
     deadline_days: int
     facts: tuple[Fact, ...]
-    tables: Mapping[str, Table]
+    tables: Mapping[str, CsvAttachmentRule]
     sample: Mapping[str, object]
     digest: bool = False
     disclaimer: bool = False
@@ -61,7 +61,7 @@ class Template:
     listed_in: str = ""
 
 
-def catalogue(folder: Path = TEMPLATES) -> tuple[Template, ...]:
+def load_catalog(folder: Path = TEMPLATES) -> tuple[Template, ...]:
     """Return all notices by name.
 
     Raises:
@@ -96,10 +96,12 @@ def _parse_variable(name: str, shape: object) -> Fact:
     return Fact(name, shape.removesuffix("?"), optional=shape.endswith("?"))
 
 
-def _parse_attachments(entries: Mapping[str, Mapping[str, str]], facts: tuple[Fact, ...]) -> Mapping[str, Table]:
+def _parse_attachments(
+    entries: Mapping[str, Mapping[str, str]], facts: tuple[Fact, ...]
+) -> Mapping[str, CsvAttachmentRule]:
     list_variables = {fact.name: fact for fact in facts if fact.shape == "rows"}
     tables = {}
     for file_name, attachment in entries.items():
         variable = list_variables[attachment["list"]]
-        tables[file_name] = Table(variable, from_rows=_MIN_ROWS_TO_ATTACH[attachment["attached"]])
+        tables[file_name] = CsvAttachmentRule(variable, from_rows=_MIN_ROWS_TO_ATTACH[attachment["attached"]])
     return MappingProxyType(tables)

@@ -20,7 +20,7 @@ import jinja2.nodes
 from jinja2.sandbox import ImmutableSandboxedEnvironment
 
 from messages.errors import Malformed, Misconfigured
-from messages.files.text import text_of
+from messages.files.text import decode_file
 from messages.values.role_titles import role_title
 from notifier.catalog import TEMPLATES, Template
 from notifier.styles import mail_styles
@@ -128,7 +128,7 @@ class Composer:
         source, _, _ = environment.loader.get_source(environment, layout)
         return set(_MACRO.findall(source))
 
-    def useless_files(self) -> Iterator[str]:
+    def find_unused_overrides(self) -> Iterator[str]:
         """Yield an error for each file in the site's folder that overrides nothing. Its name is probably misspelled."""
         if self._overrides is None:
             return
@@ -178,7 +178,7 @@ class _AnyEncodingLoader(jinja2.FileSystemLoader):
     def get_source(self, environment: jinja2.Environment, template: str) -> tuple[str, str, Callable[[], bool]]:
         _, path, is_current = super().get_source(environment, template)
         try:
-            return text_of(Path(path).read_bytes()), path, is_current
+            return decode_file(Path(path).read_bytes()), path, is_current
         except Malformed as error:
             raise jinja2.TemplateError(error.text) from None
 

@@ -4,7 +4,7 @@
 commands itself. If the final reply is missing, the server has usually accepted the email, so the result is unknown, not failed
 (RFC 5321 §4.5.3.2.6).
 
-The result (``Sent``) is one of ``Accepted``, ``Temporary`` (retry later), ``Refused`` (for good), ``Unknown`` and
+The result (``SendResult``) is one of ``Accepted``, ``Temporary`` (retry later), ``Refused`` (for good), ``Unknown`` and
 ``ServerMisconfigured``. A temporary failure ``is_about_site`` if it affects all our emails, and not only this one.
 """
 
@@ -20,11 +20,11 @@ from notifier.transport import (
     Accepted,
     BeforeFinal,
     Refused,
-    Sent,
+    SendResult,
     ServerMisconfigured,
     Temporary,
     Unknown,
-    plain_reply,
+    sanitize_reply,
 )
 
 
@@ -54,12 +54,12 @@ def _can_continue(stage: Stage, code: int) -> bool:
     return code == 354 if stage is Stage.DATA else 200 <= code < 300
 
 
-def result_of_reply(stage: Stage, code: int, reply: str) -> Sent:
+def result_of_reply(stage: Stage, code: int, reply: str) -> SendResult:
     """Return the result of an email, given the server's last reply (RFC 5321 §4.2 and §4.3.2).
 
     If the server rejects us before it knows the recipient, it would reject every email, so a setting must be wrong.
     """
-    reply = plain_reply(reply)
+    reply = sanitize_reply(reply)
     if _can_continue(stage, code) and stage is Stage.CONTENT:
         return Accepted(reply)
     is_transient = (
@@ -83,10 +83,10 @@ def _classify_rejection(stage: Stage, code: int, reply: str) -> Refused | Server
     return Refused(code, reply, is_after_recipient=stage in (Stage.DATA, Stage.CONTENT))
 
 
-def _result_after_login(stage: Stage, code: int, reply: str) -> Sent:
+def _result_after_login(stage: Stage, code: int, reply: str) -> SendResult:
     """After the login, 454 means "too fast" (Amazon SES), unless its status says that we lack permission (RFC 3463 §3.8)."""
     if code == 454 and not reply.startswith(_PERMISSION_DENIED_STATUSES):
-        return Temporary(code, plain_reply(reply), is_about_site=True)
+        return Temporary(code, sanitize_reply(reply), is_about_site=True)
     return result_of_reply(stage, code, reply)
 
 
@@ -102,7 +102,7 @@ async def deliver(
     is_reused: bool,
     command_seconds: float,
     final_seconds: float,
-) -> Sent:
+) -> SendResult:
     """Send an email and return the result.
 
     Args:
@@ -141,7 +141,7 @@ async def deliver(
     return await _send_content(smtp, mail.content, final_seconds)
 
 
-async def _send_content(smtp: SMTP, content: bytes, final_seconds: float) -> Sent:
+async def _send_content(smtp: SMTP, content: bytes, final_seconds: float) -> SendResult:
     protocol = smtp.protocol
     if protocol is None or not protocol.is_connected:
         return Temporary(None, "the connection was lost before the content went out")

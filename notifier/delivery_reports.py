@@ -24,7 +24,7 @@ from pydantic import ValidationError
 from messages.errors import Invalid
 from messages.mail import MailBounced, is_mailbox_gone
 
-BYTES_READ = 1024 * 1024
+EMAIL_BYTES_READ_MAX = 1024 * 1024
 """A report comes before the email that it returns, so the beginning of a file is enough."""
 _STATUS = re.compile(r"[245]\.[0-9]{1,3}\.[0-9]{1,3}(?![0-9])")
 _STATUS_IN_REPLY = re.compile(r"\b[45][0-9]{2}[ :#'-]+([45]\.[0-9]{1,3}\.[0-9]{1,3})(?!\.?[0-9])")
@@ -44,14 +44,14 @@ class Failure:
     bounced: MailBounced
 
 
-def files_in(folder: Path) -> list[Path]:
+def list_email_files(folder: Path) -> list[Path]:
     """Return the email files in a folder. In a Maildir, ``tmp`` is skipped, because its files are not complete yet."""
     directories = [directory for directory in (folder / "cur", folder / "new") if directory.is_dir()] or [folder]
     files = [file for directory in directories for file in sorted(directory.iterdir()) if file.is_file()]
     return [file for file in files if not file.name.startswith(".") and file.suffix != ".lock"]
 
 
-def failures_in(content: bytes) -> Sequence[Failure | Invalid] | None:
+def parse_delivery_report(content: bytes) -> Sequence[Failure | Invalid] | None:
     """Return each failure that an email reports, or why it cannot be read. Return None if the email is not a report.
 
     A report that is only quoted or forwarded does not count. Each failure and each error is returned once.
@@ -96,7 +96,7 @@ def _find_structure_errors(mail: Message, last_status_part: Message) -> Iterator
     """Yield an error if the report is truncated within its recipients, or if another email follows it."""
     is_truncated = any(isinstance(defect, CloseBoundaryNotFoundDefect) for defect in mail.defects)
     if is_truncated and last_status_part is _parts(mail)[-1]:
-        yield Invalid(f"The list of recipients is cut off, or ends after the first {BYTES_READ:,} bytes.")
+        yield Invalid(f"The list of recipients is cut off, or ends after the first {EMAIL_BYTES_READ_MAX:,} bytes.")
     if _NEXT_MAIL.search(mail.epilogue or ""):
         yield Invalid('Another e-mail follows the report. In an mbox, each must begin with a "From " line.')
 

@@ -11,7 +11,7 @@ from collections.abc import Callable, Mapping
 from typing import Any
 
 from messages.answer import status_of
-from messages.earlier_digest import fields_of_row
+from messages.earlier_digest import parse_digest_row
 
 Facts = Mapping[str, Any]
 
@@ -26,7 +26,7 @@ _REMOVED_VARIABLES: Mapping[str, tuple[str, ...]] = {
 }
 
 
-def in_present_form(notice: str, facts: Facts) -> Facts:
+def upgrade_variables(notice: str, facts: Facts) -> Facts:
     """Return the facts in the form that the notice declares today. Facts that already have this form are unchanged."""
     if notice == "administrators.digest" and isinstance(facts.get("sections"), list | tuple):
         facts = {**facts, "sections": [_add_row_ids(section) for section in facts["sections"]]}
@@ -42,7 +42,7 @@ def _add_row_ids(section: object) -> object:
     if not isinstance(section, Mapping) or "ids" in section or not isinstance(section.get("rows"), list | tuple):
         return section
     # Earlier releases stored each row only as a sentence. Parse it to get the item's ID and the user whom it names.
-    rows = [fields_of_row(str(row)) for row in section["rows"]]
+    rows = [parse_digest_row(str(row)) for row in section["rows"]]
     return {**section, "ids": [[row["reference"], row["by"]] for row in rows]}
 
 

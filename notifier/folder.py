@@ -11,9 +11,9 @@ from email.utils import parsedate_to_datetime
 from pathlib import Path
 from typing import Self
 
-from messages.files.syncing import write_whole
+from messages.files.syncing import write_atomically
 from notifier.render import Mail
-from notifier.transport import Accepted, BeforeFinal, Sent, ServerMisconfigured, Temporary
+from notifier.transport import Accepted, BeforeFinal, SendResult, ServerMisconfigured, Temporary
 
 
 class FolderTransport:
@@ -31,7 +31,7 @@ class FolderTransport:
     async def __aexit__(self, *_: object) -> None:
         return None
 
-    async def send(self, mail: Mail, before_final: BeforeFinal) -> Sent:
+    async def send(self, mail: Mail, before_final: BeforeFinal) -> SendResult:
         """Write the email into the folder. Return Temporary if that is impossible. See ``Transport.send``."""
         await before_final()
         local_id, _, _ = mail.message_id.strip("<>").partition("@")
@@ -56,7 +56,7 @@ class FolderTransport:
 
     def _write(self, name: str, content: bytes) -> None:
         self._create_folder()
-        write_whole(self._folder / name, content, suffix=".part")
+        write_atomically(self._folder / name, content, suffix=".part")
 
 
 @dataclass(frozen=True, slots=True)

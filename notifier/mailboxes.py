@@ -22,7 +22,7 @@ from pathlib import Path
 from typing import IO
 
 from messages.errors import Transient
-from notifier.delivery_reports import BYTES_READ
+from notifier.delivery_reports import EMAIL_BYTES_READ_MAX
 
 _HEADER = re.compile(rb"[!-9;-~]+:|>From ")
 _LOCK_WAIT_SECONDS = 5.0
@@ -33,7 +33,7 @@ _STALE_LOCK_SECONDS = 500
 
 @dataclass(frozen=True, slots=True)
 class StoredMail:
-    """The first ``BYTES_READ`` bytes of an email, and where all its bytes are in the file."""
+    """The first ``EMAIL_BYTES_READ_MAX`` bytes of an email, and where all its bytes are in the file."""
 
     beginning: bytes
     span: range
@@ -53,11 +53,13 @@ class Mailbox:
         beginning = bytearray()  # The first bytes of the current email.
         separator = b""  # The previous line, if it looked like an mbox separator.
         is_line_start = True  # False while a very long line is being read in pieces.
-        for line in iter(partial(self._stream.readline, BYTES_READ), b""):
+        for line in iter(partial(self._stream.readline, EMAIL_BYTES_READ_MAX), b""):
             if separator and _HEADER.match(line):
                 # The previous line began a new email, so move it from the current email to the next.
                 mail_end = offset - len(separator)
-                yield StoredMail(bytes(beginning.removesuffix(separator)[:BYTES_READ]), range(mail_start, mail_end))
+                yield StoredMail(
+                    bytes(beginning.removesuffix(separator)[:EMAIL_BYTES_READ_MAX]), range(mail_start, mail_end)
+                )
                 mail_start = mail_end
                 beginning = bytearray(separator)
             may_be_separator = self.is_mbox and is_line_start and line.startswith(b"From ")
@@ -65,12 +67,12 @@ class Mailbox:
             if not beginning:  # The first line that is not blank decides whether the file is an mbox.
                 beginning += line.removeprefix(BOM_UTF8).lstrip()
                 self.is_mbox = beginning.startswith(b"From ")
-            elif len(beginning) < BYTES_READ:
+            elif len(beginning) < EMAIL_BYTES_READ_MAX:
                 beginning += line
             offset += len(line)
             is_line_start = line.endswith(b"\n")
         if beginning:
-            yield StoredMail(bytes(beginning[:BYTES_READ]), range(mail_start, offset))
+            yield StoredMail(bytes(beginning[:EMAIL_BYTES_READ_MAX]), range(mail_start, offset))
 
     def remove(self, spans: Sequence[range], file: Path) -> None:
         """Remove these emails, given in their order. All other bytes stay, also those that were added after reading."""
@@ -129,7 +131,7 @@ def _may_be_mbox(file: Path) -> bool:
     if _is_single_email_file(file) or not file.is_file():
         return False
     with file.open("rb") as stream:
-        first_bytes = stream.read(BYTES_READ).removeprefix(BOM_UTF8).lstrip()[:5]
+        first_bytes = stream.read(EMAIL_BYTES_READ_MAX).removeprefix(BOM_UTF8).lstrip()[:5]
     return b"From ".startswith(first_bytes)  # an empty one may get its first email at any moment
 
 
@@ -157,8 +159,8 @@ def _try_lock(file: Path, stream: IO[bytes], stack: ExitStack) -> bool:
 def _copy_spans(descriptor: int, spans: Sequence[range], *, to: int) -> None:
     """Copy spans of a file, one after the other, to the offset ``to`` of the same file, and flush it to disk."""
     for span in spans:
-        for start in span[::BYTES_READ]:
-            chunk = os.pread(descriptor, min(BYTES_READ, span.stop - start), start)
+        for start in span[::EMAIL_BYTES_READ_MAX]:
+            chunk = os.pread(descriptor, min(EMAIL_BYTES_READ_MAX, span.stop - start), start)
             while chunk:
                 written = os.pwrite(descriptor, chunk, to)
                 chunk = chunk[written:]

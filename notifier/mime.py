@@ -34,7 +34,7 @@ class Attachment:
             raise ValueError("an attachment's media type is type/subtype in lower case")
 
 
-def unstructured(text: str) -> str:
+def encode_header_text(text: str) -> str:
     """Return text for a header. Other text than plain ASCII is encoded (RFC 2047).
 
     Text that looks like an encoded word is encoded, too. So nobody's name is decoded into something else.
@@ -54,11 +54,11 @@ def named_mailbox(name: str, address: str) -> str:
     elif name.isascii() and name.isprintable() and "=?" not in name:
         phrase = '"' + name.replace("\\", "\\\\").replace('"', '\\"') + '"'
     else:
-        phrase = unstructured(name)
+        phrase = encode_header_text(name)
     return f"{phrase}\r\n <{address}>"
 
 
-def body(text: str, html: str, attachments: tuple[Attachment, ...], *, seed: str) -> str:
+def build_mime_body(text: str, html: str, attachments: tuple[Attachment, ...], *, seed: str) -> str:
     """Return what follows the headers of the email. The same arguments always give the same text.
 
     The boundary between the parts is a hash of the parts, so no text can contain it.
@@ -112,7 +112,7 @@ _BLANK_PARAGRAPHS = re.compile(r"\n\n\n+")
 _INDENT = re.compile(r" *(?:[-*•] )?")
 
 
-def shortened(subject: str) -> str:
+def shorten_subject(subject: str) -> str:
     """Return the subject with at most 70 characters. It is cut after a word, or within a long word such as a file name."""
     if len(subject) <= SUBJECT_CHARS_MAX:
         return subject
@@ -123,7 +123,7 @@ def shortened(subject: str) -> str:
     return cut.rstrip(" ,;:") + "..."
 
 
-def wrapped(text: str) -> str:
+def wrap_text(text: str) -> str:
     """Return the text in lines of at most 76 columns. The lines of a list entry are indented. Links are never broken."""
     lines: list[str] = []
     for line in text.split("\n"):

@@ -18,7 +18,7 @@ from urllib.parse import urlencode, urlsplit, urlunsplit
 
 from pydantic import BaseModel, Field, ValidationError
 
-from messages.tls import client_context, why_untrusted
+from messages.tls import client_context, explain_certificate_error
 from notifier.transport import ServerMisconfigured, Temporary
 
 _RESPONSE_BYTES_MAX = 64 * 1024
@@ -51,7 +51,7 @@ class _TokenResponse(BaseModel):
     expires_in: float = 300.0
 
 
-class Tokens:
+class TokenCache:
     """Keeps one token for all connections, until it is about to expire or the mail server refuses it."""
 
     def __init__(self, client: OAuthClient, context: ssl.SSLContext | None, timeout_seconds: float) -> None:
@@ -90,7 +90,9 @@ class Tokens:
         try:
             status, body = self._post()
         except ssl.SSLCertVerificationError as error:
-            return ServerMisconfigured(f"the token server's certificate was not accepted: {why_untrusted(error)}")
+            return ServerMisconfigured(
+                f"the token server's certificate was not accepted: {explain_certificate_error(error)}"
+            )
         except (OSError, http.client.HTTPException):
             return Temporary(None, "the token server cannot be reached")
         if status in (408, 429) or status >= 500:

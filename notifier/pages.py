@@ -68,13 +68,13 @@ _ADDRESS = re.compile(r"(?:/(?!/)|https://)[\x21-\x7e]*")
 _PLACEHOLDER = re.compile(r"\{(\w*)\}")
 
 
-def pages(portal_url: str, own: Mapping[str, str]) -> Callable[..., str]:
+def page_url_builder(portal_url: str, overrides: Mapping[str, str]) -> Callable[..., str]:
     """Return the template function ``page``, which builds the full URL of a page. The second argument has the site's overrides.
 
     Raises:
         Misconfigured: the site names a page that does not exist, or an address that cannot be one.
     """
-    for name, address in own.items():
+    for name, address in overrides.items():
         if name not in PAGES:
             raise Misconfigured(f"portal_pages: there is no page {name[:60]!r}; the pages are {', '.join(PAGES)}")
         unknown_placeholders = set(_PLACEHOLDER.findall(address)) - set(_PLACEHOLDER.findall(PAGES[name]))
@@ -82,7 +82,7 @@ def pages(portal_url: str, own: Mapping[str, str]) -> Callable[..., str]:
             raise Misconfigured(f"portal_pages: {name} must be a path like {PAGES[name]}, or an https address")
         if name in SECRET_PAGES and ("{id}" not in address or "#" in address):
             raise Misconfigured(f"portal_pages: {name} needs {{id}} and must have no #, because the secret follows it")
-    addresses = {**PAGES, **own}
+    addresses = {**PAGES, **overrides}
 
     def page(name: str, **ids: str) -> str:
         address = _PLACEHOLDER.sub(lambda match: quote(ids[match[1]], safe=""), addresses[name])
@@ -91,11 +91,11 @@ def pages(portal_url: str, own: Mapping[str, str]) -> Callable[..., str]:
     return page
 
 
-def moved(link: str, portal_url: str, own: Mapping[str, str]) -> str:
+def rewrite_secret_link(link: str, portal_url: str, overrides: Mapping[str, str]) -> str:
     """Rewrite a link with a secret to the site's override of its page. Handlers and the outbox know only the default paths."""
-    for name in SECRET_PAGES.keys() & own.keys():
+    for name in SECRET_PAGES.keys() & overrides.keys():
         default_prefix = portal_url.rstrip("/") + PAGES[name].removesuffix("{id}")
         if link.startswith(default_prefix):
             link_id, separator, secret = link.removeprefix(default_prefix).partition("#")
-            return pages(portal_url, own)(name, id=link_id) + separator + secret
+            return page_url_builder(portal_url, overrides)(name, id=link_id) + separator + secret
     return link

@@ -17,13 +17,13 @@ from email.utils import format_datetime
 from pathlib import Path
 
 from messages.errors import Misconfigured, UnknownKind
-from notifier.address import Sender, mailbox
-from notifier.catalog import LIST, Template, catalogue
+from notifier.address import Sender, normalize_mailbox
+from notifier.catalog import LIST_VARIABLE, Template, load_catalog
 from notifier.compose import Composer
-from notifier.earlier_variables import in_present_form
-from notifier.mime import Attachment, body, named_mailbox, shortened, unstructured, wrapped
-from notifier.pages import moved, pages
-from notifier.template_variables import check_facts, one_line, tables_of, without_optional
+from notifier.earlier_variables import upgrade_variables
+from notifier.mime import Attachment, build_mime_body, encode_header_text, named_mailbox, shorten_subject, wrap_text
+from notifier.pages import page_url_builder, rewrite_secret_link
+from notifier.template_variables import build_csv_attachments, one_line, validate_variables, without_optional
 
 _BLANK_LINES = re.compile(r"\n\s*\n+")
 _BUTTON = re.compile(r"^https?://\S+$", re.MULTILINE)
@@ -86,16 +86,16 @@ class Renderer:
 
     def __init__(self, sender: Sender, overrides: Path | None = None) -> None:
         self._sender = sender
-        self._templates = {template.name: template for template in catalogue()}
+        self._templates = {template.name: template for template in load_catalog()}
         programme = {name: getattr(sender, name) for name in _SENDER_VARIABLES}
-        self._composer = Composer(overrides, page=pages(sender.portal_url, sender.portal_pages), **programme)
+        self._composer = Composer(overrides, page=page_url_builder(sender.portal_url, sender.portal_pages), **programme)
         self._disclaimer = sender.disclaimer.replace("{programme_short}", sender.programme_short)
-        self._from = mailbox(sender.from_address)
+        self._from = normalize_mailbox(sender.from_address)
         self._message_id_domain = sender.message_id_domain or self._from.rpartition("@")[2]
         self._list_domain = sender.list_id_domain or self._message_id_domain
         self._common_headers = (
             f"From: {named_mailbox(sender.from_name, self._from)}\r\n"
-            f"Reply-To: <{mailbox(sender.reply_to or sender.contact_email)}>\r\n"
+            f"Reply-To: <{normalize_mailbox(sender.reply_to or sender.contact_email)}>\r\n"
             f"Auto-Submitted: auto-generated\r\nContent-Language: {sender.language}\r\n"
         )
 
@@ -122,7 +122,7 @@ class Renderer:
         """
         layout_errors = list(self._composer.layout_mistakes())
         # The keys of this dictionary serve as an ordered set.
-        errors = dict.fromkeys([*self._composer.useless_files(), *layout_errors])
+        errors = dict.fromkeys([*self._composer.find_unused_overrides(), *layout_errors])
         for name, template in self._templates.items():
             if not self._composer.is_replaced(template):
                 continue
@@ -158,23 +158,23 @@ class Renderer:
             Misconfigured: the template is wrong.
         """
         template = self.template(notice.name)
-        recipient = mailbox(notice.recipient)
+        recipient = normalize_mailbox(notice.recipient)
         notice = _upgrade_variables(notice)
         facts = self._prepare_variables(template, notice)
-        subject = shortened(self._composer.subject(template, facts))
+        subject = shorten_subject(self._composer.subject(template, facts))
         layout_variables = {"disclaimer": self._disclaimer if template.disclaimer else "", "subject": subject}
-        text = wrapped(self._composer.text(template, facts, **layout_variables))
+        text = wrap_text(self._composer.text(template, facts, **layout_variables))
         html_body = _BLANK_LINES.sub("\n", self._composer.html(template, facts, **layout_variables))
-        csv_files = tables_of(template.tables, notice.facts)
+        csv_files = build_csv_attachments(template.tables, notice.facts)
         attachments = (*csv_files, *notice.attachments)
         digest = hashlib.sha256("\0".join((notice.name, notice.key, recipient)).encode("utf-8", "replace"))
         message_id = f"<{digest.hexdigest()[:40]}@{self._message_id_domain}>"
         list_id = ""
         if template.digest:  # It is sent regularly, so mail clients may treat it as a mailing list.
             list_id = f"List-Id: <{notice.name.replace('_', '-')}.{self._list_domain}>\r\n"
-        mime_body = body(text, html_body, attachments, seed=message_id)
+        mime_body = build_mime_body(text, html_body, attachments, seed=message_id)
         content = (
-            f"{self._common_headers}To: <{recipient}>\r\nSubject: {unstructured(subject)}\r\n"
+            f"{self._common_headers}To: <{recipient}>\r\nSubject: {encode_header_text(subject)}\r\n"
             f"Date: {format_datetime(notice.planned_at.astimezone(UTC))}\r\nMessage-ID: {message_id}\r\n"
             f"{list_id}X-PMP-Notice: {notice.name}\r\n{mime_body}"
         )
@@ -183,9 +183,11 @@ class Renderer:
     def _prepare_variables(self, template: Template, notice: Notice) -> dict[str, object]:
         """Validate a notice's variables, and point its links to the site's own portal pages."""
         sender = self._sender
-        facts = check_facts(template.facts, notice.facts, portal_url=sender.portal_url)
+        facts = validate_variables(template.facts, notice.facts, portal_url=sender.portal_url)
         links = {fact.name for fact in template.facts if fact.shape == "link" and facts[fact.name]}
-        return facts | {name: moved(str(facts[name]), sender.portal_url, sender.portal_pages) for name in links}
+        return facts | {
+            name: rewrite_secret_link(str(facts[name]), sender.portal_url, sender.portal_pages) for name in links
+        }
 
     def _combine_notices(self, notices: Sequence[Notice]) -> Notice:
         """Return the notice that lists these, which their template names in ``listed_in``. Other variables are the last one's."""
@@ -194,8 +196,8 @@ class Renderer:
         rows = [self._summarize_notice(_upgrade_variables(notice)) for notice in notices]
         facts = dict(last.facts)
         for fact in template.facts:
-            if fact.name == LIST:
-                facts[LIST] = [{field.name: row.get(field.name) for field in fact.fields} for row in rows]
+            if fact.name == LIST_VARIABLE:
+                facts[LIST_VARIABLE] = [{field.name: row.get(field.name) for field in fact.fields} for row in rows]
         return replace(last, name=template.name, facts={fact.name: facts.get(fact.name) for fact in template.facts})
 
     def _summarize_notice(self, notice: Notice) -> dict[str, object]:
@@ -210,7 +212,7 @@ class Renderer:
 
 
 def _upgrade_variables(notice: Notice) -> Notice:
-    return replace(notice, facts=in_present_form(notice.name, notice.facts))
+    return replace(notice, facts=upgrade_variables(notice.name, notice.facts))
 
 
 @dataclass(frozen=True, slots=True)
@@ -224,7 +226,7 @@ class Preview:
     html: str
 
 
-def preview_of(mail: Mail) -> Preview:
+def build_preview(mail: Mail) -> Preview:
     """Return what a mail program shows."""
     message = email.message_from_bytes(mail.content, policy=email.policy.default)
     text = message.get_body(("plain",))
@@ -239,16 +241,16 @@ def preview_of(mail: Mail) -> Preview:
     )
 
 
-def page_of(seen: Preview) -> str:
+def render_preview_page(preview: Preview) -> str:
     """Return a web page that shows an email. The frame with its HTML can neither run scripts nor load files."""
     header_lines = "".join(
         f"<p><b>{label}:</b> {html.escape(value)}</p>"
-        for label, value in (("From", seen.sender), ("To", seen.to), ("Subject", seen.subject))
+        for label, value in (("From", preview.sender), ("To", preview.to), ("Subject", preview.subject))
     )
     return (
-        f'<!doctype html>\n<html lang="en"><head><meta charset="utf-8"><title>{html.escape(seen.subject)}</title>\n'
+        f'<!doctype html>\n<html lang="en"><head><meta charset="utf-8"><title>{html.escape(preview.subject)}</title>\n'
         "<style>body { font: 1rem sans-serif; margin: 2rem } p { margin: .2rem 0 }\n"
         "iframe { width: 100%; height: 45rem; border: 1px solid #999; margin: 1rem 0 } pre { white-space: pre-wrap }</style>\n"
-        f'</head><body>{header_lines}\n<iframe sandbox title="HTML" srcdoc="{html.escape(seen.html)}"></iframe>\n'
-        f"<pre>{html.escape(seen.text)}</pre></body></html>\n"
+        f'</head><body>{header_lines}\n<iframe sandbox title="HTML" srcdoc="{html.escape(preview.html)}"></iframe>\n'
+        f"<pre>{html.escape(preview.text)}</pre></body></html>\n"
     )

@@ -1,6 +1,6 @@
 """Send emails over SMTP with a pool of connections that stay open. Each sends one email at a time.
 
-The result (``Sent``) is one of ``Accepted``, ``Temporary`` (retry later), ``Refused`` (for good), ``Unknown`` and
+The result (``SendResult``) is one of ``Accepted``, ``Temporary`` (retry later), ``Refused`` (for good), ``Unknown`` and
 ``ServerMisconfigured``. ``before_final`` is a callback in which the caller commits that the server is about to get the content.
 """
 
@@ -26,11 +26,11 @@ from aiosmtplib import (
 )
 
 from messages import errors
-from messages.tls import client_context, why_untrusted
+from messages.tls import client_context, explain_certificate_error
 from notifier.conversation import ConnectionExpired, Stage, deliver, result_of_reply
-from notifier.oauth import NoToken, OAuthClient, Tokens
+from notifier.oauth import NoToken, OAuthClient, TokenCache
 from notifier.render import Mail
-from notifier.transport import Accepted, BeforeFinal, Refused, Sent, ServerMisconfigured, Temporary
+from notifier.transport import Accepted, BeforeFinal, Refused, SendResult, ServerMisconfigured, Temporary
 
 _EHLO_NAME = re.compile(r"(?:[A-Za-z0-9](?:[A-Za-z0-9-]*[A-Za-z0-9])?\.?)+|\[[0-9A-Za-z.:]+\]")  # RFC 5321 §4.1.3
 
@@ -120,7 +120,7 @@ class SmtpTransport:
         self._idle: list[_Connection] = []
         self._in_use = 0
         self._context: ssl.SSLContext | None = None
-        self._tokens: Tokens | None = None
+        self._tokens: TokenCache | None = None
         self._local_hostname = settings.local_hostname or socket.gethostname()
 
     async def __aenter__(self) -> Self:
@@ -131,7 +131,7 @@ class SmtpTransport:
                 reason = "holds no certificate" if isinstance(error, ssl.SSLError) else "cannot be read"
                 raise errors.Misconfigured(f"smtp_ca_file {self._settings.ca_file} {reason}") from error
         if self._settings.oauth is not None:
-            self._tokens = Tokens(self._settings.oauth, self._context, self._settings.connect_seconds)
+            self._tokens = TokenCache(self._settings.oauth, self._context, self._settings.connect_seconds)
         return self
 
     async def __aexit__(self, *_: object) -> None:
@@ -140,7 +140,7 @@ class SmtpTransport:
         for connection in idle:
             connection.quit()
 
-    async def send(self, mail: Mail, before_final: BeforeFinal) -> Sent:
+    async def send(self, mail: Mail, before_final: BeforeFinal) -> SendResult:
         """Wait for a free connection and send the email. See ``Transport.send``."""
         async with self._connection_slots:
             if (idle := self._take_idle_connection()) is not None:
@@ -158,8 +158,8 @@ class SmtpTransport:
             opened.quit()
             return None
 
-    async def _send(self, connection: _Connection, mail: Mail, before_final: BeforeFinal) -> Sent:
-        outcome: Sent | None = None
+    async def _send(self, connection: _Connection, mail: Mail, before_final: BeforeFinal) -> SendResult:
+        outcome: SendResult | None = None
         self._in_use += 1
         try:
             if connection.reset_due:
@@ -177,7 +177,7 @@ class SmtpTransport:
             # No ``await`` here, because a canceled task must not lose the result.
             self._return_to_pool(connection, outcome)
 
-    def _return_to_pool(self, connection: _Connection, outcome: Sent | None) -> None:
+    def _return_to_pool(self, connection: _Connection, outcome: SendResult | None) -> None:
         self._in_use -= 1
         connection.mails += 1
         connection.used_at_seconds = asyncio.get_running_loop().time()
@@ -249,7 +249,7 @@ class SmtpTransport:
 
 def _classify_connect_error(error: SMTPException | OSError) -> Temporary | ServerMisconfigured:
     """Return why the connection failed: the server is unavailable, or an operator must correct something."""
-    if tls_reason := why_untrusted(error):
+    if tls_reason := explain_certificate_error(error):
         return ServerMisconfigured(f"the mail server's TLS or certificate was not accepted: {tls_reason}")
     if isinstance(error, ssl.SSLError) or isinstance(error.__cause__, ssl.SSLError):
         return ServerMisconfigured("the mail server's TLS or certificate was not accepted")

@@ -72,11 +72,11 @@ def prose(text: str) -> str:
     return _CARRIAGE_RETURNS.sub("\n", _UNSAFE_CHARS.sub("", text)).replace("\t", " ").strip()
 
 
-def without_optional(declared: Sequence[Fact], given: Mapping[str, object]) -> dict[str, object]:
+def without_optional(declared: Sequence[Fact], values: Mapping[str, object]) -> dict[str, object]:
     """Return only the required variables, in the rows of tables too."""
     required: dict[str, object] = {}
     for fact in declared:
-        value = given.get(fact.name)
+        value = values.get(fact.name)
         if fact.shape == "rows" and isinstance(value, list):
             required[fact.name] = [without_optional(fact.fields, row) for row in value]
         elif not fact.optional:
@@ -84,19 +84,19 @@ def without_optional(declared: Sequence[Fact], given: Mapping[str, object]) -> d
     return required
 
 
-def check_facts(
-    declared: Sequence[Fact], given: Mapping[str, object], *, portal_url: str, path: str = "facts"
+def validate_variables(
+    declared: Sequence[Fact], values: Mapping[str, object], *, portal_url: str, path: str = "facts"
 ) -> dict[str, object]:
     """Return every declared variable, converted to its shape. A missing optional variable is None.
 
     Raises:
         Invalid: a fact is missing, unknown or has the wrong shape. The error names it, but not its value.
     """
-    for name in given.keys() - {fact.name for fact in declared}:
+    for name in values.keys() - {fact.name for fact in declared}:
         raise _validation_error(f"{path}.{one_line(name)[:60]}", "unknown_fact", "is not declared by the template")
     checked: dict[str, object] = {}
     for fact in declared:
-        value = given.get(fact.name)
+        value = values.get(fact.name)
         field_path = f"{path}.{fact.name}"
         if value is None and not fact.optional:
             raise _validation_error(field_path, "missing_fact", "is missing")
@@ -158,7 +158,7 @@ def brief(day: str | None) -> str:
     return parts[1] if len(parts) == 3 else day
 
 
-joined = sentences.joined
+joined = sentences.join_with_and
 
 
 _RANDOM_ID = re.compile(r"\b([0-9a-f]{8})(?:-?[0-9a-f]{4}){3}-?[0-9a-f]{12}\b")
@@ -200,7 +200,7 @@ def _convert_pair(item: object, field_path: str) -> tuple[str, str]:
 def _convert_row(fact: Fact, item: object, field_path: str, portal_url: str) -> dict[str, object]:
     if not isinstance(item, Mapping):
         raise _validation_error(field_path, "wrong_shape", "must be a list of objects")
-    return check_facts(fact.fields, item, portal_url=portal_url, path=field_path)
+    return validate_variables(fact.fields, item, portal_url=portal_url, path=field_path)
 
 
 def _convert_link(value: str, field_path: str, portal_url: str) -> str:
@@ -230,14 +230,14 @@ SHAPES = frozenset({*_CONVERTERS, "text", "texts", "link"})
 
 
 @dataclass(frozen=True, slots=True)
-class Table:
+class CsvAttachmentRule:
     """A list variable that is attached as a CSV file if it has at least ``from_rows`` rows."""
 
     fact: Fact
     from_rows: int
 
 
-def tables_of(tables: Mapping[str, Table], facts: Mapping[str, object]) -> Iterator[Attachment]:
+def build_csv_attachments(tables: Mapping[str, CsvAttachmentRule], facts: Mapping[str, object]) -> Iterator[Attachment]:
     """Yield the CSV files of a notice (RFC 4180). The variables must be validated. Dates and numbers are not reformatted."""
     for name, table in tables.items():
         rows = facts.get(table.fact.name)

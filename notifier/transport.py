@@ -56,7 +56,7 @@ class ServerMisconfigured:
     why: str
 
 
-Sent: TypeAlias = Accepted | Temporary | Refused | Unknown | ServerMisconfigured
+SendResult: TypeAlias = Accepted | Temporary | Refused | Unknown | ServerMisconfigured
 
 
 class Transport(Protocol):
@@ -68,7 +68,7 @@ class Transport(Protocol):
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
     ) -> None: ...
 
-    async def send(self, mail: Mail, before_final: BeforeFinal) -> Sent:
+    async def send(self, mail: Mail, before_final: BeforeFinal) -> SendResult:
         """Send an email and return the result.
 
         Args:
@@ -89,6 +89,6 @@ _ADDRESS = re.compile(r"[^\s<>@]+@[^\s<>@]+")
 _UNPRINTABLE = re.compile(r"[^\x20-\x7e]+")
 
 
-def plain_reply(text: str) -> str:
+def sanitize_reply(text: str) -> str:
     """Return a server's reply without addresses, in printable ASCII, with at most 200 characters."""
     return _UNPRINTABLE.sub(" ", _ADDRESS.sub("(address)", text)).strip()[:REPLY_CHARS_MAX]

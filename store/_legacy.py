@@ -12,24 +12,24 @@ from dataclasses import dataclass, field
 from datetime import date, datetime
 from typing import ParamSpec, TypeVar
 
-from messages.values.typed import plain_number
+from messages.values.typed import normalize_identifier
 from store.accounts import numbers
 from store.accounts.delegates import RosterEntry
-from store.contract import Row, Transaction, as_text
-from store.dispensing.drugs import Drug, Entry, _by_number, _values, in_force
+from store.contract import Row, Transaction, format_db_timestamp
+from store.dispensing.drugs import Drug, DrugEntry, _by_number, _values, resolve_drug
 from store.engines.long_reads import long_reads
 from store.fields import full_name
 from store.fill_rows import FillKey
-from store.help_desk.ticket_targets import TargetNotice, due_notices, take_notice
-from store.history.fills import searched
+from store.help_desk.ticket_targets import TargetNotice, iter_due_notifications, mark_notified
+from store.history.fills import find_unprojected_scope
 from store.history.requests import Request, request_from_row
-from store.operations.audit import Operator, record_act
+from store.operations.audit import Operator, record_operator_action
 from store.paging import paged
-from store.patients.blocking_keys import records_in
-from store.patients.proposals import shared_prescriptions_in
+from store.patients.blocking_keys import load_span_records
+from store.patients.proposals import load_shared_prescriptions
 from store.patients.rekeying import _record
-from store.patients.rekeying import records_in as rekeying_records_in
-from store.reviews.projection_progress import Page, page_of
+from store.patients.rekeying import load_rekeying_records as rekeying_records_in
+from store.reviews.projection_progress import Page, load_page
 from store.reviews.spans import Position, Span
 from store.reviews.treatments import request_recount
 
@@ -41,9 +41,9 @@ def whole_messages(after: int, upto: int) -> Span:
 
 async def find_by_number(tx: Transaction, number: str) -> str | None:
     """Return the id of the active account with this NPI or DEA number. None if there is none, or two people claim it."""
-    if await numbers.rivals(tx, number):
+    if await numbers.find_competing_accounts(tx, number):
         return None
-    holders = await numbers.holders(tx, number)
+    holders = await numbers.find_holders(tx, number)
     return next((one.registration_id for one in holders if one.state == "active" and not one.is_replaced), None)
 
 
@@ -164,19 +164,19 @@ async def take_due_notices(tx: Transaction, now: datetime, *, page: int = 500) -
 
     If a target is missed before its warning was sent, there is only the notice that it is missed.
     """
-    async for due in due_notices(tx, now, page=page):
-        if notices := [one for one, next_notice_at in due if await take_notice(tx, one, next_notice_at, now)]:
+    async for due in iter_due_notifications(tx, now, page=page):
+        if notices := [one for one, next_notice_at in due if await mark_notified(tx, one, next_notice_at, now)]:
             yield notices
 
 
 async def records(tx: Transaction, *, after: int, upto: int) -> Sequence[Row]:
     """Return the active records that some messages brought."""
-    return await records_in(tx, whole_messages(after, upto))
+    return await load_span_records(tx, whole_messages(after, upto))
 
 
 async def between(tx: Transaction, from_at: datetime, to_at: datetime) -> Sequence[Request]:
     """Return the requests that were made between two moments, oldest first."""
-    rows = await tx.rows("history.between", from_at=as_text(from_at), to_at=as_text(to_at))
+    rows = await tx.rows("history.between", from_at=format_db_timestamp(from_at), to_at=format_db_timestamp(to_at))
     return [request_from_row(row) for row in rows]
 
 
@@ -187,9 +187,9 @@ async def expire(tx: Transaction, *, today: date) -> int:
 
 async def hurry(tx: Transaction, *, operator: Operator, why: str, now: datetime) -> int:
     """Make all e-mails due now that wait for their next attempt. Return how many."""
-    number = await tx.run("outbox.hurry", now=as_text(now))
+    number = await tx.run("outbox.hurry", now=format_db_timestamp(now))
     if number:
-        await record_act(tx, "outbox hurried", f"e-mails: {number}", operator=operator, why=why, now=now)
+        await record_operator_action(tx, "outbox hurried", f"e-mails: {number}", operator=operator, reason=why, now=now)
     return number
 
 
@@ -206,7 +206,7 @@ async def pass_to(tx: Transaction, upto: int) -> None:
 
 async def shared_prescriptions(tx: Transaction, *, after: int, upto: int) -> Sequence[Row]:
     """Return prescriptions of some messages that stand under two names or birth dates."""
-    return await shared_prescriptions_in(tx, whole_messages(after, upto))
+    return await load_shared_prescriptions(tx, whole_messages(after, upto))
 
 
 Parameters = ParamSpec("Parameters")
@@ -338,19 +338,19 @@ def is_busy() -> bool:
 
 async def put_all(tx: Transaction, drugs: Sequence[Drug], *, now: datetime) -> int:
     """Store drugs and replace those with the same number. Return how many there were. All patients are then counted again."""
-    loaded_at = as_text(now)
-    await tx.insert_all("drugs.put", [_values(Entry(drug, "operator", loaded_at)) for drug in drugs])
+    loaded_at = format_db_timestamp(now)
+    await tx.insert_all("drugs.put", [_values(DrugEntry(drug, "operator", loaded_at)) for drug in drugs])
     await request_recount(tx)
     return len(drugs)
 
 
 async def listed(tx: Transaction, *, schedule: str = "", page: int = 1000) -> AsyncIterator[Sequence[Drug]]:
     """Yield all drugs by number, page by page."""
-    seen: dict[str, Entry] = {}  # a product sorts before its packages
+    seen: dict[str, DrugEntry] = {}  # a product sorts before its packages
     found: list[Drug] = []
     async for rows in paged(tx, "drugs.listed", page=page, after={"after": ("ndc", "")}, schedule=""):
         seen |= _by_number(rows)
-        found += [drug for row in rows if (drug := in_force(seen, row["ndc"])) and schedule in ("", drug.schedule)]
+        found += [drug for row in rows if (drug := resolve_drug(seen, row["ndc"])) and schedule in ("", drug.schedule)]
         if len(found) >= page:
             yield found[:page]
             del found[:page]
@@ -360,12 +360,12 @@ async def listed(tx: Transaction, *, schedule: str = "", page: int = 1000) -> As
 
 async def is_complete(tx: Transaction) -> bool:
     """Return whether a search covers all records. It does not during a rebuild, or if the projection is very far behind."""
-    return (await searched(tx)).missing is None
+    return (await find_unprojected_scope(tx)).missing is None
 
 
 async def page(tx: Transaction, *, after: int, upto: int, most: int) -> Page:
     """Return what the next messages changed: about ``most`` records, but always whole messages."""
-    return await page_of(tx, whole_messages(after, await page_end(tx, after=after, upto=upto, most=most)))
+    return await load_page(tx, whole_messages(after, await page_end(tx, after=after, upto=upto, most=most)))
 
 
 async def page_end(tx: Transaction, *, after: int, upto: int, most: int) -> int:
@@ -386,7 +386,7 @@ async def note_animal(tx: Transaction, row: Row) -> bool:
 
 def normalise_number(number: str) -> str:
     """Return the form of a number in which two numbers are compared, without case, spaces, dots and dashes."""
-    return plain_number(number)
+    return normalize_identifier(number)
 
 
 def identity_in(row: Row) -> FillKey:

@@ -99,21 +99,21 @@ class Store(Protocol):
         """Close all connections after their running transactions."""
 
 
-def as_text(moment: datetime) -> str:
+def format_db_timestamp(timestamp: datetime) -> str:
     """Format a timestamp for storage: UTC with microseconds, always 27 characters, as in 2026-12-17T09:30:00.000000Z."""
-    return moment.astimezone(UTC).isoformat(timespec="microseconds")[:-_UTC_OFFSET_LENGTH] + "Z"
+    return timestamp.astimezone(UTC).isoformat(timespec="microseconds")[:-_UTC_OFFSET_LENGTH] + "Z"
 
 
-def as_moment(text: str) -> datetime:
+def parse_timestamp(text: str) -> datetime:
     """Parse a stored timestamp."""
     return datetime.fromisoformat(text)
 
 
-def moment_or_none(text: str | None) -> datetime | None:
+def parse_optional_timestamp(text: str | None) -> datetime | None:
     """Parse a stored timestamp that may be NULL."""
-    return None if text is None else as_moment(text)
+    return None if text is None else parse_timestamp(text)
 
 
-def text_or_none(moment: datetime | None) -> str | None:
+def format_optional_timestamp(timestamp: datetime | None) -> str | None:
     """Format a timestamp for storage, or return None if there is none."""
-    return None if moment is None else as_text(moment)
+    return None if timestamp is None else format_db_timestamp(timestamp)

@@ -13,16 +13,16 @@ from functools import cache
 from types import MappingProxyType
 from typing import Any, Final, TypeVar, get_type_hints
 
-from messages.values.sentences import whole_name
-from store.contract import Row, Transaction, Value, as_moment, moment_or_none, text_or_none
+from messages.values.sentences import format_full_name
+from store.contract import Row, Transaction, Value, format_optional_timestamp, parse_optional_timestamp, parse_timestamp
 from store.statements import statements
 
 T = TypeVar("T")
 
 _READERS: Final[Mapping[object, Callable[[Any], object]]] = MappingProxyType(
     {
-        datetime: as_moment,
-        datetime | None: lambda text: moment_or_none(text or None),
+        datetime: parse_timestamp,
+        datetime | None: lambda text: parse_optional_timestamp(text or None),
         date: date.fromisoformat,
         date | None: lambda text: date.fromisoformat(text) if text else None,
         bool: bool,
@@ -31,7 +31,7 @@ _READERS: Final[Mapping[object, Callable[[Any], object]]] = MappingProxyType(
 """How to read a column, by the type of its field. All other values stay as they are."""
 
 
-def values_of(statement: str, *objects: object, **more: object) -> dict[str, Value]:
+def collect_parameters(statement: str, *objects: object, **more: object) -> dict[str, Value]:
     """Return the parameters of a statement, with dates and timestamps converted to text.
 
     Each parameter comes from the keyword arguments, or else from the first object that has an attribute of that name.
@@ -43,14 +43,14 @@ def values_of(statement: str, *objects: object, **more: object) -> dict[str, Val
     return parameters
 
 
-async def run_with(tx: Transaction, statement: str, /, *objects: object, **more: object) -> int:
+async def run_from_fields(tx: Transaction, statement: str, /, *objects: object, **more: object) -> int:
     """Run a change with parameters from the objects' attributes and the keywords. Return the number of changed rows."""
-    return await tx.run(statement, **values_of(statement, *objects, **more))
+    return await tx.run(statement, **collect_parameters(statement, *objects, **more))
 
 
-async def count_with(tx: Transaction, statement: str, /, **more: object) -> int:
+async def read_count(tx: Transaction, statement: str, /, **more: object) -> int:
     """Run a counting query and return its column ``number``. Dates and timestamps are converted to text."""
-    (row,) = await tx.rows(statement, **values_of(statement, **more))
+    (row,) = await tx.rows(statement, **collect_parameters(statement, **more))
     return int(row["number"])
 
 
@@ -69,7 +69,7 @@ def _find_attribute(name: str, objects: tuple[object, ...]) -> object:
 
 def _to_column_value(value: Any) -> Value:
     if value is None or isinstance(value, datetime):
-        return text_or_none(value)
+        return format_optional_timestamp(value)
     return value.isoformat() if isinstance(value, date) else value
 
 
@@ -96,4 +96,4 @@ def _list_column_readers(kind: type[Any]) -> tuple[tuple[str, Callable[[Any], ob
 
 def full_name(row: Row) -> str:
     """Return the first and last name of the person in a row, as emails address them."""
-    return whole_name(row["first_name"], row["last_name"])
+    return format_full_name(row["first_name"], row["last_name"])

@@ -6,7 +6,7 @@ from collections.abc import AsyncIterator, Mapping, Sequence
 
 from store.contract import Row, Transaction, Value
 
-Key = Mapping[str, tuple[str, Value]]
+PageKey = Mapping[str, tuple[str, Value]]
 """The sort key of a paged query. It maps each parameter to a column, and to the parameter's value for the first page.
 
 For example, ``{"after": ("no", 0)}`` passes ``after=0`` first, and then the column ``no`` of each page's last row.
@@ -14,7 +14,7 @@ For example, ``{"after": ("no", 0)}`` passes ``after=0`` first, and then the col
 
 
 async def paged(
-    tx: Transaction, statement: str, *, page: int, after: Key, **values: Value
+    tx: Transaction, statement: str, *, page: int, after: PageKey, **values: Value
 ) -> AsyncIterator[Sequence[Row]]:
     """Yield the rows of a query page by page. Empty pages are left out.
 

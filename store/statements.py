@@ -179,7 +179,7 @@ def _columns_of_tables(engine: Engine) -> dict[str, list[str]]:
     """
     tables: dict[str, list[str]] = {}
     for _name, script in migrations(engine):
-        for sql in script_parts(script):
+        for sql in split_script(script):
             if created := _CREATE_TABLE.match(sql):
                 table, definition = created.groups()
                 tables[table] = _COLUMN.findall(_PARENTHESES_AND_COMMENTS.sub("", definition))
@@ -225,7 +225,7 @@ def migrations(engine: Engine) -> tuple[tuple[str, str], ...]:
     return tuple(scripts)
 
 
-def script_parts(script: str) -> tuple[str, ...]:
+def split_script(script: str) -> tuple[str, ...]:
     """Return the statements of a migration. None of them has a semicolon inside."""
     pieces = _remove_comment_lines(script).split(";")
     return tuple(piece.strip() for piece in pieces if piece.strip())

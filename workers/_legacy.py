@@ -16,23 +16,23 @@ from store._legacy import in_background, is_bulk
 from store.contract import Row
 from workers.cli.senders.watch import _STATE
 from workers.cli.senders.watched_folder import SETTLED_SECONDS, WatchedFolder
-from workers.command_support.files import naming, read
+from workers.command_support.files import prefix_errors_with_path, read_file_bytes
 from workers.consumer.processor import Processor
 from workers.consumer.queue_consumer import QueueConsumer
 from workers.fhir.question import Person
 from workers.infrastructure.process import Watchdog
 from workers.settings import Settings
-from workers.startup.consumers import RECORDS, Consumers
+from workers.startup.consumers import RECORDS_QUEUE, ConsumerBuilder
 from workers.web.console import safe_text, search
-from workers.web.console.request_context import Visit
-from workers.web.console.safe_text import Shown
+from workers.web.console.request_context import ConsoleContext
+from workers.web.console.safe_text import SafeText
 
 
 def consumers_of(settings: Settings, processor: Processor, watchdog: Watchdog) -> list[QueueConsumer]:
     """Return a consumer for each queue, also for dead letters of the broker and for unrouted messages."""
-    build = Consumers(settings, processor, watchdog)
-    others = [consumer for consumer in build.interactive(lambda: None) if consumer.queue != RECORDS]
-    return [*build.bulk(), build.of_reports(RECORDS, build.turns(RECORDS)), *others]
+    build = ConsumerBuilder(settings, processor, watchdog)
+    others = [consumer for consumer in build.interactive(lambda: None) if consumer.queue != RECORDS_QUEUE]
+    return [*build.bulk(), build.build_submission_consumer(RECORDS_QUEUE, build.turns(RECORDS_QUEUE)), *others]
 
 
 def new_files(folder: Path, now: float) -> Iterator[Path]:
@@ -82,21 +82,21 @@ def read_unpacked(file: Path, *, bytes_max: int) -> bytes:
     Raises:
         Malformed: it cannot be read, is broken gzip, or unpacks to more than ``bytes_max``.
     """
-    raw = read(file)
+    raw = read_file_bytes(file)
     if not raw.startswith(GZIP_START):
         return raw
-    with naming(file):
+    with prefix_errors_with_path(file):
         unpacked = gunzip(raw, bytes_max)
     if len(unpacked) > bytes_max:
         raise Malformed(f"{file} is larger than {bytes_max} bytes when unpacked.")
     return unpacked
 
 
-def state_of(row: Row) -> Mapping[str, Shown]:
+def state_of(row: Row) -> Mapping[str, SafeText]:
     """Return the state of a message as a colour with a shape and a word."""
     return safe_text.state(row["state"])
 
 
-async def messages_page(visit: Visit) -> Response:
+async def messages_page(visit: ConsoleContext) -> Response:
     """List the newest messages, or those that the filters select."""
     return await search.list_page(visit)

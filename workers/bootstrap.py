@@ -14,7 +14,7 @@ from typing import Literal
 
 import structlog
 
-from handlers.secrets.links import with_links_opened
+from handlers.secrets.links import decrypt_links
 from messages.errors import Misconfigured
 from notifier.render import Renderer
 from store.messaging.recipients import RecipientRules
@@ -25,19 +25,19 @@ from workers.broker.wake import WakeListener, call_relays
 from workers.consumer.deferred import DeferredProcessor
 from workers.consumer.processor import Processor
 from workers.consumer.queue_consumer import Consumer, until_consuming
-from workers.factory import management_of, renderer_of, transport_of
+from workers.factory import build_management_client, build_renderer, build_transport
 from workers.infrastructure.heartbeat import BEAT_SECONDS, Heartbeat
-from workers.infrastructure.systemd import notify, show_life
+from workers.infrastructure.systemd import notify, send_keepalives
 from workers.operator_tools.key_check import refuse_unusable_audit_key
-from workers.recovery.change_records import NotedStore
+from workers.recovery.change_records import JournaledStore
 from workers.recovery.journal import refuse_unrecovered_backup
 from workers.relay.mail import MailSender
 from workers.relay.publish import OutboxPublisher
 from workers.settings import Settings
 from workers.startup.bulk_process import BulkProcess
 from workers.startup.bulk_work import BulkWork
-from workers.startup.checks import keep_host, start_checks
-from workers.startup.consumers import Consumers
+from workers.startup.checks import monitor_host_ownership, start_checks
+from workers.startup.consumers import ConsumerBuilder
 from workers.startup.process import Process, open_process
 from workers.web.role import web_services
 
@@ -66,14 +66,18 @@ async def run(
     Raises:
         Misconfigured: a setting, a handler, a template or the broker's topology is wrong. No message was consumed.
     """
-    renderer = _checked(renderer_of(settings)) if "relay" in roles else None
+    renderer = _checked(build_renderer(settings)) if "relay" in roles else None
     async with open_process(settings) as process:
         processor = process.processor
         is_worker = "worker" in roles
         await _check_site_configuration(settings, processor, roles)
-        await keep_host(process, is_worker=is_worker)  # This checks that the virtual host belongs to this database.
+        await monitor_host_ownership(
+            process, is_worker=is_worker
+        )  # This checks that the virtual host belongs to this database.
         bulk = BulkProcess(process, roles, bulk_command) if is_worker and bulk_command else BulkWork(process, roles)
-        consumers = Consumers(settings, processor, process.watchdog).interactive(bulk.wake_backlog) if is_worker else []
+        consumers = (
+            ConsumerBuilder(settings, processor, process.watchdog).interactive(bulk.wake_backlog) if is_worker else []
+        )
 
         def consuming() -> Mapping[str, bool]:
             """Return whether each queue is being consumed, for the health check and the heartbeat."""
@@ -99,7 +103,7 @@ async def run(
         process.stack.push_async_callback(heartbeat.finish)
         process.serve("heartbeat", heartbeat.run_once, poll_seconds=BEAT_SECONDS)
         start_checks(process, roles)
-        process.start(show_life(process.stopping))  # This feeds systemd's watchdog.
+        process.start(send_keepalives(process.stopping))  # This feeds systemd's watchdog.
         process.start_until_exit(become_ready())
         await process.until_done(settings.drain_seconds)
 
@@ -123,7 +127,7 @@ async def refuse_bad_topology(settings: Settings) -> None:
     findings = await examine(
         plan(),
         settings.amqp_url.get_secret_value(),
-        management_of(settings),
+        build_management_client(settings),
         Examination(
             handler_budget_seconds=settings.handler_seconds,
             body_bytes_max=0,  # A large test message would cost 30 MiB of memory at each start.
@@ -144,7 +148,7 @@ async def _start_relay(process: Process, renderer: Renderer) -> None:
     settings = process.settings
     processor = process.processor
     amqp_url = settings.amqp_url.get_secret_value()
-    transport = await process.stack.enter_async_context(transport_of(settings))
+    transport = await process.stack.enter_async_context(build_transport(settings))
     mail_sender = MailSender(
         store=processor.store,
         renderer=renderer,
@@ -153,11 +157,11 @@ async def _start_relay(process: Process, renderer: Renderer) -> None:
         leased_by=settings.machine,
         lease_seconds=settings.lease_seconds,
         rules=RecipientRules(settings.programme.mails_per_recipient_hour, renderer.urgent),
-        open_links=partial(with_links_opened, vault=processor.programme.vault),
+        open_links=partial(decrypt_links, vault=processor.programme.vault),
         connections=settings.smtp_connections,
         policy=settings.programme,
     )
-    journaled_store = NotedStore(process.notes)
+    journaled_store = JournaledStore(process.notes)
     publisher = OutboxPublisher(
         journaled_store,
         amqp_url,

@@ -33,7 +33,7 @@ from messages.envelope import MESSAGE_ID_BYTES_MAX
 from messages.errors import BrokerAway, Invalid, Malformed, Misconfigured, NotAuthorised, Unanswered
 from messages.message import Message, is_private
 from workers.broker.channel import PublishingChannel
-from workers.broker.connection import as_broker_away
+from workers.broker.connection import translate_cancellation
 from workers.broker.topology import INBOUND
 from workers.infrastructure.retry import retrying
 
@@ -248,7 +248,7 @@ class Publisher:
 
         async def publish() -> None:
             channel = await self._channel.open()
-            with as_broker_away(), _translate_size_refusal(len(body)):
+            with translate_cancellation(), _translate_size_refusal(len(body)):
                 exchange = await channel.get_exchange(INBOUND, ensure=False)
                 await exchange.publish(message, kind, mandatory=True, timeout=_CONFIRM_SECONDS)
 

@@ -17,14 +17,14 @@ from handlers.program.roles import load_roles
 from handlers.secrets import Vault
 from messages.errors import Misconfigured, PmpError
 from messages.lists.programme import Office
-from notifier.address import WARRANTY, Sender
+from notifier.address import DEFAULT_DISCLAIMER, Sender
 from store.contract import Store, is_postgres
 from store.engines.sqlite import open_sqlite
 from store.operations.audit import Operator
 from store.patients import patients
 from store.recovery import identity
 from workers.broker.findings import Finding, finding, worst_first
-from workers.broker.management import Management, vhost_of
+from workers.broker.management import Management, parse_vhost
 from workers.broker.topology import plan
 from workers.settings import Settings
 from workers.settings.verified_tls import postgres_tls
@@ -69,28 +69,30 @@ async def examine_broker(settings: Settings) -> list[Finding]:
     from workers.broker.doctor import Examination, examine
 
     requirements = Examination(handler_budget_seconds=settings.handler_seconds, body_bytes_max=settings.file_bytes_max)
-    findings = await examine(plan(), settings.amqp_url.get_secret_value(), management_of(settings), requirements)
+    findings = await examine(
+        plan(), settings.amqp_url.get_secret_value(), build_management_client(settings), requirements
+    )
     return worst_first([*findings, *await _examine_ownership(settings)])
 
 
 async def _examine_ownership(settings: Settings) -> list[Finding]:
     """Check that the RabbitMQ virtual host belongs to this database. If it does not, no process starts. This changes nothing."""
-    from workers.recovery.ownership import look_at_host, mismatch
+    from workers.recovery.ownership import find_mismatch, inspect_host
 
     location = settings.store.get_secret_value()
-    database_identity = identity.Identity()  # A database that does not exist yet has an empty identity.
+    database_identity = identity.StoreIdentity()  # A database that does not exist yet has an empty identity.
     try:
-        host = await look_at_host(settings.amqp_url.get_secret_value())
+        host = await inspect_host(settings.amqp_url.get_secret_value())
         if is_postgres(location) or Path(location).exists():  # noqa: ASYNC240 - a single quick check
             async with open_store(settings) as store:
                 database_identity = await store.read(identity.get)
     except (PmpError, OSError) as error:
         return [finding("database.unseen", "database", error=error)]
-    conflict = mismatch(database_identity, host)
+    conflict = find_mismatch(database_identity, host)
     return [conflict] if conflict else []
 
 
-def programme_of(settings: Settings) -> Programme:
+def build_programme(settings: Settings) -> Programme:
     """Return the program's rules and people for handlers and sweeps."""
     return Programme(
         policy=settings.programme,
@@ -118,12 +120,12 @@ def programme_of(settings: Settings) -> Programme:
     )
 
 
-def operator_of(settings: Settings) -> Operator:
+def build_operator(settings: Settings) -> Operator:
     """Return the person at this command line. The audit trail names this person (rule 60)."""
     return Operator(settings.operator, settings.keys_of_audit(), f"uid:{os.getuid()}")
 
 
-def renderer_of(settings: Settings) -> Renderer:
+def build_renderer(settings: Settings) -> Renderer:
     """Return the renderer with the program's sender and the site's own templates."""
     from notifier.render import Renderer
 
@@ -138,7 +140,7 @@ def renderer_of(settings: Settings) -> Renderer:
         portal_url=settings.portal_url,
         reply_to=settings.mail_reply_to or None,
         language=settings.mail_language,
-        disclaimer=settings.disclaimer or WARRANTY,
+        disclaimer=settings.disclaimer or DEFAULT_DISCLAIMER,
         list_id_domain=settings.mail_domain or None,
         message_id_domain=settings.mail_domain or None,
         portal_pages=settings.portal_pages,
@@ -148,7 +150,7 @@ def renderer_of(settings: Settings) -> Renderer:
     return Renderer(sender, overrides=settings.template_folder)
 
 
-def transport_of(settings: Settings) -> Transport:
+def build_transport(settings: Settings) -> Transport:
     """Return the transport for emails: a folder or a mail server."""
     from notifier.folder import FolderTransport
     from notifier.oauth import OAuthClient
@@ -178,7 +180,7 @@ def transport_of(settings: Settings) -> Transport:
     )
 
 
-def management_of(settings: Settings) -> Management | None:
+def build_management_client(settings: Settings) -> Management | None:
     """Return the management API, or None if it is not set."""
     url = settings.management_url.get_secret_value()
-    return Management(url, vhost_of(settings.amqp_url.get_secret_value())) if url else None
+    return Management(url, parse_vhost(settings.amqp_url.get_secret_value())) if url else None

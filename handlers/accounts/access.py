@@ -12,12 +12,12 @@ from typing import TypeVar
 from pydantic import JsonValue
 
 from handlers.accounts.numbers import check_may_reopen
-from handlers.accounts.states import GROUNDS, NEXT, Decision, State
-from handlers.accounts.suspensions import CAUSES, record, reinstate, set_state
+from handlers.accounts.states import NEXT_ACCOUNT_STATE, REASON_TEXTS, Decision, State
+from handlers.accounts.suspensions import CREDENTIAL_CAUSES, record_account_change, reinstate, set_account_state
 from handlers.context import Context, HandlerContext
 from handlers.outcomes import Done, Refuse
 from handlers.registry import handles
-from handlers.rights.users import held_account
+from handlers.rights.users import lock_account
 from messages.account import AccountDeactivated, AccountReinstated, AccountRevoked, AccountSuspended
 from store.accounts import credentials, suspensions
 from store.accounts.accounts import Account
@@ -29,8 +29,8 @@ Closing = TypeVar("Closing", AccountSuspended, AccountRevoked, AccountDeactivate
 
 async def _load_for_decision(context: HandlerContext[M], decision: Decision) -> tuple[Account, State]:
     """Lock the account and return it with its next state. Refuse a decision that its current state does not allow."""
-    account = await held_account(context, context.message.account_id)
-    state = NEXT[account.state][decision]
+    account = await lock_account(context, context.message.account_id)
+    state = NEXT_ACCOUNT_STATE[account.state][decision]
     if state is None:
         text = f"An account that is {account.state} cannot be {decision} (rule 20)."
         raise Refuse("not_possible", text, field="account_id")
@@ -72,13 +72,15 @@ async def deactivate_account(context: HandlerContext[AccountDeactivated]) -> Don
 async def _remove_access(context: HandlerContext[Closing], account: Account, state: State) -> dict[str, JsonValue]:
     """Store the new state and its reason. Return the template variables for the email to the user."""
     message = context.message
-    await record(context, account.account_id, state, message.ground, message.administrator, message.reason)
+    await record_account_change(
+        context, account.account_id, state, message.ground, message.administrator, message.reason
+    )
     # This decision also settles any open question of whether the user is still eligible (rule 22).
     await suspensions.decide_eligibility(
         context.tx, account.account_id, "closed", by=message.administrator, now=context.now
     )
-    await set_state(context, account, state)
-    reason_lines = filter(None, (GROUNDS[message.ground], message.reason))
+    await set_account_state(context, account, state)
+    reason_lines = filter(None, (REASON_TEXTS[message.ground], message.reason))
     return {"name": account.name, "reason": "\n".join(reason_lines)}
 
 
@@ -88,7 +90,7 @@ async def reinstate_account(context: HandlerContext[AccountReinstated]) -> Done:
     message = context.message
     account, state = await _load_for_decision(context, "reinstated")
     is_suspended = account.state == "suspended"
-    if is_suspended and "administrator" not in await suspensions.causes(context.tx, account.account_id):
+    if is_suspended and "administrator" not in await suspensions.list_causes(context.tx, account.account_id):
         raise Refuse(
             "credential_lapsed",
             "The account is suspended until its credential is renewed (rule 21); no administrator suspended it.",
@@ -103,7 +105,7 @@ async def reinstate_account(context: HandlerContext[AccountReinstated]) -> Done:
     if not is_suspended:
         await check_may_reopen(context.tx, account.account_id)
     await suspensions.end(context.tx, account.account_id, "administrator", now=context.now)
-    await record(
+    await record_account_change(
         context,
         account.account_id,
         "reinstated",
@@ -113,7 +115,7 @@ async def reinstate_account(context: HandlerContext[AccountReinstated]) -> Done:
     )
     if await _sync_credential_suspensions(context, account):
         state = "suspended"
-        await set_state(context, account, state)
+        await set_account_state(context, account, state)
     else:
         await reinstate(context, account, message.reason)
     return Done({"state": state})
@@ -125,10 +127,10 @@ async def _sync_credential_suspensions(context: Context, account: Account) -> bo
     Credentials are not checked while an account is closed, so they may have expired or been renewed in the meantime.
     """
     required_kinds = context.programme.roles.named(account.role).credentials
-    for credential in await credentials.of_account(context.tx, account.account_id):
-        cause = CAUSES[credential.kind]
+    for credential in await credentials.list_for_account(context.tx, account.account_id):
+        cause = CREDENTIAL_CAUSES[credential.kind]
         if credential.kind in required_kinds and credential.lapses_on <= context.today:
             await suspensions.begin(context.tx, account.account_id, cause, until_on=None, now=context.now)
         else:
             await suspensions.end(context.tx, account.account_id, cause, now=context.now)
-    return bool(await suspensions.causes(context.tx, account.account_id))
+    return bool(await suspensions.list_causes(context.tx, account.account_id))

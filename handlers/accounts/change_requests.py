@@ -19,7 +19,7 @@ _OPEN_NUMBERS_MAX: Final = 10
 """A prescriber has one DEA number for each place of practice. More open requests would only fill the administrators' list."""
 
 
-def describe(request: ChangeRequest) -> str:
+def describe_request(request: ChangeRequest) -> str:
     """Return what a request is about, as the account's history and emails name it."""
     if request.what == "role":
         return f"Role: {role_title(request.value)}"
@@ -36,7 +36,9 @@ async def open_request(context: Context, account: Account, request: ChangeReques
     change_id = request.change_id
     if await change_requests.get(tx, change_id) or await reset_links.get_address_change(tx, change_id):
         raise Refuse("change_exists", "A change of this id exists already.", field="change_id")
-    same_type = [other for other in await change_requests.open_of(tx, account.account_id) if other.what == request.what]
+    same_type = [
+        other for other in await change_requests.list_open(tx, account.account_id) if other.what == request.what
+    ]
     if len(same_type) >= _OPEN_NUMBERS_MAX:
         raise Refuse("too_many_requests", f"At most {_OPEN_NUMBERS_MAX} numbers can wait at once.", field="dea_number")
     for other in same_type:

@@ -11,16 +11,21 @@ from datetime import date, datetime
 
 from pydantic import JsonValue
 
-from handlers.accounts.numbers import check_unused, has_lapsed_dea, recount_prescriber
-from handlers.accounts.states import lapses_on
-from handlers.accounts.suspensions import CAUSES, REGISTER, apply_credentials, record
+from handlers.accounts.numbers import check_numbers_unused, flag_patients_for_recount, has_lapsed_dea
+from handlers.accounts.states import compute_lapse_date
+from handlers.accounts.suspensions import (
+    CREDENTIAL_CAUSES,
+    LICENSING_ACTOR,
+    record_account_change,
+    update_credential_suspensions,
+)
 from handlers.context import AnyContext, HandlerContext
 from handlers.outcomes import Done, Refuse
 from handlers.registry import handles
 from handlers.rights.users import ACCOUNT_UNKNOWN
 from messages.credential import CredentialChanged, CredentialRosterReceived, CspHolder, PartlyReadHolder
 from messages.values.identifiers import dea_is_valid
-from messages.values.typed import plain_number, read_npi, split_dea
+from messages.values.typed import normalize_identifier, read_npi, split_dea
 from store.accounts import accounts, credentials
 from store.accounts.credentials import CredentialStatus
 from store.reviews import additional_dea_numbers
@@ -34,12 +39,12 @@ async def change_credential(context: HandlerContext[CredentialChanged]) -> Done:
         raise ACCOUNT_UNKNOWN
     number = await _resolve_number(context)
     if message.account_id is not None and message.credential == "dea":
-        main_number = await credentials.number_of(context.tx, message.account_id, "dea")
-        if main_number != plain_number(number):
-            await check_unused(context.tx, message.account_id, [number], field="number")
+        main_number = await credentials.get_number(context.tx, message.account_id, "dea")
+        if main_number != normalize_identifier(number):
+            await check_numbers_unused(context.tx, message.account_id, [number], field="number")
 
     as_of = min(message.as_of or context.now, context.now)
-    lapse_date = lapses_on(message.status, message.expires_on, context.policy.local_date(as_of))
+    lapse_date = compute_lapse_date(message.status, message.expires_on, context.policy.local_date(as_of))
     status = CredentialStatus(message.credential, number, message.status, lapse_date, as_of)
     # The store ignores a status that is older than the one it already has.
     is_new = await credentials.store_all(context.tx, [status], context.seq)
@@ -53,7 +58,9 @@ async def change_credential(context: HandlerContext[CredentialChanged]) -> Done:
         raise Refuse("superseded", "What was true later is known already.", field="as_of")
     changed_count = await _apply_changed_statuses(context)
     if message.account_id is not None:
-        changed_count += await apply_credentials(context, await credentials.of_account(context.tx, message.account_id))
+        changed_count += await update_credential_suspensions(
+            context, await credentials.list_for_account(context.tx, message.account_id)
+        )
     context.publish("credential.changed", {"credential": message.credential, "account_id": message.account_id})
     return Done({"accounts_changed": changed_count})
 
@@ -62,7 +69,7 @@ async def _set_main_number(context: AnyContext, account_id: str, status: Credent
     """Make this the account's main number. The previous DEA number becomes an additional one, unless it has lapsed."""
     tx = context.tx
     kind = status.kind
-    previous_number = await credentials.number_of(tx, account_id, kind)
+    previous_number = await credentials.get_number(tx, account_id, kind)
     if previous_number is not None and credentials.match_key(kind, previous_number) == credentials.match_key(
         kind, status.number
     ):
@@ -74,8 +81,15 @@ async def _set_main_number(context: AnyContext, account_id: str, status: Credent
         for number in (previous_number, status.number):
             await additional_dea_numbers.add(tx, account_id, number, counts_as=previous_number)
     if kind == "dea":
-        await recount_prescriber(tx, account_id)
-    await record(context, account_id, "number", ground=CAUSES[kind], actor=REGISTER, reason=plain_number(status.number))
+        await flag_patients_for_recount(tx, account_id)
+    await record_account_change(
+        context,
+        account_id,
+        "number",
+        ground=CREDENTIAL_CAUSES[kind],
+        actor=LICENSING_ACTOR,
+        reason=normalize_identifier(status.number),
+    )
 
 
 async def _remains_additional_number(context: HandlerContext[CredentialChanged], status: CredentialStatus) -> bool:
@@ -86,8 +100,10 @@ async def _remains_additional_number(context: HandlerContext[CredentialChanged],
     tx = context.tx
     account_id = context.message.account_id
     assert account_id is not None
-    additional_numbers = await additional_dea_numbers.of_account(tx, account_id) if status.kind == "dea" else ()
-    if plain_number(status.number) not in map(plain_number, additional_numbers):
+    additional_numbers = (
+        await additional_dea_numbers.load_account_numbers(tx, account_id) if status.kind == "dea" else ()
+    )
+    if normalize_identifier(status.number) not in map(normalize_identifier, additional_numbers):
         return False
     return not await has_lapsed_dea(context, account_id) or status.lapses_on <= context.today
 
@@ -104,7 +120,7 @@ async def _resolve_number(context: HandlerContext[CredentialChanged]) -> str:
                 )
         return message.number
     assert message.account_id is not None  # the model asks for one of the two
-    main_number = await credentials.number_of(context.tx, message.account_id, message.credential)
+    main_number = await credentials.get_number(context.tx, message.account_id, message.credential)
     if main_number is None:
         raise Refuse("number_unknown", "The account holds no such credential: name its number.", field="number")
     return main_number
@@ -139,7 +155,7 @@ def _parse_roster_row(holder: CspHolder, as_of: datetime, reported_on: date) -> 
         npi = read_npi(holder.npi) if holder.npi else ""
     except ValueError:
         unreadable_cells.append("npi")
-    lapse_date = lapses_on(holder.status, holder.expires_on, reported_on)
+    lapse_date = compute_lapse_date(holder.status, holder.expires_on, reported_on)
     status = CredentialStatus(
         "csp", holder.csp_number, holder.status, lapse_date, as_of, holder.name, holder.email or "", npi
     )
@@ -149,4 +165,4 @@ def _parse_roster_row(holder: CspHolder, as_of: datetime, reported_on: date) -> 
 async def _apply_changed_statuses(context: AnyContext) -> int:
     """Apply the credentials that this message changed. Return how many suspensions began or ended."""
     pages = credentials.changed_by_message(context.tx, context.seq)
-    return sum([await apply_credentials(context, page) async for page in pages])
+    return sum([await update_credential_suspensions(context, page) async for page in pages])

@@ -10,7 +10,7 @@ from __future__ import annotations
 from datetime import datetime
 from typing import NamedTuple
 
-from handlers.accounts.lockout import check_not_locked, count_failure, locked
+from handlers.accounts.lockout import check_not_locked, count_login_failure, lockout_refusal
 from handlers.accounts.passwords import CheckedPassword, check_password
 from handlers.context import Context, PrepareContext
 from handlers.outcomes import Refuse
@@ -22,35 +22,35 @@ from store.contract import Conflict, Transaction
 _WRONG_PASSWORD = Refuse("wrong", "The current password is wrong.", field="current_password")
 
 
-class AddressState(NamedTuple):
+class PasswordState(NamedTuple):
     """The current password hash and lockout of an email address."""
 
     password_hash: str | None
     locked_until: datetime | None
 
 
-async def read_current(tx: Transaction, message: FromUser) -> AddressState:
+async def read_password_state(tx: Transaction, message: FromUser) -> PasswordState:
     """Return the account's password hash and lockout. As a ``read_first`` hook, its result becomes ``context.snapshot``."""
     account = await accounts.get(tx, message.account_id)
     if account is None:
-        return AddressState(None, None)
-    return AddressState(account.password_hash, await logins.locked_until(tx, account.email))
+        return PasswordState(None, None)
+    return PasswordState(account.password_hash, await logins.locked_until(tx, account.email))
 
 
-def compare_current(sealed: str | None, context: PrepareContext) -> CheckedPassword | None:
+def compare_current_password(sealed: str | None, context: PrepareContext) -> CheckedPassword | None:
     """Compare the password with the hash that was read first. Return None if the message has no password."""
     return None if sealed is None else compare_unless_locked(sealed, context, field="current_password")
 
 
 def compare_unless_locked(sealed: str, context: PrepareContext, *, field: str) -> CheckedPassword:
-    """Compare a password with the ``AddressState`` that was read first. Refuse a locked address at once."""
-    state: AddressState = context.snapshot
+    """Compare a password with the ``PasswordState`` that was read first. Refuse a locked address at once."""
+    state: PasswordState = context.snapshot
     if state.locked_until is not None and state.locked_until > context.now:
-        raise locked(state.locked_until)
+        raise lockout_refusal(state.locked_until)
     return check_password(sealed, state.password_hash, context, field=field)
 
 
-async def check_current(context: Context, account: Account, checked: CheckedPassword | None) -> None:
+async def check_current_password(context: Context, account: Account, checked: CheckedPassword | None) -> None:
     """Refuse the message if it has a wrong password, and count that like a failed login."""
     if checked is None:
         return
@@ -58,4 +58,4 @@ async def check_current(context: Context, account: Account, checked: CheckedPass
         raise Conflict("The password changed while it was checked.")
     await check_not_locked(context, account.email)
     if not checked.is_right:
-        raise await count_failure(context, account.email, account, _WRONG_PASSWORD)
+        raise await count_login_failure(context, account.email, account, _WRONG_PASSWORD)

@@ -15,7 +15,7 @@ from handlers.registry import handles
 from handlers.rights.users import check_delegate, check_supervisor
 from messages.delegate import DelegateConfirmed, DelegateDecided, DelegateLinked, DelegateUnlinked
 from messages.errors import FieldFault
-from messages.message import normalise_address
+from messages.message import normalize_address
 from store.accounts import accounts, delegates
 from store.accounts.accounts import Account
 from store.accounts.delegates import OpenLink
@@ -23,7 +23,7 @@ from store.accounts.delegates import OpenLink
 _OPEN_ACCOUNT_STATES: Final = ("active", "suspended")
 
 
-async def supervisors_of(context: AnyContext, addresses: tuple[str, ...]) -> list[Account]:
+async def load_supervisors(context: AnyContext, addresses: tuple[str, ...]) -> list[Account]:
     """Return the accounts of the supervisors on a form, each once. A refusal names all wrong addresses."""
     supervisors_by_id: dict[str, Account] = {}
     refusals: list[Refuse] = []
@@ -70,7 +70,7 @@ async def request_link(context: HandlerContext[DelegateLinked]) -> Done:
     message = context.message
     delegate, supervisor = await _load_link_accounts(context, message.delegate, message.supervisor)
     ids = delegate.account_id, supervisor.account_id
-    is_new = await delegates.ask(context.tx, *ids, now=context.now)
+    is_new = await delegates.request_link(context.tx, *ids, now=context.now)
     if message.by == "supervisor":
         if not await delegates.decide(context.tx, *ids, "approved", now=context.now):
             raise Refuse("already_linked", "The link is approved already.", field="delegate")
@@ -92,7 +92,7 @@ async def decide_link(context: HandlerContext[DelegateDecided]) -> Done:
     """Approve or refuse a link, and email the delegate (rule 23)."""
     message = context.message
     supervisor = await check_supervisor(context, message.supervisor, "supervisor")
-    pending_links = [link for link in await named_links(context) if link.state == "asked"]
+    pending_links = [link for link in await find_links_for_message(context) if link.state == "asked"]
     decision: Literal["approved", "refused"] = "approved" if message.decision == "approve" else "refused"
     if decision == "approved":
         # An approval grants access, so it applies to one person. If several share the address, that is the last to ask.
@@ -122,14 +122,14 @@ async def end_link(context: HandlerContext[DelegateUnlinked]) -> Done:
     """End a link at once. Email the delegate if the supervisor ended it (rule 23)."""
     message = context.message
     ended_links = []
-    for link in await named_links(context):
+    for link in await find_links_for_message(context):
         if await delegates.end(
             context.tx, link.delegate_id, link.supervisor_id, now=context.now, reason=message.reason
         ):
             ended_links.append(link)
     if not ended_links:
         for field in ("delegate", "supervisor"):
-            if await accounts.by_address(context.tx, getattr(message, field)) is None:
+            if await accounts.find_by_address(context.tx, getattr(message, field)) is None:
                 raise Refuse("account_unknown", "No open account or link has this address.", field=field)
         raise Refuse("not_linked", "There is no link to end.", field="delegate")
     for link in ended_links:
@@ -141,7 +141,9 @@ async def end_link(context: HandlerContext[DelegateUnlinked]) -> Done:
     return DONE
 
 
-async def named_links(context: HandlerContext[DelegateDecided] | HandlerContext[DelegateUnlinked]) -> list[OpenLink]:
+async def find_links_for_message(
+    context: HandlerContext[DelegateDecided] | HandlerContext[DelegateUnlinked],
+) -> list[OpenLink]:
     """Return the acting person's links between the two email addresses in the message.
 
     There can be several, because a closed account keeps its links and someone else may have its address by now. The optional
@@ -149,15 +151,15 @@ async def named_links(context: HandlerContext[DelegateDecided] | HandlerContext[
     """
     message = context.message
     is_by_delegate = isinstance(message, DelegateUnlinked) and message.by == "delegate"
-    actor = await accounts.by_address(context.tx, message.delegate if is_by_delegate else message.supervisor)
+    actor = await accounts.find_by_address(context.tx, message.delegate if is_by_delegate else message.supervisor)
     if actor is None:
         return []
     matches = []
-    for link in await delegates.of_account(context.tx, actor.account_id):
+    for link in await delegates.list_open_links(context.tx, actor.account_id):
         other_person_id = link.supervisor_id if is_by_delegate else link.delegate_id
         if (
-            normalise_address(link.delegate_email) == normalise_address(message.delegate)
-            and normalise_address(link.supervisor_email) == normalise_address(message.supervisor)
+            normalize_address(link.delegate_email) == normalize_address(message.delegate)
+            and normalize_address(link.supervisor_email) == normalize_address(message.supervisor)
             and message.linked_id in (None, other_person_id)
         ):
             matches.append(link)
@@ -172,13 +174,13 @@ async def confirm_roster(context: HandlerContext[DelegateConfirmed]) -> Done:
     """
     message = context.message
     supervisor = await check_supervisor(context, message.supervisor, "supervisor")
-    links = await delegates.of_account(context.tx, supervisor.account_id)
+    links = await delegates.list_open_links(context.tx, supervisor.account_id)
     roster = [link for link in links if link.state == "approved"]
-    allowed_addresses = {normalise_address(link.delegate_email) for link in roster}
+    allowed_addresses = {normalize_address(link.delegate_email) for link in roster}
     required_addresses = {
-        normalise_address(link.delegate_email) for link in roster if link.delegate_state in _OPEN_ACCOUNT_STATES
+        normalize_address(link.delegate_email) for link in roster if link.delegate_state in _OPEN_ACCOUNT_STATES
     }
-    confirmed_addresses = [normalise_address(address) for address in message.delegates]
+    confirmed_addresses = [normalize_address(address) for address in message.delegates]
 
     errors = []
     for index, address in enumerate(confirmed_addresses):

@@ -1,7 +1,7 @@
 """Build the sections of the administrators' daily digest email that cover accounts and credentials (rules 5, 21, 22).
 
 A section's decorator gives its position in the email, its title, the action to take and the portal page that its rows
-link to. ``needs_you=False`` marks a section as informational. Each ``Entry`` is one row: a text and the ID that it is
+link to. ``needs_you=False`` marks a section as informational. Each ``DigestEntry`` is one row: a text and the ID that it is
 about. CSP is the state's controlled substance practitioner registration.
 """
 
@@ -9,17 +9,25 @@ from __future__ import annotations
 
 from functools import partial
 
-from handlers.accounts.states import CREDENTIALS
-from handlers.digest import DigestContext, Entry, Rows, digest_section, first_rows, follow_up_section, rows_of
+from handlers.accounts.states import CREDENTIAL_NAMES
+from handlers.digest import (
+    DigestContext,
+    DigestEntry,
+    SectionRows,
+    collect_rows,
+    digest_section,
+    first_rows,
+    follow_up_section,
+)
 from store.accounts import credentials, suspensions
 
-_make_entry = partial(Entry, separator=":")
+_make_entry = partial(DigestEntry, separator=":")
 
 
 @digest_section(40, "Accounts that may no longer qualify", "Decide if each account stays open.", page="admin_account")
-async def eligibility_reports(context: DigestContext) -> Rows:
+async def eligibility_reports(context: DigestContext) -> SectionRows:
     """Return reported changes that may end an account's eligibility, oldest first (rule 22)."""
-    return await rows_of(
+    return await collect_rows(
         suspensions.open_eligibility_reports(context.tx),
         lambda report: _make_entry(
             f"{report.why.replace('_', ' ')}, reported {context.ago(report.reported_at)}", report.account_id
@@ -34,14 +42,14 @@ async def eligibility_reports(context: DigestContext) -> Rows:
     page="admin_account",
     needs_you=False,
 )
-async def expired_credentials(context: DigestContext) -> Rows:
+async def expired_credentials(context: DigestContext) -> SectionRows:
     """Return accounts that were suspended since the last digest because of a credential, and still are (rule 21)."""
     since, _until = context.since_last
-    pages = credentials.suspended_since(context.tx, since)
-    return await rows_of(
+    pages = credentials.iter_recent_suspensions(context.tx, since)
+    return await collect_rows(
         pages,
         lambda suspension: _make_entry(
-            CREDENTIALS[suspension.cause.removeprefix("credential:")], suspension.account_id
+            CREDENTIAL_NAMES[suspension.cause.removeprefix("credential:")], suspension.account_id
         ),
     )
 
@@ -52,7 +60,7 @@ async def expired_credentials(context: DigestContext) -> Rows:
     "Remind them to register. Tell the licensing office who has retired.",
     about="CSP number",
 )
-async def unregistered_holders(context: DigestContext) -> list[Entry]:
+async def unregistered_holders(context: DigestContext) -> list[DigestEntry]:
     """Return the holders of valid CSP registrations who have no account, each with the name in the roster (rule 5)."""
     pages = credentials.unregistered_holders(context.tx, context.today)
     return [
@@ -67,7 +75,7 @@ async def unregistered_holders(context: DigestContext) -> list[Entry]:
     page="admin_account",
     needs_you=False,
 )
-async def changes_reported(context: DigestContext) -> Rows:
+async def changes_reported(context: DigestContext) -> SectionRows:
     """Return who changed which parts of their profile since the last digest, without the values (rules 22, 27)."""
     since, until = context.since_last
     fields_by_account = await suspensions.reported_changes(context.tx, since, until)

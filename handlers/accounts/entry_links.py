@@ -9,14 +9,19 @@ from __future__ import annotations
 
 from datetime import timedelta
 
-from handlers.accounts.passwords import open_sealed
-from handlers.accounts.sessions import begin, check_still_running, check_unused, new_user
-from handlers.accounts.signed_in import reports_for_pharmacy
+from handlers.accounts.passwords import decrypt_secret
+from handlers.accounts.sessions import (
+    check_session_still_active,
+    check_session_unused,
+    describe_new_session_user,
+    start_session,
+)
+from handlers.accounts.signed_in import is_submission_contact
 from handlers.context import HandlerContext, PrepareContext
 from handlers.outcomes import DONE, Done, Refuse
 from handlers.registry import handles
-from handlers.rights.administrators import is_named
-from handlers.secrets.links import Link, hash_of, new_link
+from handlers.rights.administrators import is_address_listed
+from handlers.secrets.links import Link, hash_link_secret, new_link
 from messages.registration import RegistrationEmailVerified
 from messages.session import SessionLinkOpened, SessionLinkRequested
 from store.accounts import entry_links, sessions
@@ -46,8 +51,8 @@ async def request_link(context: HandlerContext[SessionLinkRequested, Link]) -> D
     expires_at = context.now + timedelta(minutes=policy.reset_minutes)
     await entry_links.insert(tx, link.link_id, address, link.secret_hash, now=context.now, expires_at=expires_at)
     has_tickets = await sessions.has_tickets(tx, address)
-    is_contact = await reports_for_pharmacy(context, address)
-    if has_tickets or is_contact or is_named(address, context.programme.administrators):
+    is_contact = await is_submission_contact(context, address)
+    if has_tickets or is_contact or is_address_listed(address, context.programme.administrators):
         # ``link.fact`` is the link as a template variable, with its secret encrypted.
         context.notify("account.entry_link", address, {"link": link.fact, "minutes_valid": policy.reset_minutes})
     return DONE
@@ -55,18 +60,18 @@ async def request_link(context: HandlerContext[SessionLinkRequested, Link]) -> D
 
 def hash_token(message: SessionLinkOpened | RegistrationEmailVerified, context: PrepareContext) -> str:
     """Return the hash of the link's secret."""
-    return hash_of(open_sealed(message.token, "token", context).secret)
+    return hash_link_secret(decrypt_secret(message.token, "token", context).secret)
 
 
-@handles(SessionLinkOpened, prepare=hash_token, check_repeat=check_still_running)
+@handles(SessionLinkOpened, prepare=hash_token, check_repeat=check_session_still_active)
 async def open_link(context: HandlerContext[SessionLinkOpened, str]) -> Done:
     """Use up the link, and begin a session for its address (rule 121)."""
     message = context.message
     link = await entry_links.get_open(context.tx, message.link_id, context.now)
     if link is None or link.secret_hash != context.prepared:
         raise Refuse("link_not_valid", "The link is unknown, used, replaced or too old (rule 121).", field="token")
-    await check_unused(context, message.session)
+    await check_session_unused(context, message.session)
     if not await entry_links.use(context.tx, message.link_id):
         raise Conflict("The link was used or replaced at the same time.")
-    session = await begin(context, message.session, holder="link", holder_id="", address=link.address_key)
-    return Done((await new_user(context, session)).as_json())
+    session = await start_session(context, message.session, holder="link", holder_id="", address=link.address_key)
+    return Done((await describe_new_session_user(context, session)).as_json())

@@ -6,13 +6,20 @@ and the resulting session can open only the one patient request that is named by
 
 from __future__ import annotations
 
-from handlers.accounts.practitioners import account_of
-from handlers.accounts.sessions import SESSION_OVER, begin, check_still_running, check_unused, new_user, running_for
-from handlers.accounts.signed_in import terms_to_accept
+from handlers.accounts.practitioners import find_practitioner_account
+from handlers.accounts.sessions import (
+    SESSION_OVER,
+    check_session_still_active,
+    check_session_unused,
+    describe_new_session_user,
+    load_session_for_request,
+    start_session,
+)
+from handlers.accounts.signed_in import find_unaccepted_terms
 from handlers.context import AnyContext, HandlerContext
 from handlers.outcomes import Done, Refuse
 from handlers.registry import handles
-from handlers.rights.refused_queries import note_refusal
+from handlers.rights.refused_queries import record_refused_query
 from messages.session import Launched, SessionLaunched
 from store.accounts import accounts, delegates, launches
 from store.accounts.accounts import Account
@@ -21,33 +28,33 @@ from store.contract import Conflict
 from store.history import requests
 
 
-@handles(SessionLaunched, check_repeat=check_still_running)
-async def launched(context: HandlerContext[SessionLaunched]) -> Done:
+@handles(SessionLaunched, check_repeat=check_session_still_active)
+async def start_launch_session(context: HandlerContext[SessionLaunched]) -> Done:
     """Find the user's account (rule 94), and start a session that can open one new patient request."""
     tx = context.tx
     message = context.message
     if (
-        await launches.of_request(tx, message.request_id)
-        or await launches.of_session(tx, message.session)
+        await launches.get_by_request(tx, message.request_id)
+        or await launches.get_by_session(tx, message.session)
         or await requests.get(tx, message.request_id)
     ):
         raise Refuse("launch_used", "This launch or its request was used before (rule 123).", field="request_id")
-    await check_unused(context, message.session)
+    await check_session_unused(context, message.session)
     account = await _authorize_user(context)
     supervisor_id = await _find_supervisor_id(context, account)
-    if await terms_to_accept(context, account):
+    if await find_unaccepted_terms(context, account):
         raise Refuse("terms_not_accepted", "The user has not accepted the terms in force (rule 26).")
     launch = Launch(message.request_id, message.session, account.account_id, message.ehr, message.subject, context.now)
     if not await launches.insert(tx, launch):
         raise Conflict("The same launch was used at the same time.")
-    session = await begin(context, message.session, "launch", account.account_id, account.email)
-    result = Launched(user=await new_user(context, session), on_behalf_of=supervisor_id)
+    session = await start_session(context, message.session, "launch", account.account_id, account.email)
+    result = Launched(user=await describe_new_session_user(context, session), on_behalf_of=supervisor_id)
     return Done(result.as_json(), record=account.account_id)
 
 
 async def _authorize_user(context: HandlerContext[SessionLaunched]) -> Account:
     """Return the account of a user who may request patient reports. Otherwise record the refusal, as FHIR does (rule 24)."""
-    match = await account_of(context.tx, context.message)
+    match = await find_practitioner_account(context.tx, context.message)
     account = await accounts.get_for_update(context.tx, match.account_id)  # a suspension must see the new session
     if match.doubt:  # the identifiers do not point to exactly one person
         refusal = Refuse("user_unclear", match.doubt, field="identifiers")
@@ -57,7 +64,7 @@ async def _authorize_user(context: HandlerContext[SessionLaunched]) -> Account:
         refusal = Refuse("not_treating", "This role treats no patients (rule 123).", field="identifiers")
     else:
         return account
-    raise await note_refusal(context, refusal, match.account_id, None)
+    raise await record_refused_query(context, refusal, match.account_id, None)
 
 
 async def _find_supervisor_id(context: AnyContext, account: Account) -> str | None:
@@ -67,7 +74,7 @@ async def _find_supervisor_id(context: AnyContext, account: Account) -> str | No
     """
     if not context.programme.roles.named(account.role).is_delegate:
         return None
-    links = await delegates.links(context.tx, account.account_id)
+    links = await delegates.list_supervisors(context.tx, account.account_id)
     supervisors = [link.supervisor_id for link in links if link.state == "approved" and link.is_supervisor_active]
     if len(supervisors) != 1:
         raise Refuse("supervisor_unclear", "A delegate needs exactly one supervisor for a launch (rule 123).")
@@ -83,6 +90,6 @@ async def check_launch(context: AnyContext, _first_result: object = None) -> Non
     request_id = message.request_id if hasattr(message, "request_id") else message.only
     if request_id is None:
         raise SESSION_OVER
-    session = await running_for(context, message.session, request_id)
+    session = await load_session_for_request(context, message.session, request_id)
     if session.holder_id != message.requester:
         raise SESSION_OVER

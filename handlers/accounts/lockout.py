@@ -14,34 +14,36 @@ from handlers.context import Context
 from handlers.outcomes import Refuse
 from store.accounts import logins
 from store.accounts.accounts import Account
-from store.contract import as_text
+from store.contract import format_db_timestamp
 
 
-def locked(until: datetime) -> Refuse:
+def lockout_refusal(until: datetime) -> Refuse:
     """Return the refusal for a locked address."""
-    return Refuse("locked", "Too many failed logins (rule 37).", is_kept=True, result={"locked_until": as_text(until)})
+    return Refuse(
+        "locked", "Too many failed logins (rule 37).", is_kept=True, result={"locked_until": format_db_timestamp(until)}
+    )
 
 
 async def check_not_locked(context: Context, address: str) -> None:
     """Refuse the message while the address is locked. No other transaction can count a failure until this one ends."""
     failures = await logins.get_for_update(context.tx, address)
     if failures.locked_until is not None and failures.locked_until > context.now:
-        raise locked(failures.locked_until)
+        raise lockout_refusal(failures.locked_until)
 
 
-async def count_failure(context: Context, address: str, account: Account | None, wrong: Refuse) -> Refuse:
-    """Count a failed attempt, and return the refusal to raise: ``wrong``, or a lockout if the address is now locked."""
+async def count_login_failure(context: Context, address: str, account: Account | None, refusal: Refuse) -> Refuse:
+    """Count a failed attempt, and return the refusal to raise: ``refusal``, or a lockout if the address is now locked."""
     policy = context.policy
     counts_from = context.now - timedelta(minutes=policy.login_window_minutes)
     failures = await logins.count_failure(context.tx, address, now=context.now, counts_from=counts_from)
     if failures.locked_until is not None and failures.locked_until > context.now:
-        return locked(failures.locked_until)
+        return lockout_refusal(failures.locked_until)
     if failures.number < policy.login_failures_max:
-        return replace(wrong, is_kept=True)
+        return replace(refusal, is_kept=True)
     minutes = policy.lock_minutes * 2**failures.locks  # doubled for each earlier lock
     until = context.now + timedelta(minutes=minutes)
     await logins.lock(context.tx, address, until=until)
     if account is not None:
         context.notify("account.locked", account.email, {"name": account.name, "minutes": minutes})
     context.publish("account.locked", {"account_id": account.account_id if account is not None else None})
-    return locked(until)
+    return lockout_refusal(until)

@@ -1,6 +1,6 @@
 """Handle logins and the terms of use that a user must accept (rules 26, 34–37).
 
-A login is accepted, or refused as ``wrong``, ``locked``, ``expired`` or ``not_active``. Only someone who knows the
+A login is accepted, or refused as ``wrong``, ``lockout_refusal``, ``expired`` or ``not_active``. Only someone who knows the
 password gets the last two replies or is asked for an MFA code. Unknown email addresses are counted and locked like
 known ones, so that a reply does not reveal who has an account.
 
@@ -18,12 +18,19 @@ from datetime import timedelta
 
 from pydantic import JsonValue
 
-from handlers.accounts.current_password import AddressState, compare_unless_locked
-from handlers.accounts.lockout import check_not_locked, count_failure, locked
-from handlers.accounts.mfa import open_code, use_code
+from handlers.accounts.current_password import PasswordState, compare_unless_locked
+from handlers.accounts.lockout import check_not_locked, count_login_failure, lockout_refusal
+from handlers.accounts.mfa import consume_mfa_code, decrypt_code
 from handlers.accounts.passwords import CheckedPassword, warn_of_expiring_password
-from handlers.accounts.sessions import SESSION_OVER, begin, check_still_running, check_unused, new_user, running
-from handlers.accounts.signed_in import terms_to_accept
+from handlers.accounts.sessions import (
+    SESSION_OVER,
+    check_session_still_active,
+    check_session_unused,
+    describe_new_session_user,
+    load_active_session,
+    start_session,
+)
+from handlers.accounts.signed_in import find_unaccepted_terms
 from handlers.context import AnyContext, HandlerContext, PrepareContext
 from handlers.outcomes import DONE, Defer, Done, Refuse
 from handlers.registry import handles
@@ -47,7 +54,7 @@ _CODE_REQUIRED = Refuse("code_required", "The account has a second factor (rule 
 
 
 @dataclass(frozen=True, slots=True)
-class Proof:
+class LoginCredentials:
     """The credentials of a login: the result of the password comparison, and the decrypted MFA code if there is one."""
 
     password: CheckedPassword
@@ -60,28 +67,30 @@ async def _find_owner(tx: Transaction, message: AccountLoginAttempted) -> Accoun
     Without a session, only open accounts are found, because such a portal may treat any accepted login as an approved
     user's.
     """
-    account = await accounts.by_address(tx, message.address)
+    account = await accounts.find_by_address(tx, message.address)
     if message.session is None:
         return account
-    applicant = await applicants.by_address(tx, message.address)
+    applicant = await applicants.find_by_address(tx, message.address)
     # The owner of a closed account is told that it is closed.
-    closed = await accounts.get(tx, await addresses.last_closed(tx, message.address))
+    closed = await accounts.get(tx, await addresses.find_last_closed_id(tx, message.address))
     return account or applicant or closed
 
 
-async def read_address(tx: Transaction, message: AccountLoginAttempted) -> AddressState:
+async def read_login_state(tx: Transaction, message: AccountLoginAttempted) -> PasswordState:
     """Return the present password and lock of the address."""
     locked_until = await logins.locked_until(tx, message.address)
     owner = await _find_owner(tx, message)
-    return AddressState(owner.password_hash if owner is not None else None, locked_until)
+    return PasswordState(owner.password_hash if owner is not None else None, locked_until)
 
 
-def prepare_login(message: AccountLoginAttempted, context: PrepareContext) -> Proof:
+def prepare_login(message: AccountLoginAttempted, context: PrepareContext) -> LoginCredentials:
     """Compare the password and decrypt the MFA code. This takes just as long for an unknown address (rule 36).
 
     A login to a locked address is refused right away, because the lock is not a secret.
     """
-    return Proof(compare_unless_locked(message.password, context, field="password"), open_code(message.code, context))
+    return LoginCredentials(
+        compare_unless_locked(message.password, context, field="password"), decrypt_code(message.code, context)
+    )
 
 
 async def check_repeated_login(context: AnyContext, first_result: Mapping[str, JsonValue]) -> None:
@@ -93,25 +102,25 @@ async def check_repeated_login(context: AnyContext, first_result: Mapping[str, J
     prepared = context.prepared
     locked_until = await logins.locked_until(context.tx, message.address)
     if locked_until is not None and locked_until > context.now:
-        raise locked(locked_until)
+        raise lockout_refusal(locked_until)
     if isinstance(prepared, Refuse):  # the password cannot be compared any more
         raise prepared
-    if isinstance(prepared, Proof) and not prepared.password.is_right:
+    if isinstance(prepared, LoginCredentials) and not prepared.password.is_right:
         raise _WRONG_LOGIN
     account_id = first_result.get("account_id")
     if account_id is not None:  # an applicant has none
-        account = await accounts.by_address(context.tx, message.address)
+        account = await accounts.find_by_address(context.tx, message.address)
         if account is None or account.account_id != account_id:
             raise _WRONG_LOGIN
         _check_usable(context, account)
         if message.code is None and await factors.get(context.tx, account.account_id) is not None:
             raise _CODE_REQUIRED
     if getattr(message, "session", None) is not None:
-        await check_still_running(context, first_result)
+        await check_session_still_active(context, first_result)
 
 
-@handles(AccountLoginAttempted, prepare=prepare_login, read_first=read_address, check_repeat=check_repeated_login)
-async def log_in(context: HandlerContext[AccountLoginAttempted, Proof]) -> Done:
+@handles(AccountLoginAttempted, prepare=prepare_login, read_first=read_login_state, check_repeat=check_repeated_login)
+async def log_in(context: HandlerContext[AccountLoginAttempted, LoginCredentials]) -> Done:
     """Accept or refuse a login. The fourth wrong password locks the address for some time (rules 34, 35, 37)."""
     message = context.message
     password = context.prepared.password
@@ -121,19 +130,19 @@ async def log_in(context: HandlerContext[AccountLoginAttempted, Proof]) -> Done:
     if password.compared_with != current_hash:
         raise Conflict("The password changed while it was checked.")
     if message.session is not None:
-        await check_unused(context, message.session)
+        await check_session_unused(context, message.session)
     await check_not_locked(context, message.address)
     if owner is None or not password.is_right:
         account_to_notify = owner if isinstance(owner, Account) and owner.state in ("active", "suspended") else None
-        raise await count_failure(context, message.address, account_to_notify, _WRONG_LOGIN)
+        raise await count_login_failure(context, message.address, account_to_notify, _WRONG_LOGIN)
     if isinstance(owner, Account):
         return await _check_account_and_code(context, owner, context.prepared.code, message.session)
 
     # The owner is an applicant, and applicants are found only when the message has a session.
     assert message.session is not None
-    await logins.forget(context.tx, message.address)  # clears the failed attempts
-    session = await begin(context, message.session, "applicant", owner.registration_id, owner.email)
-    return Done({"user": (await new_user(context, session)).as_json()})
+    await logins.clear(context.tx, message.address)  # clears the failed attempts
+    session = await start_session(context, message.session, "applicant", owner.registration_id, owner.email)
+    return Done({"user": (await describe_new_session_user(context, session)).as_json()})
 
 
 async def _lock_owner(tx: Transaction, owner: Account | Registration | None) -> Account | Registration | None:
@@ -145,19 +154,19 @@ async def _lock_owner(tx: Transaction, owner: Account | Registration | None) -> 
 
 def prepare_code(message: AccountLoginSucceeded | SessionCodeEntered, context: PrepareContext) -> str | None:
     """Decrypt the MFA code, if the message has one."""
-    return open_code(message.code, context)
+    return decrypt_code(message.code, context)
 
 
 @handles(AccountLoginSucceeded, prepare=prepare_code, check_repeat=check_repeated_login)
 async def accept_portal_login(context: HandlerContext[AccountLoginSucceeded, str | None]) -> Done:
     """Accept a login that a portal has checked, unless the address is locked or the password expired (rules 34, 37)."""
     address = context.message.address
-    account = await accounts.by_address(context.tx, address)
+    account = await accounts.find_by_address(context.tx, address)
     if account is not None:
         account = await accounts.get_for_update(context.tx, account.account_id)
     await check_not_locked(context, address)
     if account is None:
-        raise await count_failure(context, address, None, _WRONG_LOGIN)
+        raise await count_login_failure(context, address, None, _WRONG_LOGIN)
     return await _check_account_and_code(context, account, context.prepared, None)
 
 
@@ -166,7 +175,7 @@ async def count_portal_failure(context: HandlerContext[AccountLoginFailed]) -> D
     """Count a failed login that a portal has checked. The fourth one locks the address (rule 37)."""
     address = context.message.address
     await check_not_locked(context, address)
-    raise await count_failure(context, address, await accounts.by_address(context.tx, address), _WRONG_LOGIN)
+    raise await count_login_failure(context, address, await accounts.find_by_address(context.tx, address), _WRONG_LOGIN)
 
 
 def _check_usable(context: AnyContext, account: Account) -> None:
@@ -187,27 +196,29 @@ async def _check_account_and_code(
         if code is None:
             if session_hash is not None:
                 # This session can do nothing but wait for the code.
-                await begin(context, session_hash, "code", account.account_id, account.email)
+                await start_session(context, session_hash, "code", account.account_id, account.email)
             raise _CODE_REQUIRED
-        await use_code(context, account, factor, code)
+        await consume_mfa_code(context, account, factor, code)
     if session_hash is None:
         return await _complete_login(context, account, None)
-    session = await begin(context, session_hash, "account", account.account_id, account.email)
+    session = await start_session(context, session_hash, "account", account.account_id, account.email)
     return await _complete_login(context, account, session)
 
 
-@handles(SessionCodeEntered, prepare=prepare_code, check_repeat=check_still_running)
+@handles(SessionCodeEntered, prepare=prepare_code, check_repeat=check_session_still_active)
 async def enter_code(context: HandlerContext[SessionCodeEntered, str]) -> Done:
     """Check the MFA code of a login whose password was correct, and upgrade its session to a full one (rule 122)."""
     session_hash = context.message.session
-    pending_session = await running(context, session_hash)
+    pending_session = await load_active_session(context, session_hash)
     account = await accounts.get_for_update(context.tx, pending_session.holder_id)
-    pending_session = await running(context, session_hash)  # it may have ended while we waited for the account
+    pending_session = await load_active_session(
+        context, session_hash
+    )  # it may have ended while we waited for the account
     factor = await factors.get(context.tx, pending_session.holder_id)
     if pending_session.holder != "code" or account is None or account.state != "active" or factor is None:
         raise SESSION_OVER
     await check_not_locked(context, account.email)
-    await use_code(context, account, factor, context.prepared)
+    await consume_mfa_code(context, account, factor, context.prepared)
     ends_at = context.now + timedelta(hours=context.policy.session_hours)
     session = replace(pending_session, holder="account", seen_at=context.now, ends_at=ends_at)
     if not await sessions.save(context.tx, session):
@@ -218,7 +229,7 @@ async def enter_code(context: HandlerContext[SessionCodeEntered, str]) -> Done:
 
 async def _complete_login(context: AnyContext, account: Account, session: Session | None) -> Done:
     """Clear the failed attempts, send any reminders that are due, and return the reply to a successful login."""
-    await logins.forget(context.tx, account.email)
+    await logins.clear(context.tx, account.email)
     expires_on = account.password_expires_on
     days_left = (expires_on - context.today).days
     must_remind = days_left <= context.policy.password_warning_days
@@ -231,14 +242,14 @@ async def _complete_login(context: AnyContext, account: Account, session: Sessio
         days_left=days_left,
         remind=must_remind,
         terms_to_accept=await _announce_new_terms(context, account),
-        user=session and await new_user(context, session),
+        user=session and await describe_new_session_user(context, session),
     )
     return Done(result.model_dump(mode="json", exclude=None if session else {"user"}))
 
 
 async def _announce_new_terms(context: AnyContext, account: Account) -> str | None:
     """Return the version of the terms that the user must accept, or None. Send one email for each version (rule 26)."""
-    current_terms = await terms_to_accept(context, account)
+    current_terms = await find_unaccepted_terms(context, account)
     if current_terms is None:
         return None
     if not await terms.has_accepted_any(context.tx, account.account_id):  # For an imported user, nothing was updated.

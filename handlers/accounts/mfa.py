@@ -11,14 +11,14 @@ from collections.abc import AsyncIterator
 from dataclasses import dataclass, field, replace
 from functools import partial
 
-from handlers.accounts.current_password import check_current, compare_current, read_current
-from handlers.accounts.lockout import count_failure
-from handlers.accounts.passwords import CheckedPassword, open_sealed
-from handlers.accounts.suspensions import record
+from handlers.accounts.current_password import check_current_password, compare_current_password, read_password_state
+from handlers.accounts.lockout import count_login_failure
+from handlers.accounts.passwords import CheckedPassword, decrypt_secret
+from handlers.accounts.suspensions import record_account_change
 from handlers.context import AnyContext, Context, HandlerContext, PrepareContext
 from handlers.outcomes import DONE, Done, Refuse
 from handlers.registry import handles
-from handlers.rights.users import held_account
+from handlers.rights.users import lock_account
 from handlers.secrets import SealBroken, Vault, one_time_codes
 from handlers.secrets.one_time_codes import RECOVERY_CODES, recovery_hash, without_separators
 from handlers.sweeps import change
@@ -34,31 +34,31 @@ _FAILURES_MAX = 100
 _WRONG_CODE = Refuse("code_wrong", "The code is wrong, too old, or was used before (rule 122).", field="code")
 
 
-def open_code(sealed: str | None, context: PrepareContext) -> str | None:
+def decrypt_code(sealed: str | None, context: PrepareContext) -> str | None:
     """Return the code of a message in clear text, or None. It must never be stored."""
-    return None if sealed is None else without_separators(open_sealed(sealed, "code", context).secret)
+    return None if sealed is None else without_separators(decrypt_secret(sealed, "code", context).secret)
 
 
-async def use_code(context: AnyContext, account: Account, factor: Factor, code: str) -> None:
+async def consume_mfa_code(context: AnyContext, account: Account, factor: Factor, code: str) -> None:
     """Consume an authenticator code or a recovery code. A wrong code is refused and counts as a failed login (rules 37, 122)."""
     if one_time_codes.is_recovery_code(code):
         code_hash = recovery_hash(account.account_id, code)
         if code_hash in factor.recovery_hashes:
             remaining_hashes = tuple(stored_hash for stored_hash in factor.recovery_hashes if stored_hash != code_hash)
-            await factors.set_use(context.tx, replace(factor, recovery_hashes=remaining_hashes, failures=0))
+            await factors.save_usage(context.tx, replace(factor, recovery_hashes=remaining_hashes, failures=0))
             context.notify(
                 "account.recovery_code_used", account.email, {"name": account.name, "codes_left": len(remaining_hashes)}
             )
             return
     else:
         seed = _decrypt_seed(factor, context.programme.vault)
-        time_step = one_time_codes.step_of(seed, code, context.received_at)
+        time_step = one_time_codes.find_time_step(seed, code, context.received_at)
         # A code from the last accepted 30-second step, or an earlier one, is a replay.
         if time_step is not None and time_step > factor.last_step:
-            await factors.set_use(context.tx, replace(factor, last_step=time_step, failures=0))
+            await factors.save_usage(context.tx, replace(factor, last_step=time_step, failures=0))
             return
-        await factors.set_use(context.tx, replace(factor, failures=factor.failures + 1))
-    raise await count_failure(context, account.email, account, _WRONG_CODE)
+        await factors.save_usage(context.tx, replace(factor, failures=factor.failures + 1))
+    raise await count_login_failure(context, account.email, account, _WRONG_CODE)
 
 
 def _decrypt_seed(factor: Factor, vault: Vault) -> str:
@@ -80,15 +80,15 @@ class NewFactor:
 
 def prepare_factor(message: AccountFactorAdded, context: PrepareContext) -> NewFactor:
     """Check that the user's app produces the right code for the seed. Then encrypt the seed and hash the recovery codes."""
-    seed = without_separators(open_sealed(message.seed, "seed", context).secret)
+    seed = without_separators(decrypt_secret(message.seed, "seed", context).secret)
     if not one_time_codes.is_seed(seed):
         raise Refuse("factor_too_weak", "The seed must have 32 or 64 characters of base32.", field="seed")
-    recovery_text = open_sealed(message.recovery_codes, "recovery_codes", context).secret
+    recovery_text = decrypt_secret(message.recovery_codes, "recovery_codes", context).secret
     codes = {without_separators(code) for code in recovery_text.split()}
     if len(codes) != RECOVERY_CODES or not all(map(one_time_codes.is_recovery_code, codes)):
         text = f"Give {RECOVERY_CODES} different recovery codes of 16 to 64 letters and digits, separated by spaces."
         raise Refuse("factor_too_weak", text, field="recovery_codes")
-    time_step = one_time_codes.step_of(seed, open_code(message.code, context) or "", context.received_at)
+    time_step = one_time_codes.find_time_step(seed, decrypt_code(message.code, context) or "", context.received_at)
     if time_step is None:
         raise _WRONG_CODE
     factor = Factor(
@@ -99,22 +99,22 @@ def prepare_factor(message: AccountFactorAdded, context: PrepareContext) -> NewF
         recovery_hashes=tuple(sorted(recovery_hash(message.account_id, code) for code in codes)),
         added_at=context.now,
     )
-    return NewFactor(factor, compare_current(message.current_password, context))
+    return NewFactor(factor, compare_current_password(message.current_password, context))
 
 
-@handles(AccountFactorAdded, prepare=prepare_factor, read_first=read_current)
+@handles(AccountFactorAdded, prepare=prepare_factor, read_first=read_password_state)
 async def add_factor(context: HandlerContext[AccountFactorAdded, NewFactor]) -> Done:
     """Store the factor. End the other sessions, because they began without it (rule 122)."""
     message = context.message
     prepared = context.prepared
-    account = await held_account(context, message.account_id)
+    account = await lock_account(context, message.account_id)
     if prepared.password is None and await factors.get(context.tx, account.account_id) is not None:
         text = "The account has a second factor. Replacing it needs the current password (rule 122)."
         raise Refuse("field_missing", text, field="current_password")
-    await check_current(context, account, prepared.password)
+    await check_current_password(context, account, prepared.password)
     await factors.put(context.tx, prepared.factor)
-    await sessions.end_all_of(context.tx, account.account_id, but=message.session or "")
-    await record(context, account.account_id, "factor_added", ground="reported", actor="user")
+    await sessions.end_all_for_holder(context.tx, account.account_id, except_hash=message.session or "")
+    await record_account_change(context, account.account_id, "factor_added", ground="reported", actor="user")
     context.notify(
         "account.factor_added", account.email, {"name": account.name, "changed_on": context.today.isoformat()}
     )
@@ -125,13 +125,15 @@ async def add_factor(context: HandlerContext[AccountFactorAdded, NewFactor]) -> 
 async def remove_factor(context: HandlerContext[AccountFactorRemoved]) -> Done:
     """Remove the factor of a user who has lost it, and end the user's sessions (rule 122)."""
     message = context.message
-    account = await held_account(context, message.account_id)
+    account = await lock_account(context, message.account_id)
     if await factors.get(context.tx, account.account_id) is None:
         raise Refuse("no_factor", "The account has no second factor.", field="account_id")
     await factors.remove(context.tx, account.account_id)
-    await sessions.end_all_of(context.tx, account.account_id)
-    await logins.forget(context.tx, account.email)
-    await record(context, account.account_id, "factor_removed", "administrator", message.administrator, message.reason)
+    await sessions.end_all_for_holder(context.tx, account.account_id)
+    await logins.clear(context.tx, account.email)
+    await record_account_change(
+        context, account.account_id, "factor_removed", "administrator", message.administrator, message.reason
+    )
     template_vars = {"name": account.name, "changed_on": context.today.isoformat()}
     context.notify("account.factor_removed", account.email, template_vars)
     return DONE
@@ -140,10 +142,10 @@ async def remove_factor(context: HandlerContext[AccountFactorRemoved]) -> Done:
 async def encrypt_to_newest_key(context: Context) -> AsyncIterator[None]:
     """Encrypt all seeds to the newest sealing key, a page at a time, so that older keys can be retired."""
     vault = context.programme.vault
-    for key_id in await factors.per_key(context.tx):
+    for key_id in await factors.count_by_key(context.tx):
         if not vault.has_key(key_id) or key_id == vault.sealing_key.key_id:
             continue
-        async for page in factors.with_key(context.tx, key_id):
+        async for page in factors.iter_by_key(context.tx, key_id):
             for factor in page:
                 try:
                     seed = vault.sealing_key.encrypt(vault.decrypt(factor.seed))
@@ -154,4 +156,4 @@ async def encrypt_to_newest_key(context: Context) -> AsyncIterator[None]:
 
 
 async def _set_seed(context: Context, factor: Factor, seed: str) -> None:
-    await factors.set_seed(context.tx, replace(factor, seed=seed), was=factor.seed)
+    await factors.set_seed(context.tx, replace(factor, seed=seed), previous_seed=factor.seed)

@@ -12,24 +12,24 @@ from typing import Final
 from handlers.context import Context
 from handlers.outcomes import Refuse
 from handlers.rights.users import ACCOUNT_UNKNOWN
-from messages.values.typed import plain_number
+from messages.values.typed import normalize_identifier
 from store.accounts import accounts, credentials, numbers, prescriber_numbers
 from store.contract import Transaction
 from store.registration import registrations
 from store.reviews import additional_dea_numbers
 
-LABELS: Final = {
+NUMBER_LABELS: Final = {
     "dea_number": "DEA number",
     "npi": "NPI",
     "institution_dea_suffix": "institution's DEA number and suffix",
 }
 
 
-async def check_unused(tx: Transaction, account_id: str, wanted: Collection[str], *, field: str) -> None:
+async def check_numbers_unused(tx: Transaction, account_id: str, new_numbers: Collection[str], *, field: str) -> None:
     """Refuse the message if another open account has one of the numbers that an account is about to get."""
     await numbers.lock(tx)
-    for number in wanted:
-        holders = await numbers.holders(tx, number)
+    for number in new_numbers:
+        holders = await numbers.find_holders(tx, number)
         if any(holder.is_open and holder.registration_id != account_id for holder in holders):
             text = "Another open account has this NPI or DEA number (rule 3). One of the two must be closed first."
             raise Refuse("number_in_use", text, field=field)
@@ -37,22 +37,22 @@ async def check_unused(tx: Transaction, account_id: str, wanted: Collection[str]
 
 async def check_may_reopen(tx: Transaction, account_id: str) -> None:
     """Refuse to reinstate a closed account if an open one has one of its numbers by now."""
-    await check_unused(tx, account_id, await own_numbers(tx, account_id), field="account_id")
+    await check_numbers_unused(tx, account_id, await load_account_numbers(tx, account_id), field="account_id")
 
 
-async def own_numbers(tx: Transaction, account_id: str) -> list[str]:
+async def load_account_numbers(tx: Transaction, account_id: str) -> list[str]:
     """Return the numbers that identify the user of an account, each once."""
     registration = await registrations.get(tx, account_id)
-    identifiers = [] if registration is None else [*numbers.personal(registration.applicant).values()]
-    if main_dea_number := await credentials.number_of(tx, account_id, "dea"):
+    identifiers = [] if registration is None else [*numbers.list_personal_numbers(registration.applicant).values()]
+    if main_dea_number := await credentials.get_number(tx, account_id, "dea"):
         identifiers.append(main_dea_number)
-    identifiers += await additional_dea_numbers.of_account(tx, account_id)
-    return list(dict.fromkeys(map(plain_number, identifiers)))
+    identifiers += await additional_dea_numbers.load_account_numbers(tx, account_id)
+    return list(dict.fromkeys(map(normalize_identifier, identifiers)))
 
 
 async def has_lapsed_dea(context: Context, account_id: str) -> bool:
     """Return whether the licensing system has reported the end of the account's main DEA number."""
-    main_credentials = await credentials.of_account(context.tx, account_id)
+    main_credentials = await credentials.list_for_account(context.tx, account_id)
     return any(credential.kind == "dea" and credential.lapses_on <= context.today for credential in main_credentials)
 
 
@@ -71,25 +71,25 @@ async def add_dea_number(tx: Transaction, account_id: str, number: str, *, field
     if account is None or registration is None:
         raise ACCOUNT_UNKNOWN
     form = registration.applicant
-    main_number = await credentials.number_of(tx, account_id, "dea")
-    if plain_number(number) in (main_number, plain_number(form.institution_dea_number or "")):
+    main_number = await credentials.get_number(tx, account_id, "dea")
+    if normalize_identifier(number) in (main_number, normalize_identifier(form.institution_dea_number or "")):
         return
     if account.state in ("active", "suspended"):
-        await check_unused(tx, account_id, [number], field=field)
+        await check_numbers_unused(tx, account_id, [number], field=field)
     if main_number is None:
         await credentials.set_number(tx, account_id, "dea", number)
     else:
         # Earlier reviews of patient reports are recorded under the number on the form. They count for the new number too.
         await additional_dea_numbers.add(tx, account_id, number, counts_as=form.dea_number or main_number)
-    await recount_prescriber(tx, account_id)
+    await flag_patients_for_recount(tx, account_id)
 
 
-async def recount_prescriber(tx: Transaction, account_id: str) -> None:
+async def flag_patients_for_recount(tx: Transaction, account_id: str) -> None:
     """Flag this prescriber's patients for recalculation, after the account's numbers or approved name have changed.
 
     A prescriber must regularly review the patients under their treatment, and fills are attributed to them by number
     and name.
     """
     await prescriber_numbers.rematch_account(tx, account_id)
-    if main_number := await credentials.number_of(tx, account_id, "dea"):  # Earlier reviews count for it too.
+    if main_number := await credentials.get_number(tx, account_id, "dea"):  # Earlier reviews count for it too.
         await additional_dea_numbers.recount(tx, [main_number])

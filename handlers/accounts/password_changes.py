@@ -10,13 +10,19 @@ from __future__ import annotations
 from dataclasses import dataclass
 from datetime import date, timedelta
 
-from handlers.accounts.current_password import check_current, compare_current, read_current
-from handlers.accounts.passwords import CheckedPassword, NewPassword, expires_on, hash_new_password, open_sealed
+from handlers.accounts.current_password import check_current_password, compare_current_password, read_password_state
+from handlers.accounts.passwords import (
+    CheckedPassword,
+    NewPassword,
+    compute_password_expiry,
+    decrypt_secret,
+    hash_new_password,
+)
 from handlers.context import AnyContext, HandlerContext, PrepareContext
 from handlers.outcomes import DONE, Done, Refuse
 from handlers.registry import handles
-from handlers.rights.users import held_account
-from handlers.secrets.links import Link, is_secret_of, new_link
+from handlers.rights.users import lock_account
+from handlers.secrets.links import Link, matches_secret_hash, new_link
 from messages.account import AccountPasswordReset, AccountPasswordResetRequested, AccountPasswordSet
 from store.accounts import accounts, applicants, logins, reset_links, sessions
 from store.accounts.accounts import Account
@@ -45,8 +51,8 @@ async def request_reset(context: HandlerContext[AccountPasswordResetRequested, L
     recent_requests = await reset_links.count_requests(context.tx, address, context.now - timedelta(hours=1))
     if recent_requests >= policy.resets_per_hour:
         raise Refuse("too_many_requests", "This address has asked too often within an hour (rule 36).", field="address")
-    account = await accounts.by_address(context.tx, address)
-    applicant = await applicants.by_address(context.tx, address)
+    account = await accounts.find_by_address(context.tx, address)
+    applicant = await applicants.find_by_address(context.tx, address)
     account_id = account.account_id if account is not None else ""
     owner_id = account_id or (applicant.registration_id if applicant is not None else "")
     expires_at = context.now + timedelta(minutes=policy.reset_minutes)
@@ -84,10 +90,14 @@ def prepare_reset(message: AccountPasswordReset, context: PrepareContext) -> New
 
     Check the link first. Otherwise anybody could find out the present password, or keep the processor busy.
     """
-    token = open_sealed(message.token, "token", context).secret
+    token = decrypt_secret(message.token, "token", context).secret
     reset_link: SentLink | None
     reset_link, current_hash = context.snapshot
-    if reset_link is None or not reset_link.is_open(context.now) or not is_secret_of(token, reset_link.secret_hash):
+    if (
+        reset_link is None
+        or not reset_link.is_open(context.now)
+        or not matches_secret_hash(token, reset_link.secret_hash)
+    ):
         raise _LINK_NOT_VALID
     return hash_new_password(message.password, current_hash, context)
 
@@ -106,7 +116,7 @@ async def reset_password(context: HandlerContext[AccountPasswordReset, NewPasswo
     _check_unchanged(owner, context.prepared)
     if not await reset_links.use(context.tx, reset_link.link_id):
         raise Conflict("The link was used or replaced at the same time.")
-    await logins.forget(context.tx, owner.email)
+    await logins.clear(context.tx, owner.email)
     if isinstance(owner, Account):
         return await _store_for_account(context, owner, context.prepared, context.today)
     return await _store_for_applicant(context, owner, context.prepared)
@@ -119,7 +129,7 @@ async def _store_for_applicant(context: AnyContext, applicant: Registration, pas
     )
     template_vars = {"name": _greeting_name(applicant), "changed_on": context.today.isoformat()}
     context.notify("account.password_changed", applicant.email, template_vars)
-    return Done({"expires_on": expires_on(context.today, context.policy).isoformat()})
+    return Done({"expires_on": compute_password_expiry(context.today, context.policy).isoformat()})
 
 
 @dataclass(frozen=True, slots=True)
@@ -136,7 +146,7 @@ def prepare_change(message: AccountPasswordSet, context: PrepareContext) -> Pass
     A refusal of the new password is held back until the current one is verified, because "unchanged" would reveal the
     password.
     """
-    current = compare_current(message.current_password, context)
+    current = compare_current_password(message.current_password, context)
     try:
         return PasswordChange(current, hash_new_password(message.password, context.snapshot.password_hash, context))
     except Refuse as refusal:
@@ -145,13 +155,13 @@ def prepare_change(message: AccountPasswordSet, context: PrepareContext) -> Pass
         return PasswordChange(current, refusal.with_traceback(None))
 
 
-@handles(AccountPasswordSet, prepare=prepare_change, read_first=read_current)
+@handles(AccountPasswordSet, prepare=prepare_change, read_first=read_password_state)
 async def set_password(context: HandlerContext[AccountPasswordSet, PasswordChange]) -> Done:
     """Set a new password. It expires after 90 days (rule 32)."""
-    account = await held_account(context, context.message.account_id)
+    account = await lock_account(context, context.message.account_id)
     if account.state in ("revoked", "deactivated"):
         raise Refuse("account_closed", f"The account is {account.state} (rule 20).", field="account_id")
-    await check_current(context, account, context.prepared.current)
+    await check_current_password(context, account, context.prepared.current)
     new_password = context.prepared.new
     if isinstance(new_password, Refuse):
         raise new_password
@@ -170,7 +180,7 @@ def _check_unchanged(owner: Account | Registration, new_password: NewPassword) -
 
 async def _store_for_account(context: AnyContext, account: Account, password: NewPassword, set_on: date) -> Done:
     """Store the password, end all sessions and reset links, and email the user."""
-    expiry = expires_on(set_on, context.policy)
+    expiry = compute_password_expiry(set_on, context.policy)
     await accounts.set_password(
         context.tx,
         account.account_id,
@@ -180,7 +190,7 @@ async def _store_for_account(context: AnyContext, account: Account, password: Ne
         expires_on=expiry,
     )
     await reset_links.invalidate_all(context.tx, account.account_id)
-    await sessions.end_all_of(context.tx, account.account_id)
+    await sessions.end_all_for_holder(context.tx, account.account_id)
     template_vars = {"name": account.name, "changed_on": set_on.isoformat()}
     if not account.password_hash:  # an imported account starts without a password
         template_vars["which"] = "first"

@@ -13,7 +13,7 @@ from handlers.context import Context, PrepareContext
 from handlers.outcomes import Refuse
 from handlers.program.policy import Policy
 from handlers.secrets import Contents, SealBroken
-from messages.values.sentences import joined
+from messages.values.sentences import join_with_and
 
 _COMMON_WORDS = frozenset(
     """
@@ -32,7 +32,7 @@ _COMMON_WORDS = frozenset(
 _UNDO_SUBSTITUTIONS = str.maketrans("@4301!$5", "aaeoiiss")
 
 
-def is_common(password: str) -> bool:
+def is_common_password(password: str) -> bool:
     """Return whether the password is a common word with digits and symbols: ``Password1!``, ``P@ssw0rd``, ``Summer-2026``."""
     lowercase = password.casefold()
     without_suffix = lowercase.rstrip("0123456789!?@#$%&*+=.,-_ ")
@@ -43,7 +43,7 @@ def is_common(password: str) -> bool:
     return False
 
 
-def weaknesses(password: str, policy: Policy) -> tuple[str, ...]:
+def list_unmet_requirements(password: str, policy: Policy) -> tuple[str, ...]:
     """Return what the password lacks, in words for the user (rule 30)."""
     requirements = (
         (len(password) >= policy.password_length_min, f"at least {policy.password_length_min} characters"),
@@ -54,7 +54,7 @@ def weaknesses(password: str, policy: Policy) -> tuple[str, ...]:
     return tuple(text for is_met, text in requirements if not is_met)
 
 
-def expires_on(set_on: date, policy: Policy) -> date:
+def compute_password_expiry(set_on: date, policy: Policy) -> date:
     """Return the first day on which a password no longer works (rule 32)."""
     return set_on + timedelta(days=policy.password_days)
 
@@ -89,7 +89,7 @@ class CheckedPassword:
     """The stored hash at the time of the check, so that the handler can detect a change. None if nobody has the address."""
 
 
-def open_sealed(sealed: str, field: str, context: PrepareContext) -> Contents:
+def decrypt_secret(sealed: str, field: str, context: PrepareContext) -> Contents:
     """Return a secret in clear text. It must never be stored. Refuse a secret that cannot be opened."""
     programme = context.programme
     envelope = context.envelope
@@ -104,10 +104,10 @@ def open_sealed(sealed: str, field: str, context: PrepareContext) -> Contents:
 
 def _decrypt_new_password(sealed: str, context: PrepareContext) -> str:
     """Return a new password in clear text. Refuse a weak one (rule 30)."""
-    password = open_sealed(sealed, "password", context).secret
-    if unmet_requirements := weaknesses(password, context.programme.policy):
-        raise Refuse("password_too_weak", f"Use {joined(unmet_requirements)} (rule 30).", field="password")
-    if is_common(password):
+    password = decrypt_secret(sealed, "password", context).secret
+    if unmet_requirements := list_unmet_requirements(password, context.programme.policy):
+        raise Refuse("password_too_weak", f"Use {join_with_and(unmet_requirements)} (rule 30).", field="password")
+    if is_common_password(password):
         text = "The password is a common word with few changes, so it is easy to guess. Choose another one (rule 30)."
         raise Refuse("password_too_common", text, field="password")
     return password
@@ -118,23 +118,23 @@ def hash_first_password(sealed: str, context: PrepareContext) -> str:
     return context.programme.vault.hash(_decrypt_new_password(sealed, context))
 
 
-def hash_new_password(sealed: str, present: str | None, context: PrepareContext) -> NewPassword:
+def hash_new_password(sealed: str, current_hash: str | None, context: PrepareContext) -> NewPassword:
     """Return the hash of a new password. Refuse a weak password, and the present one (rules 30, 31, 38)."""
     password = _decrypt_new_password(sealed, context)
     vault = context.programme.vault
-    if present is not None and vault.is_hash_of(present, password):
+    if current_hash is not None and vault.is_hash_of(current_hash, password):
         raise Refuse("password_unchanged", "The new password equals the previous one (rule 31).", field="password")
-    return NewPassword(vault.hash(password), compared_with=present)
+    return NewPassword(vault.hash(password), compared_with=current_hash)
 
 
 def check_password(
-    sealed: str, present: str | None, context: PrepareContext, *, field: str = "password"
+    sealed: str, current_hash: str | None, context: PrepareContext, *, field: str = "password"
 ) -> CheckedPassword:
     """Compare the password of a login with the stored hash. Without a hash, it takes just as long and fails (rule 36).
 
     A password that was sealed too long ago is refused. Otherwise someone could replay a recorded login.
     """
-    contents = open_sealed(sealed, field, context)
+    contents = decrypt_secret(sealed, field, context)
     minutes = context.programme.policy.login_sealed_minutes
     if abs(context.received_at - contents.sealed_at) > timedelta(minutes=minutes):
         text = (
@@ -143,4 +143,6 @@ def check_password(
         if field == "current_password":
             raise Refuse("current_password_not_readable", text, field=field)
         raise Refuse("password_not_readable", text, field=field)
-    return CheckedPassword(context.programme.vault.is_password_of(present, contents.secret), compared_with=present)
+    return CheckedPassword(
+        context.programme.vault.is_password_of(current_hash, contents.secret), compared_with=current_hash
+    )

@@ -15,7 +15,7 @@ from typing import Final, Protocol
 from handlers.patients.names import name_words, surname
 from messages.values.identifier_systems import ACCOUNT, DEA, LICENSE, NPI
 from store.accounts import numbers
-from store.accounts.numbers import Holder
+from store.accounts.numbers import NumberHolder
 from store.contract import Transaction
 
 _PREFIXES: Final = {NPI: "NPI:", DEA: "DEA:", LICENSE: "license:", ACCOUNT: "account:"}
@@ -48,7 +48,7 @@ class _User(Protocol):
 
 
 @dataclass(frozen=True, slots=True)
-class Found:
+class AccountMatch:
     """The result of looking up a practitioner."""
 
     account_id: str
@@ -57,7 +57,7 @@ class Found:
     """The reason why the identifiers do not point to one person. Empty if there is no conflict."""
 
 
-async def account_of(tx: Transaction, user: _User) -> Found:
+async def find_practitioner_account(tx: Transaction, user: _User) -> AccountMatch:
     """Return the one account that the identifiers point to. An identifier that no account has is ignored."""
     account_ids = [identifier for identifier in user.identifiers if identifier.system == ACCOUNT]
     other_identifiers = [identifier for identifier in user.identifiers if identifier.system != ACCOUNT]
@@ -65,13 +65,13 @@ async def account_of(tx: Transaction, user: _User) -> Found:
     placeholder_id = f"{_PREFIXES[preferred.system]}{preferred.value[:_VALUE_LENGTH_MAX]}"
 
     candidate_sets = [{identifier.value} for identifier in account_ids]
-    open_holders: dict[str, Holder] = {}
-    former_holders: list[Holder] = []
+    open_holders: dict[str, NumberHolder] = {}
+    former_holders: list[NumberHolder] = []
     for identifier in other_identifiers:
         is_unique_number = identifier.system != LICENSE
         # "Rivals" are accounts that dispute one number. Only an account ID can tell which of them is meant.
-        if not account_ids and is_unique_number and await numbers.rivals(tx, identifier.value):
-            return Found(placeholder_id, _SHARED_NUMBER)
+        if not account_ids and is_unique_number and await numbers.find_competing_accounts(tx, identifier.value):
+            return AccountMatch(placeholder_id, _SHARED_NUMBER)
         holders = await _find_holders(tx, identifier, user.last_names)
         candidates = {holder.registration_id: holder for holder in holders if holder.is_open}
         if candidates:
@@ -84,32 +84,35 @@ async def account_of(tx: Transaction, user: _User) -> Found:
 
 
 def _choose_account(
-    candidate_sets: list[set[str]], open_holders: dict[str, Holder], former_holders: list[Holder], placeholder_id: str
-) -> Found:
+    candidate_sets: list[set[str]],
+    open_holders: dict[str, NumberHolder],
+    former_holders: list[NumberHolder],
+    placeholder_id: str,
+) -> AccountMatch:
     """Return the only account that is in every set, unless one of the numbers belonged to another person's closed account."""
     if not candidate_sets:
-        return Found(placeholder_id)
+        return AccountMatch(placeholder_id)
     common_ids = set.intersection(*candidate_sets)
     if not common_ids:
-        return Found(placeholder_id, _DIFFERENT_PERSONS)
+        return AccountMatch(placeholder_id, _DIFFERENT_PERSONS)
     if len(common_ids) > 1:
-        return Found(placeholder_id, _SHARED_NUMBER)
+        return AccountMatch(placeholder_id, _SHARED_NUMBER)
     (account_id,) = common_ids
     if account_id in open_holders:
         identity = open_holders[account_id].identity
         if not all(identity.is_same(holder.identity) for holder in former_holders):
-            return Found(placeholder_id, _DIFFERENT_PERSONS)
-    return Found(account_id)
+            return AccountMatch(placeholder_id, _DIFFERENT_PERSONS)
+    return AccountMatch(account_id)
 
 
-async def _find_holders(tx: Transaction, identifier: _Identifier, last_names: Sequence[str]) -> list[Holder]:
+async def _find_holders(tx: Transaction, identifier: _Identifier, last_names: Sequence[str]) -> list[NumberHolder]:
     """Return who has an identifier. Boards and states reuse each other's numbers, so a license must match the last name too."""
     if identifier.system != LICENSE:
-        holders = await numbers.holders(tx, identifier.value)
+        holders = await numbers.find_holders(tx, identifier.value)
         # ``is_replaced`` means that the number is only on the original form, and the account now has another one.
         return [holder for holder in holders if not holder.is_replaced]
     user_names = set(map(_normalize_last_name, last_names))
-    licensees = await numbers.licensed(tx, identifier.value)
+    licensees = await numbers.find_license_holders(tx, identifier.value)
     return [holder for holder in licensees if not user_names.isdisjoint(map(_normalize_last_name, holder.last_names))]
 
 

@@ -9,17 +9,17 @@ from __future__ import annotations
 
 from datetime import datetime, timedelta
 
-from handlers.accounts.change_requests import describe, end_request, open_request
-from handlers.accounts.current_password import check_current, compare_current, read_current
-from handlers.accounts.passwords import CheckedPassword, open_sealed
-from handlers.accounts.suspensions import record
+from handlers.accounts.change_requests import describe_request, end_request, open_request
+from handlers.accounts.current_password import check_current_password, compare_current_password, read_password_state
+from handlers.accounts.passwords import CheckedPassword, decrypt_secret
+from handlers.accounts.suspensions import record_account_change
 from handlers.context import Context, HandlerContext, PrepareContext
 from handlers.outcomes import DONE, Done, Refuse
-from handlers.program.dates import moment_text
+from handlers.program.dates import format_local_datetime
 from handlers.registry import handles
-from handlers.rights.subjects import is_about
-from handlers.rights.users import check_address_free, held_account
-from handlers.secrets.links import Link, is_secret_of, new_link
+from handlers.rights.subjects import is_same_person
+from handlers.rights.users import check_address_free, lock_account
+from handlers.secrets.links import Link, matches_secret_hash, new_link
 from messages.account import (
     AccountEligibilityKept,
     AccountEmailChangeConfirmed,
@@ -27,7 +27,7 @@ from messages.account import (
     AccountEmailChangeStarted,
     AccountProfileChanged,
 )
-from messages.message import normalise_address
+from messages.message import normalize_address
 from store.accounts import accounts, change_requests, logins, reset_links, sessions, suspensions
 from store.accounts.accounts import Account
 from store.accounts.change_requests import ChangeRequest
@@ -68,10 +68,10 @@ def _summarize_change(message: AccountProfileChanged) -> str:
 async def change_profile(context: HandlerContext[AccountProfileChanged]) -> Done:
     """Store the reported profile. Ask administrators to check a change that ends eligibility (rule 22)."""
     message = context.message
-    account = await held_account(context, message.account_id)
+    account = await lock_account(context, message.account_id)
     _check_open(account)
     await accounts.set_profile(context.tx, account, message)
-    await record(
+    await record_account_change(
         context, account.account_id, "profile", ground="reported", actor="user", reason=_summarize_change(message)
     )
     ineligibility_reason = None
@@ -95,15 +95,15 @@ async def keep_eligibility(context: HandlerContext[AccountEligibilityKept]) -> D
     Either the user reported a change such as retirement, or their law enforcement agency dropped them from its staff
     list.
     """
-    account = await held_account(context, context.message.account_id)
+    account = await lock_account(context, context.message.account_id)
     administrator = context.message.administrator
     was_reported = await suspensions.decide_eligibility(
         context.tx, account.account_id, "kept", by=administrator, now=context.now
     )
-    was_delisted = await agencies.keep(context.tx, account.email, context.today)
+    was_delisted = await agencies.keep_account_open(context.tx, account.email, context.today)
     if not was_delisted and not was_reported:
         raise Refuse("nothing_to_look_at", "No change of this account waits for an administrator.", field="account_id")
-    await record(
+    await record_account_change(
         context, account.account_id, "eligibility_kept", "reported" if was_reported else "delisted", administrator
     )
     return DONE
@@ -114,16 +114,18 @@ _LinkAndPassword = tuple[Link, CheckedPassword | None]
 
 def prepare_address_change(message: AccountEmailChangeRequested, context: PrepareContext) -> _LinkAndPassword:
     """Make the link, and compare the current password if the message has one."""
-    return new_link(context.programme.vault, "/confirm-address"), compare_current(message.current_password, context)
+    return new_link(context.programme.vault, "/confirm-address"), compare_current_password(
+        message.current_password, context
+    )
 
 
-@handles(AccountEmailChangeRequested, prepare=prepare_address_change, read_first=read_current)
+@handles(AccountEmailChangeRequested, prepare=prepare_address_change, read_first=read_password_state)
 async def request_new_address(context: HandlerContext[AccountEmailChangeRequested, _LinkAndPassword]) -> Done:
     """Send a link to the new address. The address changes when the user opens it (rule 22)."""
     message = context.message
     link, password = context.prepared
-    account = await held_account(context, message.account_id)
-    await check_current(context, account, password)
+    account = await lock_account(context, message.account_id)
+    await check_current_password(context, account, password)
     await _check_new_address(context.tx, account, message.new_email)
     _send_link(context, link, message.new_email)
     expires_at = _compute_link_expiry(context)
@@ -141,8 +143,8 @@ async def start_new_address(context: HandlerContext[AccountEmailChangeStarted, L
     """Send a link to the new address, and warn the present one. A second administrator decides (rule 125)."""
     message = context.message
     link = context.prepared
-    account = await held_account(context, message.account_id)
-    await check_for_another(context, account, message.new_email, message.administrator)
+    account = await lock_account(context, message.account_id)
+    await check_address_set_by_administrator(context, account, message.new_email, message.administrator)
     request = ChangeRequest(
         message.change_id,
         account.account_id,
@@ -156,16 +158,20 @@ async def start_new_address(context: HandlerContext[AccountEmailChangeStarted, L
     )
     await open_request(context, account, request)
     _send_link(context, link, message.new_email)
-    text = f"{describe(request)}\n{message.reason}"
-    await record(context, account.account_id, "change_asked", "administrator", message.administrator, text)
+    text = f"{describe_request(request)}\n{message.reason}"
+    await record_account_change(
+        context, account.account_id, "change_asked", "administrator", message.administrator, text
+    )
     context.notify("account.email_change_started", account.email, {"name": account.name})
     return DONE
 
 
-async def check_for_another(context: Context, account: Account, address: str, administrator: str) -> None:
+async def check_address_set_by_administrator(
+    context: Context, account: Account, address: str, administrator: str
+) -> None:
     """Refuse a new address that the account cannot get, or that is or was the administrator's own."""
     await _check_new_address(context.tx, account, address)
-    if await is_about(context, administrator, None, address):
+    if await is_same_person(context, administrator, None, address):
         raise Refuse("own_account", "Nobody moves an account to their own address (rule 125).", field="new_email")
 
 
@@ -174,13 +180,13 @@ def _compute_link_expiry(context: Context) -> datetime:
 
 
 def _send_link(context: Context, link: Link, address: str) -> None:
-    expiry_text = moment_text(_compute_link_expiry(context), context.policy)
+    expiry_text = format_local_datetime(_compute_link_expiry(context), context.policy)
     context.notify("account.email_change_confirm", address, {"link": link.fact, "expires_at_text": expiry_text})
 
 
 async def _check_new_address(tx: Transaction, account: Account, address: str) -> None:
     _check_open(account)
-    if normalise_address(address) == normalise_address(account.email):
+    if normalize_address(address) == normalize_address(account.email):
         raise Refuse("address_unchanged", "The new address is the present one.", field="new_email")
     await check_address_free(tx, address, field="new_email")
 
@@ -190,10 +196,10 @@ async def read_address_change(tx: Transaction, message: AccountEmailChangeConfir
     if link := await reset_links.get_address_change(tx, message.change_id):
         return link
     request = await change_requests.get(tx, message.change_id)
-    return link_of(request) if request is not None and request.what == "address" else None
+    return build_confirmation_link(request) if request is not None and request.what == "address" else None
 
 
-def link_of(request: ChangeRequest) -> SentLink:
+def build_confirmation_link(request: ChangeRequest) -> SentLink:
     """Return the link of a change of address that an administrator started."""
     assert request.secret_hash is not None
     assert request.expires_at is not None
@@ -204,9 +210,9 @@ def link_of(request: ChangeRequest) -> SentLink:
 
 def check_token(message: AccountEmailChangeConfirmed, context: PrepareContext) -> bool:
     """Return whether the token belongs to the link."""
-    token = open_sealed(message.token, "token", context).secret
+    token = decrypt_secret(message.token, "token", context).secret
     link: SentLink | None = context.snapshot
-    return link is not None and is_secret_of(token, link.secret_hash)
+    return link is not None and matches_secret_hash(token, link.secret_hash)
 
 
 @handles(AccountEmailChangeConfirmed, prepare=check_token, read_first=read_address_change)
@@ -220,8 +226,8 @@ async def confirm_new_address(context: HandlerContext[AccountEmailChangeConfirme
     account = await accounts.get_for_update(context.tx, link.account_id)
     assert account is not None  # accounts are never deleted
     await _check_new_address(context.tx, account, link.new_email)
-    await move_account(context, account, link)
-    await record(context, account.account_id, "email", "reported", "user")
+    await change_account_address(context, account, link)
+    await record_account_change(context, account.account_id, "email", "reported", "user")
     return Done({"account_id": account.account_id})
 
 
@@ -229,7 +235,7 @@ async def _confirm_started_change(context: HandlerContext[AccountEmailChangeConf
     """Record that the link of a change started by an administrator was opened. The change still needs approval."""
     unlocked_request = await change_requests.get(context.tx, context.message.change_id)
     assert unlocked_request is not None, "its token was right"
-    account = await held_account(context, unlocked_request.account_id)
+    account = await lock_account(context, unlocked_request.account_id)
     # It may have ended while we waited for the account.
     request = await change_requests.get(context.tx, unlocked_request.change_id)
     if request is None or not request.has_open_link(context.now):
@@ -239,15 +245,15 @@ async def _confirm_started_change(context: HandlerContext[AccountEmailChangeConf
     return Done({"account_id": account.account_id, "needs_approval": True})
 
 
-async def move_account(context: Context, account: Account, change: SentLink) -> None:
+async def change_account_address(context: Context, account: Account, link: SentLink) -> None:
     """Consume the link and give the account its new address. End the old address's sessions and links, and notify it."""
-    if not await reset_links.use_address_change(context.tx, change.link_id):
+    if not await reset_links.use_address_change(context.tx, link.link_id):
         raise Conflict("The link was used or replaced at the same time.")
-    await accounts.set_email(context.tx, account.account_id, change.new_email)
+    await accounts.set_email(context.tx, account.account_id, link.new_email)
     await reset_links.invalidate_all(context.tx, account.account_id)
-    await sessions.end_all_of(context.tx, account.account_id)
-    await logins.forget(context.tx, account.email)
-    for request in await change_requests.open_of(context.tx, account.account_id):
+    await sessions.end_all_for_holder(context.tx, account.account_id)
+    await logins.clear(context.tx, account.email)
+    for request in await change_requests.list_open(context.tx, account.account_id):
         if request.what == "address":
             await end_request(context, account, request, "replaced")
     template_vars = {"name": account.name, "changed_on": context.today.isoformat()}

@@ -16,16 +16,18 @@ from store.accounts import accounts, credentials, delegates
 from store.contract import Transaction
 
 
-async def is_password_expiring(tx: Transaction, account_id: str, facts: Mapping[str, JsonValue], today: date) -> bool:
+async def is_password_expiring(
+    tx: Transaction, account_id: str, template_vars: Mapping[str, JsonValue], today: date
+) -> bool:
     """Return whether an active account still has the password that a warning is about, and the password still works."""
     expires_on = await _load_password_expiry(tx, account_id)
-    return expires_on is not None and expires_on > today and expires_on.isoformat() == facts.get("expires_on")
+    return expires_on is not None and expires_on > today and expires_on.isoformat() == template_vars.get("expires_on")
 
 
-async def is_password_expired(tx: Transaction, account_id: str, facts: Mapping[str, JsonValue]) -> bool:
+async def is_password_expired(tx: Transaction, account_id: str, template_vars: Mapping[str, JsonValue]) -> bool:
     """Return whether an active account still has the expired password that an email is about."""
     expires_on = await _load_password_expiry(tx, account_id)
-    return expires_on is not None and expires_on.isoformat() == facts.get("expired_on")
+    return expires_on is not None and expires_on.isoformat() == template_vars.get("expired_on")
 
 
 async def _load_password_expiry(tx: Transaction, account_id: str) -> date | None:
@@ -37,23 +39,23 @@ async def _load_password_expiry(tx: Transaction, account_id: str) -> date | None
 
 
 async def refresh_credential_warning(
-    tx: Transaction, account_id: str, kind: str, facts: Mapping[str, JsonValue], today: date
+    tx: Transaction, account_id: str, kind: str, template_vars: Mapping[str, JsonValue], today: date
 ) -> Mapping[str, JsonValue] | None:
     """Return the variables of a credential warning with the days left today, or None after a renewal or the expiration."""
     account = await accounts.get(tx, account_id)
     if account is None or account.state not in ("active", "suspended"):
         return None
-    for credential in await credentials.of_account(tx, account_id):
-        is_unchanged = credential.kind == kind and credential.lapses_on.isoformat() == facts.get("expires_on")
+    for credential in await credentials.list_for_account(tx, account_id):
+        is_unchanged = credential.kind == kind and credential.lapses_on.isoformat() == template_vars.get("expires_on")
         if is_unchanged and credential.lapses_on > today:
-            return {**facts, "days_left": (credential.lapses_on - today).days}
+            return {**template_vars, "days_left": (credential.lapses_on - today).days}
     return None
 
 
 async def is_roster_unconfirmed(tx: Transaction, account_id: str, today: date, policy: Policy) -> bool:
     """Return whether an active supervisor still has to confirm the list of delegates."""
     account = await accounts.get(tx, account_id)
-    confirmed_at = await delegates.roster_since(tx, account_id)
+    confirmed_at = await delegates.get_roster_period_start(tx, account_id)
     if account is None or account.state != "active" or confirmed_at is None:
         return False
     return policy.local_date(confirmed_at) + timedelta(days=policy.roster_days) <= today

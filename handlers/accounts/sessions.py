@@ -12,7 +12,7 @@ from __future__ import annotations
 from dataclasses import replace
 from datetime import timedelta
 
-from handlers.accounts.signed_in import user_of
+from handlers.accounts.signed_in import describe_session_user
 from handlers.context import AnyContext, Context, HandlerContext
 from handlers.outcomes import DONE, Done, Refuse
 from handlers.registry import ReplyPolicy, handles
@@ -26,13 +26,13 @@ _TIME_FOR_CODE = timedelta(minutes=10)  # enough to fetch a phone or the recover
 _ACTIVITY_WRITE_INTERVAL = timedelta(seconds=30)  # so that most checks write nothing
 
 
-async def check_unused(context: Context, session_hash: str) -> None:
+async def check_session_unused(context: Context, session_hash: str) -> None:
     """Refuse a new session with the hash of another one. Somebody else may know that one's secret."""
     if await sessions.get(context.tx, session_hash) is not None:
         raise Refuse("session_in_use", "Another session has this hash.", field="session")
 
 
-async def begin(context: Context, session_hash: str, holder: Holder, holder_id: str, address: str) -> Session:
+async def start_session(context: Context, session_hash: str, holder: Holder, holder_id: str, address: str) -> Session:
     """Store a new session. The caller must first check that its hash is unused."""
     lifetime = _TIME_FOR_CODE if holder == "code" else timedelta(hours=context.policy.session_hours)
     session = Session(session_hash, holder, holder_id, address, seen_at=context.now, ends_at=context.now + lifetime)
@@ -47,7 +47,7 @@ def seconds_left(context: Context, session: Session) -> int:
     return int((min(idle_until, session.ends_at) - context.now).total_seconds())
 
 
-async def running(context: Context, session_hash: str) -> Session:
+async def load_active_session(context: Context, session_hash: str) -> Session:
     """Return the session, or refuse the message if it is over."""
     session = await sessions.get(context.tx, session_hash)
     if session is None or seconds_left(context, session) <= 0:
@@ -55,38 +55,38 @@ async def running(context: Context, session_hash: str) -> Session:
     return session
 
 
-async def running_for(context: Context, session_hash: str, request_id: str | None) -> Session:
+async def load_session_for_request(context: Context, session_hash: str, request_id: str | None) -> Session:
     """Return an active session. A launch session must belong to this request, and any other needs None (rule 123)."""
-    session = await running(context, session_hash)
-    launch = await launches.of_session(context.tx, session_hash) if session.holder == "launch" else None
+    session = await load_active_session(context, session_hash)
+    launch = await launches.get_by_session(context.tx, session_hash) if session.holder == "launch" else None
     expected_request_id = launch.request_id if launch else None
     if request_id != expected_request_id:
         raise SESSION_OVER
     return session
 
 
-async def new_user(context: Context, session: Session) -> SignedIn:
+async def describe_new_session_user(context: Context, session: Session) -> SignedIn:
     """Return the user of a session that began in this transaction."""
-    user = await user_of(context, session, seconds_left(context, session))
+    user = await describe_session_user(context, session, seconds_left(context, session))
     assert user is not None
     return user
 
 
-async def check_still_running(context: AnyContext, _: object) -> None:
+async def check_session_still_active(context: AnyContext, _: object) -> None:
     """Refuse a repeated message that began a session, if that session is over."""
-    session = await running(context, context.message.session)
-    if await user_of(context, session, seconds_left=0) is None:
+    session = await load_active_session(context, context.message.session)
+    if await describe_session_user(context, session, seconds_left=0) is None:
         raise SESSION_OVER
 
 
 @handles(SessionChecked, reply=ReplyPolicy.unrecorded())
 async def check_session(context: HandlerContext[SessionChecked]) -> Done:
     """Return the user of a session, and record the activity (rule 120)."""
-    session = await running_for(context, context.message.session, context.message.request_id)
+    session = await load_session_for_request(context, context.message.session, context.message.request_id)
     should_record_activity = context.now - session.seen_at >= _ACTIVITY_WRITE_INTERVAL
     if should_record_activity:
         session = replace(session, seen_at=context.now)
-    user = await user_of(context, session, seconds_left(context, session))
+    user = await describe_session_user(context, session, seconds_left(context, session))
     if user is None or (should_record_activity and not await sessions.save(context.tx, session)):
         raise replace(SESSION_OVER, is_kept=True)
     return Done(user.as_json())

@@ -12,7 +12,7 @@ from typing import Literal
 
 from handlers.context import Context
 from handlers.program.roles import Role
-from handlers.rights.administrators import is_administrator, is_named
+from handlers.rights.administrators import is_address_listed, is_administrator
 from handlers.rights.users import has_full_access, is_barred
 from messages.session import Right, SignedIn
 from store.accounts import accounts, applicants, factors, sessions, terms
@@ -20,7 +20,7 @@ from store.accounts.accounts import Account
 from store.accounts.sessions import Session
 
 
-async def user_of(context: Context, session: Session, seconds_left: int) -> SignedIn | None:
+async def describe_session_user(context: Context, session: Session, seconds_left: int) -> SignedIn | None:
     """Return the user of a session, or None if they are not signed in."""
     match session.holder:
         case "account" | "launch":
@@ -44,7 +44,7 @@ async def _describe_account_user(context: Context, account: Account, seconds_lef
     factor = await factors.get(context.tx, account.account_id)
     needs_factor = factor is None and context.policy.second_factor_required
     days_left = (account.password_expires_on - context.today).days
-    new_terms = await terms_to_accept(context, account)
+    new_terms = await find_unaccepted_terms(context, account)
     return SignedIn(
         holder="account",
         id=account.account_id,
@@ -88,21 +88,21 @@ async def _list_permissions(context: Context, account: Account, role: Role) -> t
     prescribes = role.delegates or role.has_dea_number
     permissions: dict[Right, bool] = {
         "tickets": True,
-        "pharmacy": await reports_for_pharmacy(context, account.email),
+        "pharmacy": await is_submission_contact(context, account.email),
         "search": role.history in ("treating", "animals"),
         "reviews": role.is_delegate or (role.history == "treating" and prescribes),
         "supervise": role.delegates,
         "delegate": role.is_delegate,
         "cases": role.queries == "with_case",
         "cards": role.history == "cards",
-        "support": may_administer or is_named(account.email, context.programme.support_staff),
+        "support": may_administer or is_address_listed(account.email, context.programme.support_staff),
         "administer": may_administer,
     }
     return tuple(right for right, is_granted in permissions.items() if is_granted)
 
 
 async def _describe_applicant(context: Context, session: Session, seconds_left: int) -> SignedIn | None:
-    registration = await applicants.by_address(context.tx, session.address)
+    registration = await applicants.find_by_address(context.tx, session.address)
     if registration is None or registration.registration_id != session.holder_id:
         return None
     is_verified = registration.verified_at is not None  # until then, the tickets of the address may be a stranger's
@@ -124,28 +124,28 @@ async def _describe_link_user(context: Context, address: str, seconds_left: int)
     Only a contact without an account gets access to a pharmacy's submissions, so that a link cannot bypass MFA or a
     revocation.
     """
-    has_account = await accounts.by_address(context.tx, address) is not None
+    has_account = await accounts.find_by_address(context.tx, address) is not None
     may_report = (
-        not has_account and not await is_barred(context, address) and await reports_for_pharmacy(context, address)
+        not has_account and not await is_barred(context, address) and await is_submission_contact(context, address)
     )
     return SignedIn(
         holder="link",
         address=address,
         rights=("tickets", "pharmacy") if may_report else ("tickets",),
-        needs_admin_account=not has_account and is_named(address, context.programme.administrators),
+        needs_admin_account=not has_account and is_address_listed(address, context.programme.administrators),
         seconds_left=seconds_left,
     )
 
 
-async def reports_for_pharmacy(context: Context, address: str) -> bool:
+async def is_submission_contact(context: Context, address: str) -> bool:
     """Return whether the address is a pharmacy's contact, or receives a sender's file status reports (rule 47)."""
     report_recipients = context.programme.submitters.values()
-    return is_named(address, report_recipients) or await sessions.is_pharmacy_contact(context.tx, address)
+    return is_address_listed(address, report_recipients) or await sessions.is_pharmacy_contact(context.tx, address)
 
 
-async def terms_to_accept(context: Context, account: Account) -> terms.Terms | None:
+async def find_unaccepted_terms(context: Context, account: Account) -> terms.Terms | None:
     """Return the terms in force, if the user has not accepted them (rule 26)."""
-    current_terms = await terms.in_force(context.tx, context.today)
+    current_terms = await terms.get_current(context.tx, context.today)
     if (
         current_terms is None
         or await terms.accepted_at(context.tx, account.account_id, current_terms.version) is not None

@@ -12,14 +12,14 @@ Decision = Literal["suspended", "revoked", "deactivated", "reinstated"]
 
 # The state of an account (left) after an administrator's decision (top). None: the decision is refused. A reinstated account is
 # suspended, not active, if it lacks a credential (rule 21).
-NEXT: Mapping[State, Mapping[Decision, State | None]] = MappingProxyType({
+NEXT_ACCOUNT_STATE: Mapping[State, Mapping[Decision, State | None]] = MappingProxyType({
     "active":      {"suspended": "suspended", "revoked": "revoked", "deactivated": "deactivated", "reinstated": None},
     "suspended":   {"suspended": "suspended", "revoked": "revoked", "deactivated": "deactivated", "reinstated": "active"},
     "revoked":     {"suspended": None,        "revoked": None,      "deactivated": None,          "reinstated": "active"},
     "deactivated": {"suspended": None,        "revoked": "revoked", "deactivated": None,          "reinstated": "active"},
 })  # fmt: skip
 
-GROUNDS: Mapping[str, str] = MappingProxyType({
+REASON_TEXTS: Mapping[str, str] = MappingProxyType({
     "agreement_breach": "The account was not used as the terms of use require.",
     "policy_breach": "The account was not used as our policy requires.",
     "not_cooperating": "An investigation or audit still needs your answer.",
@@ -31,7 +31,7 @@ GROUNDS: Mapping[str, str] = MappingProxyType({
 })  # fmt: skip
 """The text in emails for each reason of rule 20."""
 
-CREDENTIALS: Mapping[str, str] = MappingProxyType({
+CREDENTIAL_NAMES: Mapping[str, str] = MappingProxyType({
     "csp": "controlled-substance registration",
     "dea": "DEA registration",
     "license": "state license",
@@ -39,7 +39,7 @@ CREDENTIALS: Mapping[str, str] = MappingProxyType({
 """The name of each credential within a sentence of an email."""
 
 
-def lapses_on(status: str, expires_on: date | None, reported_on: date) -> date:
+def compute_lapse_date(status: str, expires_on: date | None, reported_on: date) -> date:
     """Return the first day on which a credential is not valid: the day it expires, or the day its end was reported (rule 21)."""
     until = expires_on or date.max
     return until if status == "active" else min(until, reported_on)

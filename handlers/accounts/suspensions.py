@@ -11,35 +11,39 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from handlers.accounts.change_requests import end_request
-from handlers.accounts.states import CREDENTIALS, State
+from handlers.accounts.states import CREDENTIAL_NAMES, State
 from handlers.context import Context
 from store.accounts import accounts, change_requests, delegates, prescriber_numbers, sessions, suspensions
 from store.accounts.accounts import Account
 from store.accounts.credentials import HeldCredential, Kind
-from store.accounts.suspensions import Cause, Change
+from store.accounts.suspensions import AccountChange, Cause
 from store.reviews import additional_dea_numbers
 
-REGISTER = "licensing register"
+LICENSING_ACTOR = "licensing register"
 """The actor in an account's history for changes that the licensing system caused."""
-CLOCK = "date"
+CALENDAR_ACTOR = "date"
 """The actor in an account's history for changes that happen because a date was reached."""
 
-CAUSES: dict[Kind, Cause] = {"csp": "credential:csp", "dea": "credential:dea", "license": "credential:license"}
+CREDENTIAL_CAUSES: dict[Kind, Cause] = {
+    "csp": "credential:csp",
+    "dea": "credential:dea",
+    "license": "credential:license",
+}
 """The suspension cause for each kind of credential."""
 
 
-async def record(
-    context: Context, account_id: str, what: str, ground: str, actor: str, reason: str | None = None
+async def record_account_change(
+    context: Context, account_id: str, change_type: str, ground: str, actor: str, reason: str | None = None
 ) -> None:
     """Add an entry to the account's history (rule 20).
 
-    ``what`` is the type of the change, ``ground`` is a reason code, ``actor`` is who made it, and ``reason`` is free
+    ``change_type`` is the type of the change, ``ground`` is a reason code, ``actor`` is who made it, and ``reason`` is free
     text.
     """
-    await suspensions.record(context.tx, account_id, Change(what, ground, actor, reason, context.now))
+    await suspensions.record(context.tx, account_id, AccountChange(change_type, ground, actor, reason, context.now))
 
 
-async def set_state(context: Context, account: Account, state: State) -> None:
+async def set_account_state(context: Context, account: Account, state: State) -> None:
     """Store the state of an account. Email the delegates of a supervisor who loses or regains access (rule 23).
 
     Raises:
@@ -49,15 +53,15 @@ async def set_state(context: Context, account: Account, state: State) -> None:
     if state == previous_state:
         return
     await accounts.set_state(context.tx, account, state)
-    await sessions.end_all_of(context.tx, account.account_id)
+    await sessions.end_all_for_holder(context.tx, account.account_id)
     if state in ("revoked", "deactivated"):
-        for request in await change_requests.open_of(context.tx, account.account_id):
+        for request in await change_requests.list_open(context.tx, account.account_id):
             await end_request(context, account, request, "withdrawn")
 
     stays_open = {previous_state, state} == {"active", "suspended"}
     if not stays_open:
         # Several DEA numbers count as one prescriber only while the account is open, so its patients must be recalculated.
-        additional_numbers = await additional_dea_numbers.of_account(context.tx, account.account_id)
+        additional_numbers = await additional_dea_numbers.load_account_numbers(context.tx, account.account_id)
         await additional_dea_numbers.recount(context.tx, additional_numbers)
         await prescriber_numbers.rematch_account(context.tx, account.account_id)
 
@@ -85,15 +89,15 @@ async def end_suspension(context: Context, account: Account, cause: Cause, reaso
     """
     if not await suspensions.end(context.tx, account.account_id, cause, now=context.now):
         return False
-    await record(context, account.account_id, "suspension_ended", cause, actor, reason)
-    if account.state == "suspended" and not await suspensions.causes(context.tx, account.account_id):
+    await record_account_change(context, account.account_id, "suspension_ended", cause, actor, reason)
+    if account.state == "suspended" and not await suspensions.list_causes(context.tx, account.account_id):
         await reinstate(context, account, reason)
     return True
 
 
 async def reinstate(context: Context, account: Account, reason: str | None) -> None:
     """Make an account active again, and email its user."""
-    await set_state(context, account, "active")
+    await set_account_state(context, account, "active")
     context.notify(
         "account.reinstated",
         account.email,
@@ -103,24 +107,24 @@ async def reinstate(context: Context, account: Account, reason: str | None) -> N
     context.publish("account.reinstated", {"account_id": account.account_id})
 
 
-async def apply_credentials(context: Context, held: Iterable[HeldCredential]) -> int:
+async def update_credential_suspensions(context: Context, held_credentials: Iterable[HeldCredential]) -> int:
     """Suspend accounts that need an expired credential, and reinstate them after its renewal (rule 21).
 
     Return how many suspensions began or ended. A second run changes nothing.
     """
     changed_count = 0
-    for credential in held:
+    for credential in held_credentials:
         account = await accounts.get_for_update(context.tx, credential.account_id)
         if account is None or account.state not in ("active", "suspended"):
             continue
         if credential.kind not in context.programme.roles.named(account.role).credentials:
             continue
-        cause = CAUSES[credential.kind]
+        cause = CREDENTIAL_CAUSES[credential.kind]
         if credential.lapses_on > context.today:
-            reason = f"We received the renewal of your {CREDENTIALS[credential.kind]}."
-            if await end_suspension(context, account, cause, reason, actor=REGISTER):
+            reason = f"We received the renewal of your {CREDENTIAL_NAMES[credential.kind]}."
+            if await end_suspension(context, account, cause, reason, actor=LICENSING_ACTOR):
                 changed_count += 1
-        elif cause not in await suspensions.causes(context.tx, credential.account_id):
+        elif cause not in await suspensions.list_causes(context.tx, credential.account_id):
             await _suspend(context, account, credential, cause)
             changed_count += 1
     return changed_count
@@ -128,14 +132,14 @@ async def apply_credentials(context: Context, held: Iterable[HeldCredential]) ->
 
 async def _suspend(context: Context, account: Account, credential: HeldCredential, cause: Cause) -> None:
     await suspensions.begin(context.tx, account.account_id, cause, until_on=None, now=context.now)
-    await record(context, account.account_id, "suspended", cause, REGISTER)
-    await set_state(context, account, "suspended")
+    await record_account_change(context, account.account_id, "suspended", cause, LICENSING_ACTOR)
+    await set_account_state(context, account, "suspended")
     context.notify(
         "credential.lapsed",
         account.email,
         {
             "name": account.name,
-            "credential": CREDENTIALS[credential.kind],
+            "credential": CREDENTIAL_NAMES[credential.kind],
             "renewal_page": f"renew_{credential.kind}",
             "lapsed_on": credential.lapses_on.isoformat(),
         },

@@ -13,8 +13,8 @@ from functools import partial
 
 from handlers.accounts.mfa import encrypt_to_newest_key
 from handlers.accounts.passwords import warn_of_expiring_password
-from handlers.accounts.states import CREDENTIALS
-from handlers.accounts.suspensions import CLOCK, apply_credentials, end_suspension
+from handlers.accounts.states import CREDENTIAL_NAMES
+from handlers.accounts.suspensions import CALENDAR_ACTOR, end_suspension, update_credential_suspensions
 from handlers.context import Context
 from handlers.sweeps import ChoreSweep, change, daily
 from store.accounts import accounts, credentials, delegates, entry_links, logins, reset_links, sessions, suspensions
@@ -39,7 +39,9 @@ async def _end_expired_suspensions(context: Context, account_id: str) -> None:
     account = await accounts.get_for_update(context.tx, account_id)
     assert account is not None  # accounts are never deleted
     for cause in await suspensions.expired_causes(context.tx, account_id, context.today):
-        await end_suspension(context, account, cause, "Your suspension was temporary, and it has ended.", actor=CLOCK)
+        await end_suspension(
+            context, account, cause, "Your suspension was temporary, and it has ended.", actor=CALENDAR_ACTOR
+        )
 
 
 @daily("00:15", catches_up=True)
@@ -51,7 +53,7 @@ async def credential_expiry(context: Context) -> AsyncIterator[None]:
         day + timedelta(days=days_left) for day in days_to_cover for days_left in context.policy.credential_warning_days
     }
     for lapses_on in sorted(day for day in expiry_dates if day > context.today):
-        async for holders in credentials.lapsing_on(context.tx, lapses_on):
+        async for holders in credentials.iter_holders_lapsing(context.tx, lapses_on):
             for holder in holders:
                 if holder.kind in context.programme.roles.named(holder.role).credentials:
                     _warn_of_expiry(context, holder, lapses_on)
@@ -65,13 +67,13 @@ async def credential_expiry(context: Context) -> AsyncIterator[None]:
 
 async def _suspend_unless_renewed(context: Context, lapsed: HeldCredential) -> None:
     await accounts.get_for_update(context.tx, lapsed.account_id)  # first, because a renewal takes this lock too
-    current_credentials = await credentials.of_account(context.tx, lapsed.account_id)
+    current_credentials = await credentials.list_for_account(context.tx, lapsed.account_id)
     still_lapsed = [
         credential
         for credential in current_credentials
         if credential.kind == lapsed.kind and credential.lapses_on <= context.today
     ]
-    await apply_credentials(context, still_lapsed)
+    await update_credential_suspensions(context, still_lapsed)
 
 
 def _warn_of_expiry(context: Context, holder: CredentialHolder, lapses_on: date) -> None:
@@ -80,7 +82,7 @@ def _warn_of_expiry(context: Context, holder: CredentialHolder, lapses_on: date)
         holder.email,
         {
             "name": holder.name,
-            "credential": CREDENTIALS[holder.kind],
+            "credential": CREDENTIAL_NAMES[holder.kind],
             "renewal_page": f"renew_{holder.kind}",
             "expires_on": lapses_on.isoformat(),
             "days_left": (lapses_on - context.today).days,
@@ -158,24 +160,24 @@ async def _old_failures(context: Context) -> int:
     """Delete failed logins after a week (rule 37)."""
     # Each lock lasts twice as long as the last one. So locks are kept for as long as a password is valid.
     locked_before = context.now - timedelta(days=context.policy.password_days)
-    return await logins.forget_before(
+    return await logins.delete_old(
         context.tx, context.now - _RETENTION, locked_before=locked_before, page=_DELETE_BATCH_SIZE
     )
 
 
 async def _old_links(context: Context) -> int:
     """Delete links for a new password after a week (rule 36)."""
-    return await reset_links.forget_before(context.tx, context.now - _RETENTION, page=_DELETE_BATCH_SIZE)
+    return await reset_links.delete_old(context.tx, context.now - _RETENTION, page=_DELETE_BATCH_SIZE)
 
 
 async def _old_entry_links(context: Context) -> int:
     """Delete one-time links after a week (rule 121)."""
-    return await entry_links.forget_before(context.tx, context.now - _RETENTION, page=_DELETE_BATCH_SIZE)
+    return await entry_links.delete_old(context.tx, context.now - _RETENTION, page=_DELETE_BATCH_SIZE)
 
 
 async def _old_sessions(context: Context) -> int:
     """Delete sessions whose time is over (rule 120)."""
-    return await sessions.forget_before(context.tx, context.now, page=_DELETE_BATCH_SIZE)
+    return await sessions.delete_expired(context.tx, context.now, page=_DELETE_BATCH_SIZE)
 
 
 LOGIN_TRACES = ChoreSweep("login_traces", time(3, 40), (_old_failures, _old_links, _old_entry_links, _old_sessions))

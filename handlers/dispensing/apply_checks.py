@@ -22,9 +22,9 @@ from handlers.dispensing.register_checks import (
     RegisterChecks,
 )
 from messages.asap.report import FileReport
-from messages.asap.validation_errors import Fault, Finding, Ledger, Subject, printable
-from messages.record_layout import with_json_names
-from store.dispensing.dispensations import Content, with_marks
+from messages.asap.validation_errors import ErrorCollector, Fault, Finding, Subject, sanitize_identifier
+from messages.record_layout import translate_to_json_names
+from store.dispensing.dispensations import Content, copy_with_flags
 from store.dispensing.submissions import OpenError, correction_key
 from store.fill_rows import RecordKey
 
@@ -51,7 +51,7 @@ class CheckedSubmission:
         self._read = read
         self._register_checks = register_checks
         self._sources = sources  # The register's entry for each pharmacy.
-        self._ledger = Ledger(read.rules, read.report.faults, read.report.faults_total)
+        self._ledger = ErrorCollector(read.rules, read.report.faults, read.report.faults_total)
         self._severities = cache(self._ids_by_severity)
         # These are added to the parser's record counts of each pharmacy. A record that had a warning and is then
         # rejected moves from one count to the other, so the second one can be negative.
@@ -88,7 +88,7 @@ class CheckedSubmission:
         )
         faults = self._ledger.listed
         if parsed.version == LIST_VERSION:  # The submission is a JSON list and not an ASAP file.
-            faults = tuple(map(with_json_names, faults))
+            faults = tuple(map(translate_to_json_names, faults))
         barred_zero_reports = sum(zero_report.pharmacy in self.barred for zero_report in self._read.zero_reports)
         return replace(
             parsed,
@@ -215,7 +215,7 @@ class CheckedSubmission:
         """Return the record with its flags (late, exempt, not reportable) and warnings, or None if it is rejected."""
         marks, findings = self._register_checks.record(content, detail, self._sources[pharmacy], is_new=is_new)
         if not findings:
-            return with_marks(content, marks, content.warnings) if marks else content
+            return copy_with_flags(content, marks, content.warnings) if marks else content
         warnings, errors = self._severities(tuple(findings))
         self._report_findings(findings, pharmacy, content, line)
         if errors:
@@ -225,7 +225,7 @@ class CheckedSubmission:
             warnings = f"{content.warnings} {warnings}".strip()
         elif warnings:
             self._with_warnings[pharmacy] += 1
-        return with_marks(content, marks, warnings)
+        return copy_with_flags(content, marks, warnings)
 
     def _ids_by_severity(self, findings: tuple[Finding, ...]) -> tuple[str, str]:
         """Return the IDs of the warnings and of the errors, separated by spaces. R21.submitter is shortened to R21."""
@@ -250,7 +250,7 @@ class CheckedSubmission:
             finding,
             line,
             pharmacy=self._read.pharmacies[pharmacy].label,
-            prescription=printable(content.prescription_number),
+            prescription=sanitize_identifier(content.prescription_number),
             fill_date=content.filled_on,
             of=of,
         )

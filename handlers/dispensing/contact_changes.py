@@ -11,9 +11,9 @@ from pydantic import JsonValue
 
 from handlers.context import AnyContext
 from handlers.outcomes import Refuse
-from handlers.program.dates import moment_text
-from handlers.rights.subjects import is_about
-from messages.message import normalise_address
+from handlers.program.dates import format_local_datetime
+from handlers.rights.subjects import is_same_person
+from messages.message import normalize_address
 from store.dispensing import contact_changes
 from store.dispensing.contact_changes import ContactChange, ContactList
 from store.dispensing.dispensers import Dispenser
@@ -26,7 +26,7 @@ async def refuse_own_contact(context: AnyContext, dispenser: Dispenser) -> None:
     """Refuse a change with which an administrator adds their own address. One that is already a contact may stay."""
     previous = await contact_changes.load_contacts(context.tx, dispenser.dispenser)
     for address in dispenser.contacts:
-        if previous is None or normalise_address(address) not in previous.addresses:
+        if previous is None or normalize_address(address) not in previous.addresses:
             field = "contact_email" if address == dispenser.contact_email else "further_contacts"
             await refuse_own_address(context, address, field=field)
 
@@ -37,7 +37,7 @@ async def refuse_own_address(context: AnyContext, address: str, *, field: str) -
     if administrator is None:
         return
     for spelling in (address, _SUBADDRESS.sub("", address)):
-        if await is_about(context, administrator, None, spelling):
+        if await is_same_person(context, administrator, None, spelling):
             text = "You cannot add your own address as a contact. Ask another administrator to add it (rule 61)."
             raise Refuse("own_contact", text, field=field)
 
@@ -76,6 +76,6 @@ def _notify_previous_contacts(context: AnyContext, previous: ContactList, change
             "added": list(change.added),
             "removed": list(change.removed),
             "status": "removed" if address in change.removed else "kept",
-            "changed_at_text": moment_text(change.changed_at, context.policy),
+            "changed_at_text": format_local_datetime(change.changed_at, context.policy),
         }
         context.notify("submission.contacts_changed", address, facts, occasion=occasion)

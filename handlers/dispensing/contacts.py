@@ -17,11 +17,11 @@ from handlers.dispensing.submissions import defer_until_registered, store_submis
 from handlers.outcomes import Done, Refuse
 from handlers.registry import handles
 from messages.asap.report import FileReport, PharmacyCounts
-from messages.asap.validation_errors import shown
+from messages.asap.validation_errors import show_number_or_describe
 from messages.asap.values import Pharmacy, ZeroReport
 from messages.dispensation import DispensationFileUploaded, DispensationZeroReported
-from messages.message import normalise_address
-from store.contract import as_text
+from messages.message import normalize_address
+from store.contract import format_db_timestamp
 from store.dispensing import dispensations, dispensers, submissions
 from store.dispensing.dispensers import Dispenser
 
@@ -42,7 +42,7 @@ async def file_uploaded(context: HandlerContext[DispensationFileUploaded, Parsed
     """
     message = context.message
     read = context.prepared
-    contact = normalise_address(message.contact)
+    contact = normalize_address(message.contact)
     own_pharmacies = await _load_own_pharmacies(context, contact)
     for pharmacy in read.pharmacies:
         for fault in pharmacy.faults:
@@ -62,7 +62,7 @@ async def file_uploaded(context: HandlerContext[DispensationFileUploaded, Parsed
 async def zero_reported(context: HandlerContext[DispensationZeroReported]) -> Done:
     """Store that a pharmacy dispensed nothing on some days, like the zero report in a file (rule 42)."""
     message = context.message
-    contact = normalise_address(message.contact or "")
+    contact = normalize_address(message.contact or "")
     if contact:
         _refuse_other_pharmacies({message.dispenser}, await _load_own_pharmacies(context, contact), "dispenser")
     registered = await dispensers.get(context.tx, message.dispenser)
@@ -87,7 +87,7 @@ async def zero_reported(context: HandlerContext[DispensationZeroReported]) -> Do
 
 async def _load_own_pharmacies(context: AnyContext, contact: str) -> Mapping[str, Dispenser]:
     """Return the contact's pharmacies by each of their numbers."""
-    pharmacies = await dispensers.of_contact(context.tx, contact)
+    pharmacies = await dispensers.load_by_contact(context.tx, contact)
     if not pharmacies:
         raise Refuse("not_your_pharmacy", "No registered pharmacy has this address as its contact.", field="contact")
     return {number: pharmacy for pharmacy in pharmacies for number in pharmacy.numbers}
@@ -96,7 +96,7 @@ async def _load_own_pharmacies(context: AnyContext, contact: str) -> Mapping[str
 def _refuse_other_pharmacies(numbers: Collection[str], own: Mapping[str, Dispenser], field: str) -> None:
     """Refuse other numbers. The text is the same whether or not another pharmacy has the number."""
     if others := sorted(number for number in numbers if number not in own):
-        text = f"You are not the contact of the pharmacy with the number {shown(others[0])}. Nothing is stored."
+        text = f"You are not the contact of the pharmacy with the number {show_number_or_describe(others[0])}. Nothing is stored."
         raise Refuse("not_your_pharmacy", text, field=field)
 
 
@@ -132,7 +132,7 @@ def _build_zero_submission(
     return ParsedSubmission(
         report=FileReport(None, None, "zero_report", (counts,), faults=(), faults_total=0, zero_reports=1),
         control_number=control_number,
-        created_at=as_text(context.received_at),
+        created_at=format_db_timestamp(context.received_at),
         content_digest=control_number,
         rules=check_rules(context.policy, context.received_on),
         pharmacies=(pharmacy,),

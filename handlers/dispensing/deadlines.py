@@ -112,14 +112,14 @@ async def overdue(
     processed_before = await find_unprocessed_day(tx, today, policy) if checks_backlog else today
     for kind in get_args(DispenserKind):
         cover = compute_overdue_cutoff(kind, today, policy)
-        async for page in dispensers.overdue(tx, kind, covered_to=cover):
+        async for page in dispensers.page_overdue(tx, kind, covered_to=cover):
             results = (check_overdue(dispenser, today, policy, processed_before=processed_before) for dispenser in page)
             yield [result for result in results if result is not None]
 
 
 async def find_unprocessed_day(tx: Transaction, today: date, policy: Policy) -> date:
     """Return the first day whose submissions may still wait in the backlog or in the broker. Normally it is today."""
-    waits_since, _ = await unprocessed.waiting(tx)
+    waits_since, _ = await unprocessed.find_unprocessed_start(tx)
     return today if waits_since is None else min(today, policy.local_date(waits_since))
 
 

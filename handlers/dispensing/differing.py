@@ -13,7 +13,7 @@ from messages.asap.validation_errors import Finding
 from store.contract import Transaction
 from store.dispensing import repeats
 from store.dispensing.dispensations import Content
-from store.dispensing.repeats import StoredFill
+from store.dispensing.repeats import UnrevisedRecord
 
 _SLICE_ROWS = 5000  # bounds the memory for a large file of duplicates
 
@@ -27,7 +27,7 @@ async def find_differing_duplicates(tx: Transaction, contents: Sequence[Content]
     for start in range(0, len(contents), _SLICE_ROWS):
         batch = contents[start : start + _SLICE_ROWS]
         keys = [content.identity for content in batch]
-        stored_by_key = await repeats.unrevised(tx, set(keys))
+        stored_by_key = await repeats.load_unrevised(tx, set(keys))
         for key, content in zip(keys, batch, strict=True):
             stored = stored_by_key.get(key)
             if stored is None or stored.said_at > content.said_at:
@@ -37,7 +37,7 @@ async def find_differing_duplicates(tx: Transaction, contents: Sequence[Content]
     return findings
 
 
-def _differing_field(new: Content, stored: StoredFill) -> str:
+def _differing_field(new: Content, stored: UnrevisedRecord) -> str:
     """Return the first field that differs. Case, accents, punctuation and a number that only one of the two has do not count."""
     has_both_deas = bool(new.prescriber_dea and stored.prescriber_dea)
     has_both_npis = bool(new.prescriber_npi and stored.prescriber_npi)

@@ -1,6 +1,6 @@
 """List overdue dispensers and uncorrected errors in the administrators' digest (rules 42, 47).
 
-The digest is a daily email made of numbered sections, and an ``Entry`` is one row of a section. If
+The digest is a daily email made of numbered sections, and an ``DigestEntry`` is one row of a section. If
 ``context.includes_today`` is set, the rows are for the portal's list ``today`` instead, and carry the key of a link.
 In a row's text, ``{by}`` is a placeholder for the sender.
 """
@@ -11,13 +11,13 @@ from collections.abc import AsyncIterator, Collection, Mapping, Sequence
 from datetime import date, timedelta
 from functools import partial
 
-from handlers.digest import DigestContext, Entry, Rows, digest_section, first_rows, rows_of
+from handlers.digest import DigestContext, DigestEntry, SectionRows, collect_rows, digest_section, first_rows
 from handlers.dispensing.deadlines import Overdue, list_escalated_dispensers
 from handlers.dispensing.failed_files import merge_failed_files, name_file
 from handlers.drugs.unknown_drugs import unknown_drugs
-from handlers.program.dates import counted, day_text, describe_periods
+from handlers.program.dates import describe_periods, format_count, format_long_date
 from store.dispensing import dispensers, reporting_gaps, submissions
-from store.dispensing.submissions import KeptOut, UncorrectedSubmission
+from store.dispensing.submissions import RegisterRejections, UncorrectedSubmission
 
 _LISTED_DAYS = 30  # `pmp submissions list` shows older ones
 
@@ -28,10 +28,10 @@ _LISTED_DAYS = 30  # `pmp submissions list` shows older ones
     "These fills are in no history. Register each pharmacy with its sender, and ask the sender to send the same files again.",
     page="admin_pharmacy",
 )
-async def _records_kept_out(context: DigestContext) -> Rows:
+async def _records_kept_out(context: DigestContext) -> SectionRows:
     """Return who waits for the register. Such a pharmacy has no contact, so nobody else may know (check R21)."""
     first = context.today - timedelta(days=context.policy.error_reminder_days + 1 + _LISTED_DAYS)
-    pharmacies = await submissions.kept_out(context.tx, reported_from=first)
+    pharmacies = await submissions.load_register_rejections(context.tx, reported_from=first)
     names = await _load_pharmacy_names(context, {pharmacy.dispenser for pharmacy in pharmacies})
     return first_rows(
         [_describe_unregistered(context, pharmacy, names.get(pharmacy.dispenser)) for pharmacy in pharmacies]
@@ -44,9 +44,9 @@ async def _records_kept_out(context: DigestContext) -> Rows:
     "These pharmacies and practitioners did not answer our e-mails. Call them, or mark them as exempt or closed.",
     page="admin_pharmacy",
 )
-async def dispensers_overdue(context: DigestContext) -> Rows:
+async def dispensers_overdue(context: DigestContext) -> SectionRows:
     """Return who has reported nothing since the last e-mail about it (rule 42)."""
-    return await rows_of(
+    return await collect_rows(
         list_escalated_dispensers(context.tx, context.today, context.policy), partial(_describe_overdue, context)
     )
 
@@ -54,7 +54,7 @@ async def dispensers_overdue(context: DigestContext) -> Rows:
 @digest_section(
     23, "Files with uncorrected records", "Our daily reminders did not help. Please call.", page="admin_file"
 )
-async def errors_uncorrected(context: DigestContext) -> Rows:
+async def errors_uncorrected(context: DigestContext) -> SectionRows:
     """Return the open errors that remain after all their reminders (rule 47).
 
     Failed files and missing days come first, and stay listed until they are resolved.
@@ -63,24 +63,26 @@ async def errors_uncorrected(context: DigestContext) -> Rows:
     last_day = context.today - reminder_days - timedelta(days=1)
     begins_on = context.policy.begins_on
     first_day = begins_on - reminder_days if begins_on else date.min  # Nobody was reminded of earlier files.
-    return await rows_of(_list_open_errors(context, first_day, last_day), lambda entry: entry)
+    return await collect_rows(_list_open_errors(context, first_day, last_day), lambda entry: entry)
 
 
-async def _list_open_errors(context: DigestContext, first_day: date, last_day: date) -> AsyncIterator[Sequence[Entry]]:
+async def _list_open_errors(
+    context: DigestContext, first_day: date, last_day: date
+) -> AsyncIterator[Sequence[DigestEntry]]:
     unreported = await submissions.load_unreported(context.tx, reported_from=first_day, reported_to=last_day)
     unreported = merge_failed_files(unreported)
     names = await _load_pharmacy_names(context, {error.dispenser for error in unreported})
     yield [await _describe_unreported(context, error, names.get(error.dispenser)) for error in unreported]
 
     first_day = max(first_day, last_day - timedelta(days=_LISTED_DAYS))
-    pages = submissions.uncorrected(context.tx, reported_from=first_day, reported_to=last_day)
+    pages = submissions.page_uncorrected(context.tx, reported_from=first_day, reported_to=last_day)
     async for entries in _uncorrected_entries(context, pages):
         yield entries
 
 
 async def _uncorrected_entries(
     context: DigestContext, pages: AsyncIterator[Sequence[UncorrectedSubmission]]
-) -> AsyncIterator[Sequence[Entry]]:
+) -> AsyncIterator[Sequence[DigestEntry]]:
     async for page in pages:
         names = await _load_pharmacy_names(context, {file.dispenser for file in page})
         entries = []
@@ -89,7 +91,7 @@ async def _uncorrected_entries(
             if (
                 not file.dispenser
             ):  # The records have no valid pharmacy number, but the file may name only one pharmacy.
-                only_pharmacy = await submissions.only_pharmacy(context.tx, file.seq)
+                only_pharmacy = await submissions.find_only_pharmacy(context.tx, file.seq)
                 if only_pharmacy:
                     _number, name = only_pharmacy
             entries.append(_describe_uncorrected(context, file, name))
@@ -99,10 +101,10 @@ async def _uncorrected_entries(
 @digest_section(
     24, "Reports that reached nobody", "Add a contact address for each sender that may send files.", page="admin_sender"
 )
-async def reports_to_nobody(context: DigestContext) -> Rows:
+async def reports_to_nobody(context: DigestContext) -> SectionRows:
     """Return the senders that have no address, and whose dispensers have none either (rule 47)."""
     since, until = context.since_last
-    senders = await submissions.told_nobody(context.tx, since=since, until=until)
+    senders = await submissions.count_unnotified_files(context.tx, since=since, until=until)
     return first_rows([_describe_unreachable_sender(context, sender, files) for sender, files in senders])
 
 
@@ -112,64 +114,66 @@ async def reports_to_nobody(context: DigestContext) -> Rows:
     "Histories cannot assess these fills. Ask your operator to update the table of drugs.",
     needs_you=False,
 )
-async def drugs_unknown(context: DigestContext) -> Rows:
+async def drugs_unknown(context: DigestContext) -> SectionRows:
     """Return how many new fills have an unknown drug. No NDC is named: a rare drug could point to a patient (rule 44)."""
     last = context.today - timedelta(days=1)
     unknown = await unknown_drugs(context.tx, received_from=context.last_on or last, received_to=last)
     if not unknown.fills:
-        return Rows()
-    text = f"{counted(unknown.fills, 'fill')} with {counted(len(unknown.products), 'unknown code')}"
-    return first_rows([Entry(text)], unknown.fills)
+        return SectionRows()
+    text = f"{format_count(unknown.fills, 'fill')} with {format_count(len(unknown.products), 'unknown code')}"
+    return first_rows([DigestEntry(text)], unknown.fills)
 
 
 async def _load_pharmacy_names(context: DigestContext, numbers: Collection[str]) -> Mapping[str, str]:
-    register = await dispensers.by_number(context.tx, numbers) or {}
+    register = await dispensers.load_by_number(context.tx, numbers) or {}
     return {number: dispenser.name for number, dispenser in register.items()}
 
 
 # The list ``today`` has a link for each row. The e-mail has none here, so its rows say more.
 
 
-def _describe_unregistered(context: DigestContext, pharmacy: KeptOut, name: str | None) -> Entry:
+def _describe_unregistered(context: DigestContext, pharmacy: RegisterRejections, name: str | None) -> DigestEntry:
     state = "registered now" if pharmacy.is_registered else "not registered"
-    records = f"{counted(pharmacy.records, 'record')} refused since {day_text(pharmacy.reported_on)}"
+    records = f"{format_count(pharmacy.records, 'record')} refused since {format_long_date(pharmacy.reported_on)}"
     if context.includes_today:
         name = name or f"Pharmacy with the number {pharmacy.dispenser}"
-        return Entry(f"{state}; {records}, sent by {pharmacy.sender}", pharmacy.dispenser, name=name)
-    return Entry(f"{pharmacy.dispenser} ({state}), sent by {{by}}: {records}", by=pharmacy.sender)
+        return DigestEntry(f"{state}; {records}, sent by {pharmacy.sender}", pharmacy.dispenser, name=name)
+    return DigestEntry(f"{pharmacy.dispenser} ({state}), sent by {{by}}: {records}", by=pharmacy.sender)
 
 
-def _describe_overdue(context: DigestContext, overdue: Overdue) -> Entry:
+def _describe_overdue(context: DigestContext, overdue: Overdue) -> DigestEntry:
     contact = ", ".join(filter(None, (overdue.contact_phone, overdue.contact_email)))
-    due = f"report due on {day_text(overdue.due_on)}"
+    due = f"report due on {format_long_date(overdue.due_on)}"
     if context.includes_today:
-        return Entry("; ".join(filter(None, (due, contact))), overdue.number, name=overdue.name)
-    return Entry(f"{overdue.name} ({overdue.dispenser}), {contact}: {due}")
+        return DigestEntry("; ".join(filter(None, (due, contact))), overdue.number, name=overdue.name)
+    return DigestEntry(f"{overdue.name} ({overdue.dispenser}), {contact}: {due}")
 
 
-def _describe_uncorrected(context: DigestContext, file: UncorrectedSubmission, name: str | None) -> Entry:
+def _describe_uncorrected(context: DigestContext, file: UncorrectedSubmission, name: str | None) -> DigestEntry:
     file_label = file.file_name or file.transaction_control
-    since = day_text(file.reported_on)
+    since = format_long_date(file.reported_on)
     if context.includes_today:
         unnamed = f"Pharmacy with the number {file.dispenser}" if file.dispenser else f"A file from {file.sender}"
-        return Entry(f"{counted(file.errors, 'record')} to correct since {since}", str(file.seq), name=name or unnamed)
+        return DigestEntry(
+            f"{format_count(file.errors, 'record')} to correct since {since}", str(file.seq), name=name or unnamed
+        )
     pharmacy = file.dispenser or "several pharmacies"
     text = f"{pharmacy}, sent by {{by}}, file {file_label}: {file.errors} to correct since {since}"
-    return Entry(text, by=file.sender)
+    return DigestEntry(text, by=file.sender)
 
 
-async def _describe_unreported(context: DigestContext, error: UncorrectedSubmission, name: str | None) -> Entry:
+async def _describe_unreported(context: DigestContext, error: UncorrectedSubmission, name: str | None) -> DigestEntry:
     if error.problem == "missing_days":
         gaps = await reporting_gaps.load_for_error(context.tx, error.seq, error.dispenser)
         problem = f"nothing reported for {describe_periods(gap.period for gap in gaps)}"
     else:
-        problem = f"{name_file(error)} failed on {day_text(error.reported_on)} and was not replaced"
+        problem = f"{name_file(error)} failed on {format_long_date(error.reported_on)} and was not replaced"
     if context.includes_today:
-        return Entry(problem, str(error.seq), name=name or f"A file from {error.sender}")
+        return DigestEntry(problem, str(error.seq), name=name or f"A file from {error.sender}")
     pharmacy = f"{name} ({error.dispenser})" if name else error.dispenser or "Unknown or several pharmacies"
-    return Entry(f"{pharmacy}, sent by {{by}}: {problem}", by=error.sender)
+    return DigestEntry(f"{pharmacy}, sent by {{by}}: {problem}", by=error.sender)
 
 
-def _describe_unreachable_sender(context: DigestContext, sender: str, files: int) -> Entry:
-    text = counted(files, "file")
-    return Entry(text, sender, name=sender) if context.includes_today else Entry(f"{sender}: {text}")
+def _describe_unreachable_sender(context: DigestContext, sender: str, files: int) -> DigestEntry:
+    text = format_count(files, "file")
+    return DigestEntry(text, sender, name=sender) if context.includes_today else DigestEntry(f"{sender}: {text}")

@@ -24,7 +24,7 @@ from messages.dispenser import (
     DispenserExemptionEnded,
     DispenserRegistered,
 )
-from messages.message import normalise_address
+from messages.message import normalize_address
 from store.dispensing import dispensers, publishers, submissions
 from store.dispensing.dispensers import Dispenser
 
@@ -42,12 +42,12 @@ async def registered(context: HandlerContext[DispenserRegistered]) -> Done:
         raise Refuse("number_taken", "Its numbers belong to more than one registered dispenser.", field="dea")
     existing = next(iter(holders.values()), None)
     key = await _choose_key(context) if existing is None else existing.dispenser
-    added_submitters = await publishers.added_for(context.tx, key)
+    added_submitters = await publishers.load_dispenser_publishers(context.tx, key)
     submitters = tuple(dict.fromkeys((*message.submitters, *added_submitters)))
     dispenser = replace(_build_dispenser(message, key, existing), submitters=submitters)
     await refuse_own_contact(context, dispenser)
     async with track_contacts(context, [key], administrator=message.administrator):
-        await dispensers.register(context.tx, dispenser, on=context.today, seq=context.seq)
+        await dispensers.register_dispenser(context.tx, dispenser, on=context.today, seq=context.seq)
         brings = await _announce_registration(context, dispenser, existing)
     result: dict[str, JsonValue] = {"dispenser": key}
     if not submitters:
@@ -70,7 +70,7 @@ async def _changed(context: HandlerContext[DispenserChanged]) -> Done:
     await refuse_own_contact(context, dispenser)
     async with track_contacts(context, [existing.dispenser], administrator=context.message.administrator):
         if context.message.reopens:
-            await dispensers.register(context.tx, dispenser, on=context.today, seq=context.seq)
+            await dispensers.register_dispenser(context.tx, dispenser, on=context.today, seq=context.seq)
             await dispensers.cancel_closing(context.tx, existing.dispenser)
         else:
             await dispensers.change(context.tx, dispenser, seq=context.seq)
@@ -85,7 +85,7 @@ def _list_numbers(message: DispenserRegistered | DispenserChanged) -> Mapping[st
 async def _find_number_holders(context: AnyContext) -> Mapping[str, Dispenser]:
     """Return the registered dispensers that have the numbers of the message, by its fields."""
     numbers = _list_numbers(context.message)
-    register = await dispensers.by_number(context.tx, numbers.values()) or {}
+    register = await dispensers.load_by_number(context.tx, numbers.values()) or {}
     return {field: register[number] for field, number in numbers.items() if number in register}
 
 
@@ -130,7 +130,7 @@ async def _announce_registration(
     """Store the additional contacts and welcome the new ones. Return the keys that deferred messages wait for."""
     message = context.message
     if message.further_contacts is not None:
-        await dispensers.set_further_contacts(context.tx, dispenser)
+        await dispensers.set_additional_contacts(context.tx, dispenser)
     # Systems that copy a whole register here send neither field, and must not cause an e-mail to every pharmacy.
     if message.administrator or message.further_contacts is not None:
         await _welcome_new_contacts(context, dispenser, before)
@@ -140,12 +140,12 @@ async def _announce_registration(
 
 async def _welcome_new_contacts(context: AnyContext, dispenser: Dispenser, before: Dispenser | None) -> None:
     """Tell each new contact how to report, and ask for the records that were rejected before the registration (check R21)."""
-    previous_addresses = {normalise_address(address) for address in (before.contacts if before else ())}
-    addresses = [address for address in dispenser.contacts if normalise_address(address) not in previous_addresses]
+    previous_addresses = {normalize_address(address) for address in (before.contacts if before else ())}
+    addresses = [address for address in dispenser.contacts if normalize_address(address) not in previous_addresses]
     if not addresses:
         return
     rejected_counts = [
-        await submissions.ask_for_kept_out(context.tx, number, sender)
+        await submissions.record_resend_request(context.tx, number, sender)
         for number in dispenser.numbers
         for sender in dispenser.submitters
     ]

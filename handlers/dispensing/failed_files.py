@@ -15,7 +15,7 @@ from handlers.context import AnyContext
 from handlers.dispensing.parsing import ParsedSubmission
 from handlers.dispensing.register_checks import load_register_checks
 from handlers.dispensing.salvage import SalvagedFile
-from messages.message import normalise_address
+from messages.message import normalize_address
 from store.dispensing import failed_files, submissions
 from store.dispensing.dispensers import Dispenser
 from store.dispensing.failed_files import AwaitedRecord, FailedFile
@@ -161,13 +161,13 @@ async def _split_by_pharmacy(
 
 
 def _may_upload(contact: str, dispenser: Dispenser) -> bool:
-    return not contact or contact in map(normalise_address, dispenser.contacts)
+    return not contact or contact in map(normalize_address, dispenser.contacts)
 
 
 async def _name_pharmacies(context: AnyContext, parts: Sequence[_FailedPart]) -> None:
     """Add the file to the lists of its pharmacies."""
     named = [(part.dispenser.dispenser, part.numbers[0]) for part in parts if part.dispenser is not None]
-    await submissions.name_pharmacies(context.tx, named, is_alone=len(parts) == 1, seq=context.seq)
+    await submissions.link_pharmacies(context.tx, named, is_alone=len(parts) == 1, seq=context.seq)
 
 
 async def _load_under_number(context: AnyContext, read: ParsedSubmission, contact: str) -> Sequence[FailedFile]:

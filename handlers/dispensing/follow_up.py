@@ -14,26 +14,29 @@ from handlers.dispensing.gaps import DispenserSubmission, record_coverage
 from handlers.dispensing.parsing import ParsedSubmission
 from handlers.dispensing.register_checks import PharmacyRegistration
 from messages.dispensation import DispensationFileUploaded
-from store.contract import as_moment
+from store.contract import parse_timestamp
 from store.dispensing import submissions
 from store.dispensing.dispensers import Dispenser, Period
 from store.dispensing.submissions import EarlierSubmission, OpenError
 
 
 async def update_deadlines(
-    context: AnyContext, read: ParsedSubmission, sources: Sequence[PharmacyRegistration], checked: CheckedSubmission
+    context: AnyContext,
+    submission: ParsedSubmission,
+    sources: Sequence[PharmacyRegistration],
+    checked: CheckedSubmission,
 ) -> None:
     """Record which days each pharmacy has reported now. Failed files, tests and voids of a transaction cover none."""
-    if read.report.form not in ("records", "zero_report"):
+    if submission.report.form not in ("records", "zero_report"):
         return
     # Both are indexed by the position of a pharmacy's block in the submission.
-    dispensed_on = _collect_dispensing_days(read)
-    zero_periods = _collect_zero_periods(read)
+    dispensed_on = _collect_dispensing_days(submission)
+    zero_periods = _collect_zero_periods(submission)
 
-    made_on = context.policy.local_date(as_moment(read.created_at))
+    made_on = context.policy.local_date(parse_timestamp(submission.created_at))
     is_from_form = isinstance(context.message, DispensationFileUploaded) and bool(context.message.is_from_form)
     reported_by_dispenser = []
-    for dispenser, places in _group_blocks_by_dispenser(read, sources).items():
+    for dispenser, places in _group_blocks_by_dispenser(submission, sources).items():
         has_records = any(checked.report.pharmacies[place].total for place in places)
         periods = tuple(period for place in places for period in zero_periods[place])
         if not (has_records or periods):

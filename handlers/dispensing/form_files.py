@@ -16,7 +16,7 @@ from handlers.dispensing.parsing import ParsedSubmission
 from handlers.dispensing.register_checks import UNKNOWN_REVISED, UNKNOWN_VOIDED, load_checks_and_registrations
 from handlers.dispensing.reports import build_result, mail_reports
 from handlers.outcomes import Refuse
-from messages.asap.validation_errors import Finding, Ledger, printable
+from messages.asap.validation_errors import ErrorCollector, Finding, sanitize_identifier
 from store.contract import Transaction
 from store.dispensing import dispensations, submissions
 
@@ -30,7 +30,7 @@ async def refuse_unless_all_apply(context: AnyContext, read: ParsedSubmission, *
 
     The person still has the form, so a refusal leaves no submission and no open error.
     """
-    ledger = Ledger(read.rules, read.report.faults, read.report.faults_total)
+    ledger = ErrorCollector(read.rules, read.report.faults, read.report.faults_total)
     if not await _may_close_errors(context, read):
         await _note_conflicts(context.tx, read, ledger)
 
@@ -61,10 +61,10 @@ async def _may_close_errors(context: AnyContext, read: ParsedSubmission) -> bool
     return has_only_voids and await submissions.has_open_errors(context.tx, numbers, [context.envelope.sender])
 
 
-async def _note_conflicts(tx: Transaction, read: ParsedSubmission, ledger: Ledger) -> None:
+async def _note_conflicts(tx: Transaction, read: ParsedSubmission, ledger: ErrorCollector) -> None:
     """Fail the file for each new record that is stored already, and for each revision or void of one that is not."""
     keys = {content.identity for run in read.runs for content in run.contents}
-    versions = await dispensations.last_versions(tx, keys)
+    versions = await dispensations.lock_last_versions(tx, keys)
     active = {identity for identity, version in versions.items() if version.is_active}
     for run in read.runs:
         for content, line in zip(run.contents, run.lines, strict=True):
@@ -75,7 +75,7 @@ async def _note_conflicts(tx: Transaction, read: ParsedSubmission, ledger: Ledge
                     _FINDING_BY_STATUS[run.status],
                     line,
                     pharmacy=read.pharmacies[run.pharmacy].label,
-                    prescription=printable(content.prescription_number),
+                    prescription=sanitize_identifier(content.prescription_number),
                     fill_date=content.filled_on,
                     fails=True,
                 )

@@ -26,19 +26,26 @@ from handlers.dispensing.parsing import (
 from handlers.program.policy import Policy
 from messages.asap.blocks import Tally, read_pharmacy
 from messages.asap.dispensing import COMPOUND, NDC, NO_NDC, DispensingChecks
-from messages.asap.fields import ANIMAL, NO_FINDINGS, PLACEHOLDERS, FieldChecks, for_patient, species_of
-from messages.asap.normalization import padding, plain_value
+from messages.asap.fields import (
+    ANIMAL,
+    NO_FINDINGS,
+    PLACEHOLDERS,
+    FieldChecks,
+    filter_prescriber_findings,
+    resolve_species,
+)
+from messages.asap.normalization import compile_padding_pattern, normalize_value
 from messages.asap.report import FileReport
 from messages.asap.severities import CheckRules
-from messages.asap.table import clean_values
-from messages.asap.validation_errors import Finding, Ledger, Subject, printable
+from messages.asap.table import compile_values_pattern
+from messages.asap.validation_errors import ErrorCollector, Finding, Subject, sanitize_identifier
 from messages.asap.values import ContentDigest, Memo, Pharmacy, Status, canonical_quantity, iso_date
 from messages.dispensation import DispensationRecordsSubmitted, Dispenser, Prescriber, Record
-from messages.record_layout import JSON_NAMES, VERSION, folded, to_segment, to_segments
-from messages.values.identifiers import normalise_ndc, prescribing_number
-from store.contract import as_text
-from store.dispensing.dispensations import Content, with_marks
-from store.dispensing.registrants import Registrant, registrant_of
+from messages.record_layout import JSON_NAMES, VERSION, normalize_strings, to_segment, to_segments
+from messages.values.identifiers import normalize_ndc, prescribing_number
+from store.contract import format_db_timestamp
+from store.dispensing.dispensations import Content, copy_with_flags
+from store.dispensing.registrants import Registrant, read_registrant
 from store.dispensing.submissions import OpenError
 
 _SEPARATOR: Final = "\x1f"  # no text of a record holds a control character
@@ -55,7 +62,7 @@ _record_texts = itemgetter(*_RECORD_FIELDS)
 _patient_names = itemgetter("last_name", "first_name", "middle_name", "prefix", "suffix")
 _ASAP_FIELD_BY_NAME = MappingProxyType({name: field for field, name in JSON_NAMES.items()})
 # One regular expression checks the format of all these texts, joined by the separator.
-_is_clean = clean_values(
+_is_clean = compile_values_pattern(
     VERSION,
     (
         *(_ASAP_FIELD_BY_NAME[f"patient.{name}"] for name in _PATIENT_FIELDS),
@@ -67,14 +74,14 @@ _is_clean = clean_values(
 _dispenser_values = itemgetter(*Dispenser.model_fields)
 _prescriber_values = itemgetter(*Prescriber.model_fields)
 _normalize_quantity = lru_cache(maxsize=20_000)(canonical_quantity)
-_normalize_ndc = lru_cache(maxsize=20_000)(normalise_ndc)
+_normalize_ndc = lru_cache(maxsize=20_000)(normalize_ndc)
 # The checks of dispensers and prescribers do not depend on today's date.
 _undated_checks = FieldChecks(VERSION, date.max, Memo(iso_date))
 
 _AGE_YEARS_MAX: Final = 120
 _DAYS_SUPPLY_MAX: Final = 365
 
-_is_padded = padding(_SEPARATOR).search
+_is_padded = compile_padding_pattern(_SEPARATOR).search
 _Record = TypeVar("_Record", bound=Record)
 
 
@@ -87,7 +94,7 @@ def normalize_record(record: _Record) -> _Record:
         and _is_normalized(Prescriber, _prescriber_values(vars(record.prescriber)))
         and _is_normalized(Dispenser, _dispenser_values(vars(record.dispenser)))
     )
-    return record if is_plain else folded(record)
+    return record if is_plain else normalize_strings(record)
 
 
 def _has_clean_texts(record: Record) -> bool:
@@ -102,7 +109,7 @@ def _has_clean_texts(record: Record) -> bool:
 def _is_normalized(model: type[Dispenser | Prescriber], values: tuple[Any, ...]) -> bool:
     """Return whether normalizing a dispenser or prescriber with these field values would change nothing."""
     instance = model.model_construct(**dict(zip(model.model_fields, values, strict=True)))
-    normalized = vars(folded(instance))
+    normalized = vars(normalize_strings(instance))
     return all(normalized[name] == value for name, value in vars(instance).items() if value is not None)
 
 
@@ -163,8 +170,8 @@ class RecordChecks:
             findings += self._dispensing.ingredient(ingredient, number)
         # What a prescriber must provide depends on whether the patient is an animal.
         prescriber_findings = _check_prescriber(_prescriber_values(vars(record.prescriber)))
-        species = species_of(segments.pat[20], segments.pat[23], segments.pat[7:12])  # Code, animal's name, names.
-        findings += for_patient(prescriber_findings, species, record.prescriber.license_number or "")
+        species = resolve_species(segments.pat[20], segments.pat[23], segments.pat[7:12])  # Code, animal's name, names.
+        findings += filter_prescriber_findings(prescriber_findings, species, record.prescriber.license_number or "")
         if segments.air is not None:
             findings += self._fields.additional(segments.air)
         return findings
@@ -213,7 +220,9 @@ class RecordChecks:
             patient.date_of_birth.isoformat(),
             patient.gender,
             patient.zip or "",
-            species_of(patient.species or "", patient.animal_name or "", filter(None, _patient_names(vars(patient)))),
+            resolve_species(
+                patient.species or "", patient.animal_name or "", filter(None, _patient_names(vars(patient)))
+            ),
             record.payment_type,
             original,
             "",  # warnings
@@ -232,9 +241,9 @@ def get_dispenser_numbers(dispenser: Dispenser) -> tuple[str, str, str]:
 @lru_cache(maxsize=20_000)
 def _normalize_numbers(dea: str, npi: str, ncpdp: str) -> tuple[str, str, str]:
     return (
-        plain_value("PHA03", dea).strip().upper(),
-        plain_value("PHA01", npi).strip(),
-        plain_value("PHA02", ncpdp).strip(),
+        normalize_value("PHA03", dea).strip().upper(),
+        normalize_value("PHA01", npi).strip(),
+        normalize_value("PHA02", ncpdp).strip(),
     )
 
 
@@ -264,7 +273,7 @@ def get_registrant(dispenser: Dispenser) -> Registrant:
 @lru_cache(maxsize=20_000)
 def _build_registrant(values: tuple[Any, ...]) -> Registrant:
     dispenser = Dispenser.model_construct(**dict(zip(Dispenser.model_fields, values, strict=True)))
-    return registrant_of(to_segment("PHA", vars(folded(dispenser)), Dispenser))
+    return read_registrant(to_segment("PHA", vars(normalize_strings(dispenser)), Dispenser))
 
 
 @lru_cache(maxsize=20_000)
@@ -282,7 +291,7 @@ class _ListReader:
     def __init__(self, rules: CheckRules, created_at: str) -> None:
         self._checks = RecordChecks(rules)
         self._created_at = created_at
-        self.ledger = Ledger(rules)
+        self.ledger = ErrorCollector(rules)
         self.digest = ContentDigest()
         self.pharmacies: dict[tuple[object, ...], Pharmacy] = {}
         self.tallies: list[Tally] = []
@@ -297,7 +306,7 @@ class _ListReader:
         pharmacy = self._get_or_add_pharmacy(record.dispenser, line)
         self.digest.add_record(original)
         content = self._checks.content(record, original, said_at=self._created_at)
-        prescription = printable(content.prescription_number)
+        prescription = sanitize_identifier(content.prescription_number)
         subject: Subject = "void" if record.status == "void" else "record"
         faults = []
         for finding in self._checks.findings(record, content, is_as_sent=record is as_sent):
@@ -319,7 +328,7 @@ class _ListReader:
             return
         if faults:
             tally.with_warnings += 1
-            content = with_marks(content, "", " ".join(fault.check for fault in faults))
+            content = copy_with_flags(content, "", " ".join(fault.check for fault in faults))
         detail = Detail(
             dispensed_on(record),
             record.patient.location or "",
@@ -341,7 +350,7 @@ class _ListReader:
 def parse_record_list(message: DispensationRecordsSubmitted, now: datetime, policy: Policy) -> ParsedSubmission:
     """Check a list of records like a file. Records with errors are reported, and left out of those to store."""
     rules = check_rules(policy, policy.local_date(now))
-    created_at = as_text(min(message.created_at or now, now))
+    created_at = format_db_timestamp(min(message.created_at or now, now))
     reader = _ListReader(rules, created_at)
     for line, record in enumerate(message.records, start=1):
         reader.read(record, line)
@@ -350,7 +359,9 @@ def parse_record_list(message: DispensationRecordsSubmitted, now: datetime, poli
         version=LIST_VERSION,
         transaction=message.transaction,
         form="records",
-        pharmacies=tuple(tally.counts_of(pharmacy) for pharmacy, tally in zip(pharmacies, reader.tallies, strict=True)),
+        pharmacies=tuple(
+            tally.build_counts(pharmacy) for pharmacy, tally in zip(pharmacies, reader.tallies, strict=True)
+        ),
         faults=reader.ledger.listed,
         faults_total=reader.ledger.total,
     )

@@ -20,17 +20,17 @@ from typing import NamedTuple
 from handlers.dispensing.salvage import SalvagedFile, salvage_file
 from handlers.patients.phonetic_index import patients_by_sound
 from handlers.program.policy import Policy
-from messages.asap.fields import species_of
-from messages.asap.reader import Reading
+from messages.asap.fields import resolve_species
+from messages.asap.reader import FileReader
 from messages.asap.report import FileReport
 from messages.asap.severities import CheckRules, Setting
 from messages.asap.validation_errors import Fault
-from messages.asap.values import NUMBER_MAX, Memo, Pharmacy, Record, Status, ZeroReport
+from messages.asap.values import IDENTIFIER_CHARS_MAX, Memo, Pharmacy, Record, Status, ZeroReport
 from messages.values.identifiers import prescribing_number
-from store.contract import as_text
+from store.contract import format_db_timestamp
 from store.dispensing.dispensations import Content
 from store.dispensing.submissions import OpenError
-from store.dispensing.unprojected_patients import Packed
+from store.dispensing.unprojected_patients import PackedRows
 
 _DISPENSER_NUMBER_FIELDS = {"PHA01", "PHA02", "PHA03"}  # A dispenser's NPI, NCPDP and DEA numbers.
 
@@ -79,7 +79,7 @@ class ParsedSubmission:
     runs: tuple[Run, ...]
     errors: tuple[OpenError, ...]
     """The rejected records."""
-    patients: Packed = ()
+    patients: PackedRows = ()
     """The patients of its records, in the compact form in which the phonetic search index stores them."""
     made_at: datetime | None = None
     """The creation time that the sender states, even if that is later than its receipt."""
@@ -117,9 +117,9 @@ def read_file(body: bytes, now: datetime, policy: Policy, *, is_made_now: bool =
     With ``is_made_now``, the time in its header does not count.
     """
     rules = file_rules(policy, now)
-    reading = Reading(body, rules)
+    reading = FileReader(body, rules)
     made_at = reading.header.made_at(policy.zone, now) if reading.header and not is_made_now else None
-    created_at = as_text(min(made_at or now, now))
+    created_at = format_db_timestamp(min(made_at or now, now))
     collector = _RunCollector(rules.today.isoformat(), created_at)
     errors = []
     for chunk in reading.chunks():
@@ -147,7 +147,7 @@ def read_file(body: bytes, now: datetime, policy: Policy, *, is_made_now: bool =
     )
 
 
-def collect_patients(runs: Iterable[Run]) -> Packed:
+def collect_patients(runs: Iterable[Run]) -> PackedRows:
     """Return the patients of the new and revised records, for the phonetic search index."""
     return patients_by_sound(run.contents for run in runs if run.status != "void")
 
@@ -223,7 +223,7 @@ class _RunCollector:
             record.born_on,
             pat[19],  # patient_gender
             shared[pat[16]],  # patient_zip
-            shared[species_of(pat[20], pat[23], pat[7:12])],  # species, from its code and the names
+            shared[resolve_species(pat[20], pat[23], pat[7:12])],  # species, from its code and the names
             shared[dsp[16]],  # payment_type
             record.text,  # original
             " ".join(fault.check for fault in record.faults) if record.faults else "",  # warnings
@@ -245,7 +245,7 @@ def build_open_error(record: Content | Record, faults: Sequence[Fault]) -> OpenE
 
     return OpenError(
         dispenser="" if invalid_fields & _DISPENSER_NUMBER_FIELDS else record.dispenser,
-        prescription_number=record.prescription_number[:NUMBER_MAX],
+        prescription_number=record.prescription_number[:IDENTIFIER_CHARS_MAX],
         filled_on=blank_if_invalid("DSP05", record.filled_on),
         fill_number=blank_if_invalid("DSP06", record.fill_number),
         partial_fill=blank_if_invalid("DSP13", record.partial_fill),

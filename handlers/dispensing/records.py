@@ -43,14 +43,14 @@ from handlers.dispensing.submissions import defer_until_registered
 from handlers.outcomes import Done, Outcome, Refuse
 from handlers.registry import handles
 from messages.asap.severities import CheckRules
-from messages.asap.validation_errors import Fault, Finding, Ledger, Subject, pharmacy_label
+from messages.asap.validation_errors import ErrorCollector, Fault, Finding, Subject, pharmacy_label
 from messages.dispensation import DispensationRecordSubmitted
 from messages.errors import FieldFault
-from messages.files.text import text_of
-from messages.record_layout import with_json_names
-from store.contract import as_text
+from messages.files.text import decode_file
+from messages.record_layout import translate_to_json_names
+from store.contract import format_db_timestamp
 from store.dispensing import dispensations, other_numbers, registrants, submissions
-from store.dispensing.dispensations import Content, Counts, with_marks
+from store.dispensing.dispensations import Content, Counts, copy_with_flags
 from store.dispensing.dispensers import Dispenser, Report
 from store.dispensing.registrants import Registrant
 from store.messaging import receipts
@@ -74,7 +74,7 @@ async def record_submitted_all(contexts: Sequence[RecordContext]) -> list[Outcom
 
     # Imported copies of these records may be stored under another number of the same pharmacy.
     contents_by_message = [([record.content], record.context.seq) for record in valid]
-    await other_numbers.take_over(contexts[0].tx, contents_by_message, now=contexts[0].now)
+    await other_numbers.move_imported_twins(contexts[0].tx, contents_by_message, now=contexts[0].now)
 
     # Consecutive new records are inserted together. All others are stored one by one, in their order.
     for status, group in groupby(valid, key=lambda record: record.context.message.status):
@@ -157,7 +157,7 @@ class _Batch:
         self._rules = rules
         self._checks = checks
         self._register_checks = register_checks
-        self._as_text = cache(as_text)
+        self._as_text = cache(format_db_timestamp)
 
     @classmethod
     async def open(cls, first: RecordContext, records: Sequence[DispensationRecordSubmitted]) -> _Batch:
@@ -208,7 +208,7 @@ class _Batch:
         if errors := [fault for fault in faults if fault.severity == "error"]:
             return _build_refusal(errors)
         if faults or marks:
-            content = with_marks(content, marks, " ".join(fault.check for fault in faults))
+            content = copy_with_flags(content, marks, " ".join(fault.check for fault in faults))
         made_on = context.policy.local_date(created_at)
         return CheckedRecord(
             context, content, faults, self._rules, dispenser=registration.known, made_on=made_on, dispensed_on=day
@@ -221,7 +221,7 @@ class _Batch:
         tx = accepted[0].context.tx
         await record_coverage(_list_reported_days(accepted))
         latest_by_dispenser = {record.content.dispenser: record for record in accepted}
-        await registrants.update(tx, [record.registrant for record in latest_by_dispenser.values()])
+        await registrants.update_registrants(tx, [record.registrant for record in latest_by_dispenser.values()])
         await _close_corrected_errors(accepted)
 
 
@@ -270,11 +270,11 @@ def _build_faults(
     if not findings:
         return ()
     dea, npi, ncpdp = get_dispenser_numbers(record.dispenser)
-    ledger = Ledger(rules)
+    ledger = ErrorCollector(rules)
     pharmacy = pharmacy_label(dea, ncpdp, npi)
     subject: Subject = "void" if record.status == "void" else "record"
     noted = [ledger.note(finding, 0, pharmacy=pharmacy, of=subject) for finding in findings]
-    return [with_json_names(fault) for fault in noted if fault is not None]
+    return [translate_to_json_names(fault) for fault in noted if fault is not None]
 
 
 def _build_refusal(errors: Sequence[Fault]) -> Refuse:
@@ -292,7 +292,7 @@ def _original(context: RecordContext) -> str:
     """Return the record as it was sent (rule 50). A compressed message is returned as JSON text."""
     if context.envelope.content_encoding:
         return context.message.model_dump_json(exclude_none=True)
-    return text_of(context.envelope.body).lstrip()
+    return decode_file(context.envelope.body).lstrip()
 
 
 async def _insert_new_records(run: Sequence[CheckedRecord]) -> bool:
@@ -307,7 +307,7 @@ async def _find_duplicates(records: Sequence[CheckedRecord]) -> list[tuple[Check
         return []
     tx = records[0].context.tx
     new = {record.context.seq: record for record in records if record.context.message.status == "new"}
-    repeating = [new[seq] for seq in (await dispensations.repeating(tx, new)).values()]
+    repeating = [new[seq] for seq in (await dispensations.find_possible_repeats(tx, new)).values()]
     revisions = [record for record in records if record.context.message.status == "revise"]
     findings = await find_revised_quantities(tx, {record.content.identity for record in (*repeating, *revisions)})
     duplicates = [(record, findings.get(record.content.identity, REPORTED_TWICE)) for record in repeating]
@@ -325,7 +325,9 @@ async def _store_record(record: CheckedRecord) -> Outcome:
     counts = Counts()
     is_outdated = False
     if context.message.status != "new":
-        await receipts.keep_header(context.tx, context.seq, context.envelope.sent_at, received_at=context.received_at)
+        await receipts.store_header_time(
+            context.tx, context.seq, context.envelope.sent_at, received_at=context.received_at
+        )
     match context.message.status:
         case "new":
             if await dispensations.is_from_message(context.tx, content, context.seq):

@@ -17,7 +17,7 @@ from handlers.context import AnyContext, Programme
 from handlers.dispensing.deadlines import KIND_OF_TYPE, due_on
 from handlers.dispensing.exemptions import FACILITY_OF_TYPE, find_exemption, is_reportable
 from handlers.dispensing.parsing import Detail
-from handlers.program.dates import day_text
+from handlers.program.dates import format_long_date
 from handlers.program.policy import Policy
 from messages.asap.fields import NO_FINDINGS
 from messages.asap.severities import CheckRules
@@ -201,7 +201,7 @@ class RegisterChecks:
         )
 
     def _exemption(self, content: Content, detail: Detail, source: PharmacyRegistration) -> str | None:
-        declared = source.known.exempt_on(detail.dispensed_on) if source.known else None
+        declared = source.known.find_exemption_reason(detail.dispensed_on) if source.known else None
         return declared or find_exemption(
             source.facility,
             patient_location=detail.location,
@@ -244,7 +244,7 @@ class RegisterChecks:
         due = due_on(kind, day, self._policy)
         if self._today <= due:
             return NO_FINDINGS
-        return (Finding("R31", "DSP05", expected=day_text(due)),)
+        return (Finding("R31", "DSP05", expected=format_long_date(due)),)
 
 
 async def load_register_checks(
@@ -252,8 +252,8 @@ async def load_register_checks(
 ) -> RegisterChecks:
     """Load the register and the drug table once for a whole batch."""
     policy = programme.policy
-    register = await dispensers.by_number(tx, numbers)
-    table = await drugs.by_ndc(tx, {product for product in products if _is_ndc(product, policy)})
+    register = await dispensers.load_by_number(tx, numbers)
+    table = await drugs.load_by_ndc(tx, {product for product in products if _is_ndc(product, policy)})
     return RegisterChecks(register, table, today, policy, programme.contact)
 
 

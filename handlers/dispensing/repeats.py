@@ -17,7 +17,7 @@ from handlers.dispensing.parsing import ParsedSubmission
 from handlers.dispensing.register_checks import PharmacyRegistration
 from messages.asap.report import FileReport
 from messages.asap.validation_errors import Fault
-from store.contract import as_moment, as_text
+from store.contract import format_db_timestamp, parse_timestamp
 from store.dispensing import repeats
 from store.dispensing.dispensations import Content, Counts
 from store.dispensing.submissions import OpenError
@@ -108,7 +108,7 @@ class SettledPharmacies:
 
 async def backdate_to_first_attempt(context: AnyContext, read: ParsedSubmission, contact: str) -> ParsedSubmission:
     """Return a submission with the time of its first attempt, if any, so that it undoes no correction made since."""
-    first = await repeats.first_attempt(
+    first = await repeats.find_first_attempt(
         context.tx, context.envelope.sender, read.control_number, content_digest=read.content_digest, contact=contact
     )
     if first is None:
@@ -116,9 +116,9 @@ async def backdate_to_first_attempt(context: AnyContext, read: ParsedSubmission,
     created_at = min(first.created_at, read.created_at)
     prescriptions = {(content.dispenser, content.prescription_number) for run in read.runs for content in run.contents}
     prescriptions |= {(error.dispenser, error.prescription_number) for error in read.errors}
-    change_times = await repeats.changed_since(context.tx, prescriptions, first.seq)
+    change_times = await repeats.load_changed_records(context.tx, prescriptions, first.seq)
     # If two versions have the same time, the later message wins. That would be this one, so it is dated just before.
-    just_before = as_text(as_moment(created_at) - timedelta(microseconds=1))
+    just_before = format_db_timestamp(parse_timestamp(created_at) - timedelta(microseconds=1))
 
     def backdate(content: Content) -> Content:
         is_tie = change_times.get(content.identity) == created_at

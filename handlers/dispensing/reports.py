@@ -18,13 +18,13 @@ from handlers.dispensing.apply_checks import CheckedSubmission
 from handlers.dispensing.parsing import ParsedSubmission
 from handlers.dispensing.register_checks import PharmacyRegistration
 from handlers.outcomes import Done, Refuse
-from handlers.program.dates import moment_text
-from messages.asap.form_messages import words_of
+from handlers.program.dates import format_local_datetime
+from messages.asap.form_messages import format_form_error
 from messages.asap.report import FileReport, Form, PharmacyCounts
-from messages.asap.validation_errors import Fault, pharmacy_label, printable
+from messages.asap.validation_errors import Fault, pharmacy_label, sanitize_identifier
 from messages.asap.values import Pharmacy
 from messages.dispensation import DispensationFileUploaded
-from messages.message import normalise_address
+from messages.message import normalize_address
 from store.dispensing import dispensers, publishers
 from store.dispensing.dispensations import Counts
 
@@ -94,7 +94,7 @@ def list_record_errors(
         fault
         for fault in errors
         if fault["segment"] == "PHA"
-        or (fault["prescription"] == printable(prescription) and filled_on in ("", fault["fill_date"]))
+        or (fault["prescription"] == sanitize_identifier(prescription) and filled_on in ("", fault["fill_date"]))
     ]
 
 
@@ -164,11 +164,11 @@ async def _find_recipients(
         return {address: all_indexes}
     recipients = _group_by_contact(sources)
     if not sources:
-        shared_contacts = await dispensers.contacts_of_submitter(context.tx, sender)
+        shared_contacts = await dispensers.load_submitter_contacts(context.tx, sender)
         recipients = dict.fromkeys(shared_contacts, all_indexes)
     if recipients:
         return recipients
-    fallback = await publishers.contact_of(context.tx, sender) or configured_addresses.get("*")
+    fallback = await publishers.load_contact(context.tx, sender) or configured_addresses.get("*")
     return {fallback: all_indexes} if fallback else {}
 
 
@@ -179,7 +179,7 @@ def _group_by_contact(sources: Sequence[PharmacyRegistration], exclude: str = ""
         if source.known is None or source.is_foreign:  # It is unregistered, or this sender may not report for it.
             continue
         for address in source.known.contacts:
-            _, indexes = contacts.setdefault(normalise_address(address), (address, []))
+            _, indexes = contacts.setdefault(normalize_address(address), (address, []))
             indexes.append(index)
     contacts.pop(exclude, None)
     return dict(contacts.values())
@@ -211,7 +211,7 @@ def _restrict_report(report: FileReport, indexes: Sequence[int], *, zero_reports
 
 def _describe_file(context: HandlerContext[Any, Any], file_name: str, transaction: str | None) -> dict[str, JsonValue]:
     """Return the template variables that identify the file, without empty ones."""
-    received_at_text = moment_text(context.received_at, context.policy)
+    received_at_text = format_local_datetime(context.received_at, context.policy)
     variables = {"received_at_text": received_at_text, "file_name": file_name, "transaction": transaction}
     return {name: value for name, value in variables.items() if value}
 
@@ -230,11 +230,13 @@ def _describe_fill(
     fill_counts = counts[0] if counts else Counts()
     variables: dict[str, JsonValue] = {
         "outcome": _choose_fill_outcome(report, fill_counts),
-        "advice": list(dict.fromkeys(map(words_of, report.faults))),  # Each distinct message, in the form's wording.
+        "advice": list(
+            dict.fromkeys(map(format_form_error, report.faults))
+        ),  # Each distinct message, in the form's wording.
         "entered_by": context.message.contact,
     }
     variables |= _describe_file(context, "", None)
-    prescriptions = [printable(content.prescription_number) for run in read.runs for content in run.contents]
+    prescriptions = [sanitize_identifier(content.prescription_number) for run in read.runs for content in run.contents]
     prescriptions += [fault.prescription for fault in report.faults if fault.prescription]
     if prescriptions:
         variables["prescription"] = prescriptions[-1]

@@ -25,19 +25,19 @@ async def find_duplicates(
     tx: Transaction, seqs: Collection[int], revised: Collection[RecordKey]
 ) -> dict[RecordKey, Finding]:
     """Return check R32's finding for the new records of some messages, and for the revisions with these keys."""
-    findings = dict.fromkeys(await dispensations.repeating(tx, seqs), REPORTED_TWICE)
+    findings = dict.fromkeys(await dispensations.find_possible_repeats(tx, seqs), REPORTED_TWICE)
     return findings | await find_revised_quantities(tx, {*findings, *revised})
 
 
 async def find_revised_quantities(tx: Transaction, identities: Collection[RecordKey]) -> dict[RecordKey, Finding]:
     """Return a finding for each of these records that is active beside another quantity of the same fill and drug."""
-    fills = [records for records in await repeats.active_by_fill(tx, identities) if len(records) > 1]
+    fills = [records for records in await repeats.load_active_by_fill(tx, identities) if len(records) > 1]
     if not fills:
         return {}
     products: set[str] = set()
     for records in fills:
         products.update(record.product_id for record in records)
-    drug_table = await drugs.by_ndc(tx, products) or {}
+    drug_table = await drugs.load_by_ndc(tx, products) or {}
     findings = {}
     for records in fills:
         for record in records:

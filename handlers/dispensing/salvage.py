@@ -12,10 +12,10 @@ from typing import Final
 from messages.asap.frame import open_frame
 from messages.asap.severities import CheckRules
 from messages.asap.validation_errors import Finding
-from messages.asap.values import NUMBER_MAX, iso_date
+from messages.asap.values import IDENTIFIER_CHARS_MAX, iso_date
 from messages.errors import Malformed
-from messages.files.archives import ArchiveLimits, only_file_of
-from messages.files.text import without_utf_16
+from messages.files.archives import ArchiveLimits, unpack_single_file
+from messages.files.text import convert_utf16_to_utf8
 from store.dispensing.failed_files import AwaitedRecord
 
 _ZERO_REPORT_PERIOD: Final = re.compile(r"#[0-9]{8}#-#([0-9]{8})#")
@@ -72,7 +72,7 @@ def _read_segments(body: bytes, rules: CheckRules) -> Iterator[list[str]]:
     if len(body) > rules.body_bytes_max:
         return
     try:
-        frame = open_frame(without_utf_16(only_file_of(body, ArchiveLimits(rules.body_bytes_max))))
+        frame = open_frame(convert_utf16_to_utf8(unpack_single_file(body, ArchiveLimits(rules.body_bytes_max))))
     except Malformed:
         return
     if isinstance(frame, Finding):
@@ -94,6 +94,6 @@ def _read_record(dsp: Sequence[str], is_zero_report: bool, period_ends_on: str) 
     if is_zero_report:
         last_day = period_ends_on or filled_on
         return AwaitedRecord("", last_day) if last_day else None
-    if filled_on and prescription_number.isprintable() and 0 < len(prescription_number) <= NUMBER_MAX:
+    if filled_on and prescription_number.isprintable() and 0 < len(prescription_number) <= IDENTIFIER_CHARS_MAX:
         return AwaitedRecord(prescription_number, filled_on)
     return None

@@ -20,7 +20,7 @@ from messages.dispensation import (
     DispensationRecordSubmitted,
 )
 from messages.dispenser import DispenserSenderContactSet, DispenserSenderDecided
-from messages.message import normalise_address
+from messages.message import normalize_address
 from store.dispensing import dispensers, publishers
 
 _RECORD_MESSAGE_KINDS = frozenset(
@@ -42,7 +42,7 @@ def configured_senders(programme: Programme) -> Sequence[str]:
 
 async def is_sender(context: Context, name: str) -> bool:
     """Return whether a broker user may send records, by the settings or as an added login."""
-    return name in configured_senders(context.programme) or await publishers.state_of(context.tx, name) == "active"
+    return name in configured_senders(context.programme) or await publishers.load_state(context.tx, name) == "active"
 
 
 @handles(DispenserSenderDecided)
@@ -53,7 +53,7 @@ async def _sender_decided(context: HandlerContext[DispenserSenderDecided]) -> Do
     if dispenser is None:
         raise UNKNOWN
     if not message.is_allowed:
-        await publishers.take_from(context.tx, message.sender, [dispenser.dispenser])
+        await publishers.disallow(context.tx, message.sender, [dispenser.dispenser])
     elif await is_sender(context, message.sender):
         await publishers.allow(context.tx, message.sender, dispenser.dispenser)
     else:
@@ -65,8 +65,8 @@ async def _sender_decided(context: HandlerContext[DispenserSenderDecided]) -> Do
 async def _sender_contact_set(context: HandlerContext[DispenserSenderContactSet]) -> Done:
     """Store the contact of a sender, and notify the previous one. It takes no report away from a pharmacy's contacts."""
     message = context.message
-    previous_address = await publishers.contact_of(context.tx, message.sender)
-    is_changed = normalise_address(previous_address or "") != normalise_address(message.contact_email or "")
+    previous_address = await publishers.load_contact(context.tx, message.sender)
+    is_changed = normalize_address(previous_address or "") != normalize_address(message.contact_email or "")
     if is_changed and message.contact_email:
         await refuse_own_address(context, message.contact_email, field="contact_email")
     await publishers.set_contact(context.tx, message.sender, message.contact_email)

@@ -42,13 +42,13 @@ from handlers.outcomes import Defer, Done
 from handlers.registry import handles
 from messages.asap.report import FileReport
 from messages.asap.severities import CheckRules
-from messages.asap.validation_errors import Finding, Ledger
+from messages.asap.validation_errors import ErrorCollector, Finding
 from messages.dispensation import DispensationFileSubmitted, DispensationRecordsSubmitted
 from store.dispensing import dispensations, other_numbers, registrants, submissions, unprojected_patients
 from store.dispensing.dispensations import Counts
 from store.dispensing.failed_files import AwaitedRecord
-from store.dispensing.order import Order, Said
-from store.dispensing.registrants import registrant_of
+from store.dispensing.order import MessageOrder, MessageStamp
+from store.dispensing.registrants import read_registrant
 from store.dispensing.submissions import EarlierSubmission
 from store.messaging import receipts
 
@@ -60,7 +60,7 @@ def defer_until_registered(*numbers: str) -> Defer:
 
 
 async def store_submission(
-    context: AnyContext, read: ParsedSubmission, *, file_name: str, body_bytes: int, contact: str = ""
+    context: AnyContext, submission: ParsedSubmission, *, file_name: str, body_bytes: int, contact: str = ""
 ) -> Done:
     """Store a parsed submission and return its status report. Sending it again has no further effect (rules 46 to 48).
 
@@ -71,7 +71,7 @@ async def store_submission(
 
     Args:
         context: The message and its database transaction.
-        read: The parsed submission.
+        submission: The parsed submission.
         file_name: The name of the file, or an empty string.
         body_bytes: The size of the submission as it was received.
         contact: The person who sent it through a portal. Pharmacies share the portal as their sender, so each person has
@@ -79,74 +79,76 @@ async def store_submission(
     """
     tx = context.tx
     sender = context.envelope.sender
-    earlier = await submissions.find_processed(tx, sender, read.control_number, contact)
+    earlier = await submissions.find_processed(tx, sender, submission.control_number, contact)
 
     settled = SettledPharmacies()  # The pharmacies that an earlier attempt already processed.
     completes_seq = 0  # The earlier attempt that this one completes, if any.
-    if earlier is not None and earlier.is_used and read.report.form in ("records", "zero_report"):
-        if earlier.is_same(read.content_digest, read.created_at, body_bytes):
-            await close_damaged_copies(context, read, contact)
-            settled = SettledPharmacies.of(read, json.loads(earlier.report))
+    if earlier is not None and earlier.is_used and submission.report.form in ("records", "zero_report"):
+        if earlier.is_same(submission.content_digest, submission.created_at, body_bytes):
+            await close_damaged_copies(context, submission, contact)
+            settled = SettledPharmacies.of(submission, json.loads(earlier.report))
             completes_seq = earlier.seq
-            if len(settled.places) == len(read.pharmacies):
+            if len(settled.places) == len(submission.pharmacies):
                 return build_outcome(settled.report)
-            read = settled.drop_settled(read)
+            submission = settled.drop_settled(submission)
         else:
-            read = _fail_for_used_number(read)
+            submission = _fail_for_used_number(submission)
 
-    submission_type = read.report.form
+    submission_type = submission.report.form
     if submission_type == "void":
-        void_report = await _load_finished_void_report(context, read, contact)
+        void_report = await _load_finished_void_report(context, submission, contact)
         if void_report is not None:
             return build_outcome(void_report)
     if submission_type == "records" and earlier is not None:
-        read = await backdate_to_first_attempt(context, read, contact)
+        submission = await backdate_to_first_attempt(context, submission, contact)
 
     # ``sources`` has the register's entry for each pharmacy, in the order of the submission.
-    register_checks, sources = await load_checks_and_registrations(context, read.pharmacies, _collect_products(read))
+    register_checks, sources = await load_checks_and_registrations(
+        context, submission.pharmacies, _collect_products(submission)
+    )
     sources = settled.sources(sources)
-    checked = CheckedSubmission(read, register_checks, sources)
-    if completes_seq and _is_everything_barred(read, checked):
+    checked = CheckedSubmission(submission, register_checks, sources)
+    if completes_seq and _is_everything_barred(submission, checked):
         return build_outcome(settled.report)
     if context.policy.unknown_dispenser_holds:
-        _defer_if_unregistered(read, sources)
+        _defer_if_unregistered(submission, sources)
 
-    await receipts.keep_header(tx, context.seq, read.made_at, received_at=context.received_at)
+    await receipts.store_header_time(tx, context.seq, submission.made_at, received_at=context.received_at)
     counts = [settled.counts(index) for index in range(len(sources))]
-    await _store_runs(context, read.rules, checked, counts)
-    await unprojected_patients.add(tx, read.patients, seq=context.seq)
+    await _store_runs(context, submission.rules, checked, counts)
+    await unprojected_patients.add(tx, submission.patients, seq=context.seq)
     if submission_type == "void":
-        void_counts, void_findings = await _void_transaction(context, read, earlier, contact)
+        void_counts, void_findings = await _void_transaction(context, submission, earlier, contact)
         checked.note_void(void_findings, voided=void_counts.voided)
         counts = [void_counts]
     result = build_result(checked.report, counts)
 
-    await _store_zero_reports(context, read, sources, checked)
-    await update_deadlines(context, read, sources, checked)
-    await _update_pharmacy_details(context, read, checked)
+    await _store_zero_reports(context, submission, sources, checked)
+    await update_deadlines(context, submission, sources, checked)
+    await _update_pharmacy_details(context, submission, checked)
     await submissions.insert(
         tx,
         sender=sender,
-        transaction_control=read.control_number,
+        transaction_control=submission.control_number,
         status=checked.report.status,
         verdict=checked.report.verdict,
-        version=read.report.version or "",
+        version=submission.report.version or "",
         file_name=file_name,
         body_bytes=body_bytes,
         report=json.dumps(result),
-        created_at=read.created_at,
-        content_digest=read.content_digest,
+        created_at=submission.created_at,
+        content_digest=submission.content_digest,
         received_at=context.received_at,
         seq=context.seq,
         contact=contact,
         completes_seq=completes_seq,
     )
-    await _link_pharmacies(context, read, sources, checked, contact)
-    await update_open_errors(context, read, sources, checked, contact=contact, earlier=earlier)
+    await _link_pharmacies(context, submission, sources, checked, contact)
+    await update_open_errors(context, submission, sources, checked, contact=contact, earlier=earlier)
     if submission_type == "records":
-        await _apply_earlier_void(context, read, contact)
+        await _apply_earlier_void(context, submission, contact)
 
-    await mail_reports(context, read, checked, counts, sources=sources, file_name=file_name, contact=contact)
+    await mail_reports(context, submission, checked, counts, sources=sources, file_name=file_name, contact=contact)
     context.publish("submission.processed", {name: value for name, value in result.items() if name != "faults"})
     return build_outcome(result)
 
@@ -168,11 +170,11 @@ def _defer_if_unregistered(read: ParsedSubmission, sources: Sequence[PharmacyReg
 async def _update_pharmacy_details(context: AnyContext, read: ParsedSubmission, checked: CheckedSubmission) -> None:
     """Store the name, address and phone number from the PHA segment of each accepted pharmacy."""
     details = [
-        (registrant_of(pharmacy.fields), read.created_at, context.seq)
+        (read_registrant(pharmacy.fields), read.created_at, context.seq)
         for pharmacy in read.pharmacies
         if pharmacy.fields and pharmacy.is_valid and pharmacy.index not in checked.barred
     ]
-    await registrants.update(context.tx, details)
+    await registrants.update_registrants(context.tx, details)
 
 
 async def _link_pharmacies(
@@ -188,12 +190,12 @@ async def _link_pharmacies(
         is_unauthorized = source.is_foreign and pharmacy.index in checked.barred
         if source.known is not None and (contact or not is_unauthorized):
             links.add((source.known.dispenser, pharmacy.dispenser))
-    await submissions.name_pharmacies(context.tx, links, is_alone=len(sources) == 1, seq=context.seq)
+    await submissions.link_pharmacies(context.tx, links, is_alone=len(sources) == 1, seq=context.seq)
 
 
 def _fail_for_used_number(read: ParsedSubmission) -> ParsedSubmission:
     """Return the submission as failed, because another one has its number (check F11)."""
-    ledger = Ledger(read.rules)
+    ledger = ErrorCollector(read.rules)
     ledger.note(Finding("F11", "TH02"), 1)
     report = FileReport(read.report.version, read.report.transaction, "failed", (), ledger.listed, ledger.total)
     return replace(
@@ -231,7 +233,9 @@ async def _store_runs(
     A run is a series of consecutive records with the same pharmacy and status (new, revise or void).
     """
     # Imported copies of these records may be stored under another number of the same pharmacy.
-    await other_numbers.take_over(context.tx, [(run.contents, context.seq) for run in checked.runs], now=context.now)
+    await other_numbers.move_imported_twins(
+        context.tx, [(run.contents, context.seq) for run in checked.runs], now=context.now
+    )
     for run in checked.runs:
         run_counts = counts[run.pharmacy]
         if run.status == "new":
@@ -313,10 +317,14 @@ async def _void_transaction(
         return Counts(), {"": ZERO_REPORT_STAYS}
 
     # A transaction that was sent again may have taken effect through several messages.
-    stored_seqs = await submissions.parts_of(context.tx, context.envelope.sender, read.control_number, contact)
+    stored_seqs = await submissions.load_transaction_seqs(
+        context.tx, context.envelope.sender, read.control_number, contact
+    )
     attempt_seqs = sorted({earlier.seq, *stored_seqs})
-    order = await Order.among(context.tx, {earlier.seq, context.seq})
-    void = order.withdrawal(Said(read.created_at, context.seq), Said(earlier.created_at, earlier.seq))
+    order = await MessageOrder.among(context.tx, {earlier.seq, context.seq})
+    void = order.place_transaction_void(
+        MessageStamp(read.created_at, context.seq), MessageStamp(earlier.created_at, earlier.seq)
+    )
     if void is None:  # The transaction is newer than this void.
         return Counts(), {"": OUTDATED_TRANSACTION}
 
@@ -324,8 +332,8 @@ async def _void_transaction(
     barred = set(findings) if read.rules.severity("R21.submitter") == "error" else set()
     voids = []
     for seq in attempt_seqs:
-        voids += await dispensations.withdraw(context.tx, seq, void, now=context.now, but_of=barred)
-        await submissions.close_errors_of(context.tx, seq, but_of=barred, now=context.now)
+        voids += await dispensations.withdraw_message(context.tx, seq, void, now=context.now, except_dispensers=barred)
+        await submissions.close_message_errors(context.tx, seq, except_dispensers=barred, now=context.now)
     outdated_count = sum(record.is_outdated for record in voids)
     if outdated_count:
         findings[""] = OUTDATED_TRANSACTION
@@ -336,7 +344,7 @@ async def _find_unauthorized_dispensers(context: AnyContext, seqs: Sequence[int]
     """Return a finding for each dispenser in these messages for which the sender may not report (rule 61)."""
     dispensers: set[str] = set()
     for seq in seqs:
-        dispensers.update(await dispensations.dispensers_of(context.tx, seq))
+        dispensers.update(await dispensations.load_message_dispensers(context.tx, seq))
     register_checks = await load_register_checks(
         context.tx, dispensers, (), today=context.today, programme=context.programme
     )
@@ -350,19 +358,19 @@ async def _find_unauthorized_dispensers(context: AnyContext, seqs: Sequence[int]
 
 async def _apply_earlier_void(context: AnyContext, read: ParsedSubmission, contact: str) -> None:
     """Void the records that were just stored if a void of their transaction arrived before them (rule 49)."""
-    voids = await submissions.voids_of(context.tx, context.envelope.sender, read.control_number, contact)
+    voids = await submissions.load_voids(context.tx, context.envelope.sender, read.control_number, contact)
     if not voids:
         return
-    order = await Order.among(context.tx, {context.seq, *(void.seq for void in voids)})
-    transaction = Said(read.created_at, context.seq)
+    order = await MessageOrder.among(context.tx, {context.seq, *(void.seq for void in voids)})
+    transaction = MessageStamp(read.created_at, context.seq)
     applicable_voids = []
     for void in voids:
-        if effective_void := order.withdrawal(void, transaction):
+        if effective_void := order.place_transaction_void(void, transaction):
             applicable_voids.append(effective_void)
     if applicable_voids:
-        last_void = order.in_effect(applicable_voids)[-1]
-        await dispensations.withdraw(context.tx, context.seq, last_void, now=context.now)
-        await submissions.close_errors_of(context.tx, context.seq, but_of=(), now=context.now)
+        last_void = order.sort_by_effect(applicable_voids)[-1]
+        await dispensations.withdraw_message(context.tx, context.seq, last_void, now=context.now)
+        await submissions.close_message_errors(context.tx, context.seq, except_dispensers=(), now=context.now)
 
 
 async def _store_zero_reports(

@@ -18,7 +18,7 @@ from handlers.dispensing.parsing import check_rules
 from handlers.dispensing.reports import format_pharmacy_numbers
 from handlers.program.dates import describe_periods, is_business_day
 from handlers.sweeps import daily
-from messages.message import normalise_address
+from messages.message import normalize_address
 from store.dispensing import dispensers, publishers, reporting_gaps, submissions
 from store.dispensing.dispensers import Dispenser
 from store.dispensing.submissions import UncorrectedSubmission
@@ -34,13 +34,13 @@ async def error_reminders(context: Context) -> AsyncIterator[None]:
     errors_by_address: dict[str, list[UncorrectedSubmission]] = {}
     spellings: dict[str, str] = {}
     async for page in _load_due_errors(context):
-        register = await dispensers.by_number(context.tx, {error.dispenser for error in page}) or {}
+        register = await dispensers.load_by_number(context.tx, {error.dispenser for error in page}) or {}
         possibly_added = context.programme.publishers.may_be_added(error.sender for error in page)
-        added_senders = await publishers.active_among(context.tx, possibly_added)
+        added_senders = await publishers.select_active(context.tx, possibly_added)
         for error in page:
             may_send = error.sender in added_senders or _may_send(context.programme, error.sender)
             addresses = await _find_recipients(context, error, register.get(error.dispenser), may_send=may_send)
-            distinct = {normalise_address(address): address for address in addresses}
+            distinct = {normalize_address(address): address for address in addresses}
             for key, address in distinct.items():
                 errors_by_address.setdefault(spellings.setdefault(key, address), []).append(error)
     for address, errors in errors_by_address.items():
@@ -53,7 +53,7 @@ async def _load_due_errors(context: Context) -> AsyncIterator[Sequence[Uncorrect
     first_day = context.today - timedelta(days=context.policy.error_reminder_days)
     yesterday = context.today - timedelta(days=1)
     foreign_may_send = check_rules(context.policy, context.today).severity("R21.submitter") != "error"
-    pages = submissions.uncorrected(
+    pages = submissions.page_uncorrected(
         context.tx, reported_from=first_day, reported_to=yesterday, also_foreign=foreign_may_send
     )
     async for page in pages:
@@ -77,15 +77,15 @@ async def _find_recipients(
     if dispenser is not None and dispenser.contacts:
         return dispenser.contacts
     if error.contact:
-        return [error.contact] if await dispensers.of_contact(context.tx, error.contact) else []
+        return [error.contact] if await dispensers.load_by_contact(context.tx, error.contact) else []
     return await _find_sender_contacts(context, error)
 
 
 async def _find_sender_contacts(context: Context, error: UncorrectedSubmission) -> Sequence[str]:
     """Return who stands in for the sender of an error that has no registered pharmacy."""
-    address = await publishers.contact_of(context.tx, error.sender)
+    address = await publishers.load_contact(context.tx, error.sender)
     if error.problem == "failed_file":  # These are the addresses that were told of the failure.
-        if shared_contacts := await dispensers.contacts_of_submitter(context.tx, error.sender):
+        if shared_contacts := await dispensers.load_submitter_contacts(context.tx, error.sender):
             return shared_contacts
         address = address or context.programme.submitters.get("*")
     return [address] if address else []
@@ -103,8 +103,8 @@ async def _send_reminder(context: Context, address: str, errors: Sequence[Uncorr
     record_errors = [error for error in errors if error.problem == "records"]
     other_errors = merge_failed_files(error for error in errors if error.problem != "records")
     listed = sorted([*record_errors, *other_errors], key=lambda error: error.reported_on)
-    faults = await submissions.open_faults(
-        context.tx, [error.seq for error in record_errors], most=context.policy.faults_listed_max
+    faults = await submissions.load_open_validation_errors(
+        context.tx, [error.seq for error in record_errors], limit=context.policy.faults_listed_max
     )
     facts: dict[str, JsonValue] = {
         "errors": sum(error.errors for error in listed),
@@ -130,7 +130,7 @@ async def _describe_error(context: Context, error: UncorrectedSubmission) -> dic
         row["file"] = f"Missing days: {dates}"  # A site's own template may show only this field.
         row["missing_days"] = dates
     elif error.problem == "failed_file":
-        reports = await submissions.reports_on(context.tx, [error.seq])
+        reports = await submissions.load_reports(context.tx, [error.seq])
         causes = [fault["message"] for fault in reports[error.seq]["faults"] if fault["severity"] != "warning"]
         row["failure"] = causes[0] if causes else reports[error.seq]["text"]
     return row
@@ -145,7 +145,7 @@ async def overdue_dispensers(context: Context) -> AsyncIterator[None]:
     steps = sorted(policy.overdue_notice_days)  # The numbers of business days after which a reminder is due.
     # The scheduler has waited for the backlog already, and `pmp sweep` is meant not to wait.
     async for page in overdue(context.tx, context.today, policy, checks_backlog=False):
-        register = await dispensers.by_number(context.tx, {dispenser.number for dispenser in page}) or {}
+        register = await dispensers.load_by_number(context.tx, {dispenser.number for dispenser in page}) or {}
         for dispenser in page:
             if dispenser.business_days < steps[0] or dispenser.number not in register:
                 continue

@@ -22,9 +22,17 @@ from functools import partial
 
 from handlers.drugs.table import DrugFiles, Remark, describe_drug
 from messages.values.identifiers import NDC_DIGITS
-from store.contract import Store, Transaction, as_text
+from store.contract import Store, Transaction, format_db_timestamp
 from store.dispensing import drugs
-from store.dispensing.drugs import PACKAGE_DIGITS, Changes, Contents, Drug, Entry, OtherProduct, in_force
+from store.dispensing.drugs import (
+    PACKAGE_DIGITS,
+    Changes,
+    Drug,
+    DrugEntry,
+    DrugTableContents,
+    OtherProduct,
+    resolve_drug,
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -38,9 +46,9 @@ class LoadResult:
 async def load(store: Store, files: DrugFiles, *, now: datetime, dry_run: bool = False) -> LoadResult:
     """Store the contents of the files in one short transaction. If another load comes in between, start over."""
     while True:
-        stored_table = await store.read(drugs.contents)
-        stored_unmonitored = await store.read(drugs.all_unmonitored)  # names by NDC
-        draft = _DraftTable(stored_table, as_text(now))
+        stored_table = await store.read(drugs.load_contents)
+        stored_unmonitored = await store.read(drugs.load_all_unmonitored)  # names by NDC
+        draft = _DraftTable(stored_table, format_db_timestamp(now))
         draft.add_examples([drug for drug in files.examples.values() if drug.ndc not in stored_unmonitored])
         draft.add_directory(files)
         if files.bulk:
@@ -54,7 +62,7 @@ async def load(store: Store, files: DrugFiles, *, now: datetime, dry_run: bool =
         possibly_monitored = (*files.products, *files.unjudged)
         write = partial(
             _write_load,
-            changes=drugs.changes_between(stored_table, draft.build_contents()),
+            changes=drugs.compute_changes(stored_table, draft.build_contents()),
             unmonitored=changed_unmonitored,
             no_longer_unmonitored=[ndc for ndc in possibly_monitored if ndc in stored_unmonitored],
             now=now,
@@ -82,12 +90,12 @@ async def _write_load(
 async def remove_drug_correction(store: Store, ndc: str, *, now: datetime) -> bool:
     """Remove a correction, so that the entry before it applies again. Return whether there was one."""
     while True:
-        stored_table = await store.read(drugs.contents)
-        draft = _DraftTable(stored_table, as_text(now))
+        stored_table = await store.read(drugs.load_contents)
+        draft = _DraftTable(stored_table, format_db_timestamp(now))
         if not draft.is_corrected(ndc):
             return False
         draft.remove_correction(ndc)
-        changes = drugs.changes_between(stored_table, draft.build_contents())
+        changes = drugs.compute_changes(stored_table, draft.build_contents())
         if await store.write(partial(drugs.write_changes, changes=changes, now=now)):
             return True
 
@@ -95,7 +103,7 @@ async def remove_drug_correction(store: Store, ndc: str, *, now: datetime) -> bo
 class _DraftTable:
     """An in-memory copy of the drug table that is being changed."""
 
-    def __init__(self, stored_table: Contents, loaded_at: str) -> None:
+    def __init__(self, stored_table: DrugTableContents, loaded_at: str) -> None:
         self._entries = dict(stored_table.entries)
         # The entries that corrections have replaced.
         self._covered = dict(stored_table.covered)
@@ -114,7 +122,7 @@ class _DraftTable:
             own_entry = self._entries.get(drug.ndc)
             product_entry = self._entries.get(drug.ndc[:-PACKAGE_DIGITS])
             if all(entry is None or entry.source == "example" for entry in (own_entry, product_entry)):
-                self._entries[drug.ndc] = Entry(drug, "example", self._loaded_at)
+                self._entries[drug.ndc] = DrugEntry(drug, "example", self._loaded_at)
                 self.loaded_ndcs.add(drug.ndc)
 
     def add_directory(self, files: DrugFiles) -> None:
@@ -143,7 +151,7 @@ class _DraftTable:
             # A package is as old as its product: package.txt alone brings no new facts.
             is_from_directory = product.drug.ndc in files.products or product.source == "directory"
             source: drugs.Source = "directory" if is_from_directory else "earlier"
-            self._put_fda_entry(Entry(replace(product.drug, ndc=ndc), source, product.loaded_at))
+            self._put_fda_entry(DrugEntry(replace(product.drug, ndc=ndc), source, product.loaded_at))
 
     def add_bulk(self, bulk: DrugFiles, *, unmonitored_ndcs: Collection[str]) -> None:
         """Add unfinished drugs, unless a finished product has the same NDC.
@@ -162,7 +170,7 @@ class _DraftTable:
                 continue
             self._other_products.pop(ndc, None)
             if ndc in bulk.products:
-                self._put_fda_entry(Entry(bulk.products[ndc], "bulk", self._loaded_at))
+                self._put_fda_entry(DrugEntry(bulk.products[ndc], "bulk", self._loaded_at))
             elif ndc in bulk.unmonitored:
                 name = bulk.unmonitored[ndc]
                 self._stop_monitoring(ndc, name)
@@ -174,7 +182,7 @@ class _DraftTable:
             old_entry = self._entries.get(drug.ndc)
             if old_entry is not None and old_entry.source in ("directory", "earlier", "bulk"):
                 self._covered[drug.ndc] = old_entry
-            self._entries[drug.ndc] = Entry(drug, "operator", self._loaded_at)
+            self._entries[drug.ndc] = DrugEntry(drug, "operator", self._loaded_at)
             self.loaded_ndcs.add(drug.ndc)
         corrected_ndcs = {drug.ndc for drug in corrections}
         for ndc, entry in self._entries.items():
@@ -189,7 +197,7 @@ class _DraftTable:
         reported_labelers = set()
         for ndc, entry in (*self._entries.items(), *self._covered.items()):
             package_ndc = ndc if len(ndc) >= NDC_DIGITS else ndc + "0" * PACKAGE_DIGITS
-            labeler = drugs.labeler_of(package_ndc)
+            labeler = drugs.extract_labeler(package_ndc)
             if labeler in reported_labelers or not drugs.is_device_labeler(self._entries, labeler):
                 continue
             if drugs.rules_out_devices(entry.source, entry.drug.schedule):
@@ -203,16 +211,16 @@ class _DraftTable:
         else:
             del self._entries[ndc]
 
-    def build_contents(self) -> Contents:
+    def build_contents(self) -> DrugTableContents:
         """Return the final table, in which each package of the directory is an exact copy of its product."""
         entries = {}
         for ndc, entry in self._entries.items():
             is_directory_package = entry.source in ("directory", "earlier") and len(ndc) >= NDC_DIGITS
             if is_directory_package and ndc[:-PACKAGE_DIGITS] not in self._entries:
                 continue  # its product is gone
-            effective_drug = in_force(self._entries, ndc) or entry.drug
+            effective_drug = resolve_drug(self._entries, ndc) or entry.drug
             entries[ndc] = entry._replace(drug=effective_drug)
-        return Contents(entries, self._covered, others=self._other_products)
+        return DrugTableContents(entries, self._covered, others=self._other_products)
 
     def _get_uncorrected_source(self, ndc: str) -> drugs.Source | None:
         """Return the source of the entry that would apply without a correction."""
@@ -238,9 +246,9 @@ class _DraftTable:
                 text = "The entry stays, because the directory no longer says what it contains."
                 self._add_remark("kept", old_drug, text)
                 drug = old_drug
-        self._put_fda_entry(Entry(drug, "directory", self._loaded_at))
+        self._put_fda_entry(DrugEntry(drug, "directory", self._loaded_at))
 
-    def _put_fda_entry(self, entry: Entry) -> None:
+    def _put_fda_entry(self, entry: DrugEntry) -> None:
         """Store an entry from the FDA. If there is a correction, that stays in effect and covers the entry."""
         ndc = entry.drug.ndc
         if self.is_corrected(ndc):

@@ -21,9 +21,9 @@ from handlers.drugs.products import (
     classify_product,
 )
 from messages.errors import Invalid
-from messages.files.tables import Layout, Row, Table, all_faults, fault, not_whole
-from messages.values.identifiers import NDC_DIGITS, is_digits, normalise_ndc
-from store.dispensing.drugs import PACKAGE_DIGITS, Composition, Drug, Monitoring, device_of
+from messages.files.tables import Layout, Row, Table, build_cell_error, build_damaged_row_error, combine_errors
+from messages.values.identifiers import NDC_DIGITS, is_digits, normalize_ndc
+from store.dispensing.drugs import PACKAGE_DIGITS, Composition, Drug, Monitoring, build_device
 
 CSV_COLUMNS: Final = ("ndc", "name", "schedule", "class", "monitoring", "for_animals")
 COMPOSITION_COLUMNS: Final = ("ingredient", "strength", "form")
@@ -123,7 +123,7 @@ class DrugFiles:
         elif table.layout is _LABELERS:
             self.corrections |= _read_labelers(table, self.ndc_digits)
         elif table.layout is _PACKAGES:
-            package_ndcs = (normalise_ndc(ndc_text, self.ndc_digits) for _, (ndc_text,), _ in table)
+            package_ndcs = (normalize_ndc(ndc_text, self.ndc_digits) for _, (ndc_text,), _ in table)
             self.packages.update(filter(None, package_ndcs))
         elif is_example:
             self.examples |= self._read_csv(table, file, remarks=[])
@@ -204,7 +204,7 @@ class DrugFiles:
             remarks += [Remark(kind, drug.ndc, drug.name, drug.schedule, text, file, row.line) for kind, text in notes]
             drugs[drug.ndc] = drug
         if errors:
-            raise all_faults(errors)
+            raise combine_errors(errors)
         return drugs
 
 
@@ -232,13 +232,13 @@ def _read_labelers(table: Table, ndc_digits: int) -> dict[str, Drug]:
     errors = []
     for line, (code,), is_complete in table:
         if not is_complete:
-            errors.append(not_whole(line, table.width))
+            errors.append(build_damaged_row_error(line, table.width))
         elif labeler := normalize_labeler_code(code, ndc_digits):
-            devices[labeler] = device_of(labeler)
+            devices[labeler] = build_device(labeler)
         else:
-            errors.append(fault(line, "device_labeler", "must be the first group of an NDC, such as 08290"))
+            errors.append(build_cell_error(line, "device_labeler", "must be the first group of an NDC, such as 08290"))
     if errors:
-        raise all_faults(errors)
+        raise combine_errors(errors)
     return devices
 
 
@@ -269,7 +269,7 @@ def normalize_package_or_product_code(ndc: str, ndc_digits: int = NDC_DIGITS) ->
     """Return the digits of a package or product code that an operator typed, or None if it is neither."""
     if len(ndc) == ndc_digits - PACKAGE_DIGITS and is_digits(ndc):
         return ndc
-    return normalize_product_code(ndc, ndc_digits) if ndc.count("-") == 1 else normalise_ndc(ndc, ndc_digits)
+    return normalize_product_code(ndc, ndc_digits) if ndc.count("-") == 1 else normalize_ndc(ndc, ndc_digits)
 
 
 def describe_drug(drug: Drug) -> str:
@@ -298,7 +298,7 @@ def _explain_unreadable_row(table: Table, *, is_complete: bool) -> str:
 def _parse_csv_row(row: Row, column_count: int, ndc_digits: int) -> Classification:
     """Validate and classify one row of a CSV, or raise ``Invalid``."""
     if not row.is_whole:  # it has the wrong number of columns, or is cut off
-        raise not_whole(row.line, column_count)
+        raise build_damaged_row_error(row.line, column_count)
     cells = [" ".join(cell.split()) for cell in row.cells]
     ndc_text, name, schedule, drug_class, monitoring_text, for_animals_text, ingredient, strength, form = cells
     ndc = normalize_package_or_product_code(ndc_text, ndc_digits)
@@ -307,15 +307,15 @@ def _parse_csv_row(row: Row, column_count: int, ndc_digits: int) -> Classificati
             f"must be an NDC of {ndc_digits} digits, or the {ndc_digits - PACKAGE_DIGITS} of labeler and product; "
             "write hyphens, so that a spreadsheet keeps the zeros"
         )
-        raise fault(row.line, "ndc", text)
+        raise build_cell_error(row.line, "ndc", text)
     if not name or len(name) > _NAME_CHARS_MAX:
-        raise fault(row.line, "name", f"must have 1 to {_NAME_CHARS_MAX} characters")
+        raise build_cell_error(row.line, "name", f"must have 1 to {_NAME_CHARS_MAX} characters")
     monitoring = _MONITORINGS.get(monitoring_text.lower().replace(" ", "_").replace("-", "_"))
     if monitoring is None:
-        raise fault(row.line, "monitoring", f"must be {' or '.join(_MONITORINGS)}")
+        raise build_cell_error(row.line, "monitoring", f"must be {' or '.join(_MONITORINGS)}")
     for_animals = _BOOLEANS.get(for_animals_text.lower())
     if for_animals is None:
-        raise fault(row.line, "for_animals", "must be yes or no")
+        raise build_cell_error(row.line, "for_animals", "must be yes or no")
     drug = Drug(
         ndc=ndc,
         name=name,
@@ -328,4 +328,4 @@ def _parse_csv_row(row: Row, column_count: int, ndc_digits: int) -> Classificati
     try:
         return classify_operator_entry(drug)
     except WrongValue as error:
-        raise fault(row.line, error.column, error.text) from None
+        raise build_cell_error(row.line, error.column, error.text) from None

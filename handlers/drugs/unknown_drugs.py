@@ -34,9 +34,9 @@ class UnknownDrugs:
 async def unknown_drugs(tx: Transaction, *, received_from: date, received_to: date) -> UnknownDrugs:
     """Return the unknown products among the active records that were received on these days."""
     # Each group counts the fills of one product, or of one combination of ingredients.
-    groups = await drugs.dispensed(tx, received_from=received_from, received_to=received_to)
+    groups = await drugs.count_dispensed(tx, received_from=received_from, received_to=received_to)
     dispensed_ndcs = {ndc for group in groups for ndc in group.products}
-    known_ndcs = await drugs.knowledge_of(tx, dispensed_ndcs)
+    known_ndcs = await drugs.look_up_drugs(tx, dispensed_ndcs)
 
     total_fills = 0
     fills_by_ndc = Counter[str]()

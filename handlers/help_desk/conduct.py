@@ -11,23 +11,23 @@ from dataclasses import replace
 from typing import Any, Final
 
 from handlers.context import HandlerContext
-from handlers.help_desk.states import NEXT_OF_CASE
+from handlers.help_desk.states import NEXT_CASE_STATE
 from handlers.outcomes import DONE, Defer, Done, Refuse
 from handlers.registry import handles
-from handlers.rights.conduct_cases import announce_case, publish_step
+from handlers.rights.conduct_cases import announce_case, publish_case_event
 from messages.conduct import ConductNoted, ConductOutcomeRecorded, ConductReferred, ConductReported
 from store.accounts import addresses
 from store.help_desk import conduct
-from store.help_desk.conduct import Act, Case, Report, Step
+from store.help_desk.conduct import Act, Case, CaseStep, Complaint
 
-UNKNOWN: Final = Defer("case_unknown", "No case of this id has been reported.")
+CASE_UNKNOWN: Final = Defer("case_unknown", "No case of this id has been reported.")
 
 
 @handles(ConductReported)
-async def reported(context: HandlerContext[ConductReported]) -> Done:
+async def open_case(context: HandlerContext[ConductReported]) -> Done:
     """Open a case and email the administrators at once. The email does not contain the report (rules 25, 27)."""
     message = context.message
-    report = Report(
+    report = Complaint(
         message.case_id,
         message.what,
         message.text,
@@ -49,7 +49,7 @@ async def _find_accused_account_id(context: HandlerContext[ConductReported]) -> 
     message = context.message
     if message.account_id is not None or message.account_email is None:
         return message.account_id
-    candidates = await addresses.accounts_of(context.tx, message.account_email)
+    candidates = await addresses.list_accounts(context.tx, message.account_email)
     if not candidates:
         return None
     # The accounts come newest first, and ``is_present`` marks the one that has the address now.
@@ -57,7 +57,7 @@ async def _find_accused_account_id(context: HandlerContext[ConductReported]) -> 
 
 
 @handles(ConductReferred)
-async def referred(context: HandlerContext[ConductReferred]) -> Done:
+async def refer_case(context: HandlerContext[ConductReferred]) -> Done:
     """Refer a case to an agency. The email to it has no details (rules 27, 64)."""
     message = context.message
     case = await _store_step(context, "referred", message.reason, agency=message.agency, email=message.agency_email)
@@ -67,22 +67,22 @@ async def referred(context: HandlerContext[ConductReferred]) -> Done:
         {"reference": case.reference, "agency": message.agency, "referred_on": context.today.isoformat()},
         occasion=f"{case.reference}:{case.revision}",
     )
-    publish_step(context, "referred", case)
+    publish_case_event(context, "referred", case)
     return DONE
 
 
 @handles(ConductNoted)
-async def noted(context: HandlerContext[ConductNoted]) -> Done:
+async def add_case_note(context: HandlerContext[ConductNoted]) -> Done:
     """Add a note to a case, also after its outcome."""
     await _store_step(context, "noted", context.message.note)
     return DONE
 
 
 @handles(ConductOutcomeRecorded)
-async def outcome_recorded(context: HandlerContext[ConductOutcomeRecorded]) -> Done:
+async def record_case_outcome(context: HandlerContext[ConductOutcomeRecorded]) -> Done:
     """Close a case with its outcome (rule 25)."""
     case = await _store_step(context, "outcome_recorded", context.message.text)
-    publish_step(context, "outcome_recorded", case)
+    publish_case_event(context, "outcome_recorded", case)
     return DONE
 
 
@@ -98,10 +98,10 @@ async def _store_step(
     message = context.message
     case = await conduct.get(context.tx, message.case_id)
     if case is None:
-        raise UNKNOWN
-    next_state = NEXT_OF_CASE[case.state][action]
+        raise CASE_UNKNOWN
+    next_state = NEXT_CASE_STATE[case.state][action]
     if isinstance(next_state, Refuse):
         raise next_state
-    step = Step(action, message.actor, context.now, context.seq, text, agency, email)
+    step = CaseStep(action, message.actor, context.now, context.seq, text, agency, email)
     outcome = message.outcome if action == "outcome_recorded" else None
     return await conduct.store_step(context.tx, replace(case, state=next_state), step, outcome=outcome)

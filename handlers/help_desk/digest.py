@@ -8,20 +8,20 @@ viewing them.
 
 from __future__ import annotations
 
-from handlers.digest import DigestContext, Entry, Rows, digest_section, first_rows, rows_of
-from handlers.program.dates import day_text
-from handlers.rights.subjects import is_about
+from handlers.digest import DigestContext, DigestEntry, SectionRows, collect_rows, digest_section, first_rows
+from handlers.program.dates import format_long_date
+from handlers.rights.subjects import is_same_person
 from store.help_desk import conduct, ticket_targets, tickets
 
 
 @digest_section(70, "Late tickets", "Answer or solve each one, or escalate it.", page="admin_ticket")
-async def tickets_past_target(context: DigestContext) -> Rows:
+async def tickets_past_target(context: DigestContext) -> SectionRows:
     """Return the targets that were overdue when the day began and are still not met, most overdue first (rule 74)."""
-    pages = ticket_targets.missed(context.tx, context.policy.day_begins(context.today))
-    return await rows_of(
+    pages = ticket_targets.iter_missed(context.tx, context.policy.day_begins(context.today))
+    return await collect_rows(
         pages,
-        lambda target: Entry(
-            f"{target.category}: {target.what} was due on {day_text(context.policy.local_date(target.due_at))}",
+        lambda target: DigestEntry(
+            f"{target.category}: {target.what} was due on {format_long_date(context.policy.local_date(target.due_at))}",
             target.number,
         ),
     )
@@ -34,11 +34,11 @@ async def tickets_past_target(context: DigestContext) -> Rows:
     page="admin_ticket",
     needs_you=False,
 )
-async def tickets_opened(context: DigestContext) -> Rows:
+async def tickets_opened(context: DigestContext) -> SectionRows:
     """Return the new medium and low tickets that have no answer. There was no email about them (rule 74)."""
     since, until = context.since_last
     opened = await tickets.opened_since(context.tx, since, until)
-    return first_rows([Entry(category, number) for number, category in opened])
+    return first_rows([DigestEntry(category, number) for number, category in opened])
 
 
 @digest_section(
@@ -47,7 +47,7 @@ async def tickets_opened(context: DigestContext) -> Rows:
     "Read the open ones. A referred one stays here until its outcome is recorded.",
     page="admin_conduct",
 )
-async def conduct_open(context: DigestContext) -> Rows:
+async def conduct_open(context: DigestContext) -> SectionRows:
     """Return the misconduct cases without an outcome, oldest first (rule 25)."""
     cases = [case async for page in conduct.open_cases(context.tx) for case in page]
     return await _build_case_rows(
@@ -62,7 +62,7 @@ async def conduct_open(context: DigestContext) -> Rows:
     page="admin_conduct",
     needs_you=False,
 )
-async def conduct_closed(context: DigestContext) -> Rows:
+async def conduct_closed(context: DigestContext) -> SectionRows:
     """Return the cases closed since the last digest.
 
     They need a second look, because an administrator who is named only in the text of a complaint can close it.
@@ -70,13 +70,13 @@ async def conduct_closed(context: DigestContext) -> Rows:
     return await _build_case_rows(context, await conduct.closed_between(context.tx, *context.since_last))
 
 
-async def _build_case_rows(context: DigestContext, cases: list[tuple[str, str]]) -> Rows:
+async def _build_case_rows(context: DigestContext, cases: list[tuple[str, str]]) -> SectionRows:
     """Return a row for each case reference and text, except for cases about the reader, who may not see them (rule 25)."""
     rows = []
     for reference, text in cases:
         if context.reader:
             accused_id, accused_email = await conduct.person_by_reference(context.tx, reference)
-            if await is_about(context, context.reader, accused_id, accused_email):
+            if await is_same_person(context, context.reader, accused_id, accused_email):
                 continue
-        rows.append(Entry(text, reference, name=f"Report {reference}"))
+        rows.append(DigestEntry(text, reference, name=f"Report {reference}"))
     return first_rows(rows)

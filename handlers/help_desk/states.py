@@ -31,14 +31,14 @@ def _build_transitions(otherwise: State | Refuse, **exceptions: State | Refuse) 
     return MappingProxyType({act: exceptions.get(act, otherwise) for act in actions})
 
 
-NEXT: Final[Mapping[State, Mapping[Act, State | Refuse]]] = MappingProxyType({
+NEXT_TICKET_STATE: Final[Mapping[State, Mapping[Act, State | Refuse]]] = MappingProxyType({
     "open": _build_transitions("open", resolved="resolved", closed=NOT_RESOLVED, reopened=IS_OPEN),
     "resolved": _build_transitions(IS_RESOLVED, answered="resolved", closed="closed", reopened="open", reply_received="open"),
     "closed": _build_transitions(IS_CLOSED, reopened="open"),
 })  # fmt: skip
 """The state of a ticket after each step. A reply of the requester reopens a resolved ticket, but not a closed one."""
 
-NEXT_OF_CASE: Final[Mapping[CaseState, Mapping[CaseAct, CaseState | Refuse]]] = MappingProxyType({
+NEXT_CASE_STATE: Final[Mapping[CaseState, Mapping[CaseAct, CaseState | Refuse]]] = MappingProxyType({
     "open": {"noted": "open", "referred": "referred", "outcome_recorded": "closed"},
     "referred": {"noted": "referred", "referred": "referred", "outcome_recorded": "closed"},
     "closed": {"noted": "closed", "referred": CASE_IS_CLOSED, "outcome_recorded": CASE_IS_CLOSED},
@@ -46,10 +46,10 @@ NEXT_OF_CASE: Final[Mapping[CaseState, Mapping[CaseAct, CaseState | Refuse]]] = 
 """The state of a case after each step. It can be referred to several agencies. Its outcome is final."""
 
 
-def next_state(ticket: Ticket, act: Act, today: date, policy: Policy) -> State | Refuse:
+def next_ticket_state(ticket: Ticket, action: Act, today: date, policy: Policy) -> State | Refuse:
     """Return the state of a ticket after a step today, or why the step is not allowed."""
-    new_state = NEXT[ticket.state][act]
-    if new_state == "open" and ticket.ended_at is not None and today > reopen_until(ticket.ended_at, policy):
+    new_state = NEXT_TICKET_STATE[ticket.state][action]
+    if new_state == "open" and ticket.ended_at is not None and today > compute_reopen_deadline(ticket.ended_at, policy):
         return Refuse(
             "reopening_over",
             f"A ticket is reopened within {policy.ticket_reopen_days} days of its end; open a new one (rule 75).",
@@ -58,7 +58,7 @@ def next_state(ticket: Ticket, act: Act, today: date, policy: Policy) -> State |
     return new_state
 
 
-def reopen_until(ended_at: datetime, policy: Policy) -> date:
+def compute_reopen_deadline(ended_at: datetime, policy: Policy) -> date:
     """Return the last day on which a ticket can be reopened (rule 75)."""
     return policy.local_date(ended_at) + timedelta(days=policy.ticket_reopen_days)
 

@@ -12,11 +12,11 @@ from functools import partial
 
 from handlers.context import Context
 from handlers.help_desk.states import category_name
-from handlers.program.dates import moment_text
-from handlers.rights.administrators import administrators_to_tell, on_call_to_tell
-from handlers.rights.conduct_cases import raise_case
+from handlers.program.dates import format_local_datetime
+from handlers.rights.administrators import list_administrator_addresses, list_on_call_addresses
+from handlers.rights.conduct_cases import open_automatic_case
 from handlers.sweeps import change, every
-from store.help_desk.ticket_targets import TargetNotice, due_notices, take_notice
+from store.help_desk.ticket_targets import TargetNotice, iter_due_notifications, mark_notified
 from store.messaging import dead_letters
 
 
@@ -25,10 +25,13 @@ async def authorisation_failures(context: Context) -> AsyncIterator[None]:
     """Open a misconduct case if a sender keeps sending messages that it may not send (rules 25, 61)."""
     since = context.policy.day_begins(context.today)
     threshold = context.policy.authorisation_failures_max
-    for sender, failure_count in (await dead_letters.unauthorised(context.tx, since=since, least=threshold)).items():
+    for sender, failure_count in (
+        await dead_letters.count_unauthorized(context.tx, since=since, minimum=threshold)
+    ).items():
         text = f"{failure_count} messages were not authorized today. Their broker user: {sender}."
         await change(
-            context, partial(raise_case, what="unauthorised_use", ground="not_authorised", about=sender, text=text)
+            context,
+            partial(open_automatic_case, what="unauthorised_use", ground="not_authorised", about=sender, text=text),
         )
     yield
 
@@ -36,9 +39,9 @@ async def authorisation_failures(context: Context) -> AsyncIterator[None]:
 @every(minutes=1, is_for_staff=True)
 async def ticket_targets(context: Context) -> AsyncIterator[None]:
     """Tell administrators, and for critical tickets the person on call, when a target is near or missed."""
-    async for page in due_notices(context.tx, context.now):
-        administrators = await administrators_to_tell(context)
-        on_call = await on_call_to_tell(context)
+    async for page in iter_due_notifications(context.tx, context.now):
+        administrators = await list_administrator_addresses(context)
+        on_call = await list_on_call_addresses(context)
         for target, next_notice_at in page:
             recipients = [*administrators, *on_call] if target.category == "critical" else administrators
             await change(
@@ -49,7 +52,7 @@ async def ticket_targets(context: Context) -> AsyncIterator[None]:
 
 async def _notify_once(context: Context, target: TargetNotice, next_notice_at: datetime, recipients: list[str]) -> None:
     """Email each recipient, unless another scheduler has already claimed this notification."""
-    if await take_notice(context.tx, target, next_notice_at, context.now):
+    if await mark_notified(context.tx, target, next_notice_at, context.now):
         for recipient in dict.fromkeys(recipients):
             _send_target_email(context, target, recipient)
 
@@ -59,7 +62,7 @@ def _send_target_email(context: Context, target: TargetNotice, recipient: str) -
         "number": target.number,
         "category": category_name(target.category),
         "target": target.what,
-        "due_at_text": moment_text(target.due_at, context.policy),
+        "due_at_text": format_local_datetime(target.due_at, context.policy),
     }
     # This is the deduplication key. ``period`` increases when targets restart, and ``what`` is response or resolution.
     occasion = f"{target.number}:{target.period}:{target.what}"

@@ -15,20 +15,20 @@ from messages.ticket import Category
 from store.help_desk.ticket_targets import TargetName, TargetTimes
 
 
-def promise(what: TargetName, category: Category, since: datetime, policy: Policy) -> TargetTimes:
+def compute_target_times(target_name: TargetName, category: Category, since: datetime, policy: Policy) -> TargetTimes:
     """Return when to warn of a target, and when it is missed (rules 71, 74)."""
-    targets = policy.ticket_response if what == "response" else policy.ticket_resolution
+    targets = policy.ticket_response if target_name == "response" else policy.ticket_resolution
     target = targets.of(category)
     if category == "critical":
         allowed_time = target.as_time(timedelta(days=1))
         return TargetTimes(since + _time_before_warning(allowed_time, policy), since + allowed_time)
     allowed_time = target.as_time(_business_day_length(policy))
-    warn_at = add_open_time(since, _time_before_warning(allowed_time, policy), policy)
-    due_at = add_open_time(since, allowed_time, policy)
+    warn_at = add_business_hours(since, _time_before_warning(allowed_time, policy), policy)
+    due_at = add_business_hours(since, allowed_time, policy)
     return TargetTimes(warn_at, due_at)
 
 
-def add_open_time(start: datetime, duration: timedelta, policy: Policy) -> datetime:
+def add_business_hours(start: datetime, duration: timedelta, policy: Policy) -> datetime:
     """Return the time, in UTC, at which the help desk has been open for ``duration`` since ``start``."""
     remaining = duration
     start_utc = start.astimezone(UTC)

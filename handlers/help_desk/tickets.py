@@ -15,13 +15,13 @@ from datetime import UTC, datetime, timedelta
 from typing import Any, Final
 
 from handlers.context import HandlerContext
-from handlers.help_desk.states import category_name, next_state, reopen_until
-from handlers.help_desk.targets import promise
+from handlers.help_desk.states import category_name, compute_reopen_deadline, next_ticket_state
+from handlers.help_desk.targets import compute_target_times
 from handlers.outcomes import DONE, Defer, Done, Refuse
-from handlers.program.dates import moment_text, next_opening
+from handlers.program.dates import format_local_datetime, next_help_desk_opening
 from handlers.registry import handles
-from handlers.rights.administrators import administrators_to_tell, on_call_to_tell
-from messages.message import normalise_address
+from handlers.rights.administrators import list_administrator_addresses, list_on_call_addresses
+from messages.message import normalize_address
 from messages.ticket import (
     TicketAnswered,
     TicketAssigned,
@@ -34,16 +34,16 @@ from messages.ticket import (
     TicketResolved,
 )
 from store.help_desk import ticket_targets, tickets
-from store.help_desk.tickets import Act, Step, Ticket
+from store.help_desk.tickets import Act, Ticket, TicketStep
 
-UNKNOWN: Final = Defer("ticket_unknown", "No ticket of this id has been opened.")
+TICKET_UNKNOWN: Final = Defer("ticket_unknown", "No ticket of this id has been opened.")
 _TARGET_NAMES: Final = {"vendor": "the system's vendor", "state_bureau": "the state's IT bureau"}
 _EMAIL_BATCH_INTERVAL: Final = timedelta(minutes=10)
 """Emails about steps are sent on ten-minute boundaries of the clock, so that several steps are combined into one email."""
 
 
 @handles(TicketOpened)
-async def opened(context: HandlerContext[TicketOpened]) -> Done:
+async def open_ticket(context: HandlerContext[TicketOpened]) -> Done:
     """Store a ticket and email the requester (rules 70, 74).
 
     The person on call gets an email about a critical ticket, and the administrators about a high one. The others are in the
@@ -54,21 +54,21 @@ async def opened(context: HandlerContext[TicketOpened]) -> Done:
     if ticket is None:
         raise Refuse("ticket_exists", "A ticket of this id is open already.", field="ticket_id")
     deadline_texts = await _begin_targets(context, ticket)
-    opening = next_opening(context.now, context.policy)  # None while the help desk is open
+    opening = next_help_desk_opening(context.now, context.policy)  # None while the help desk is open
     template_vars = {
         "number": ticket.number,
         "category": category_name(ticket.category),
-        "opened_at_text": moment_text(context.now, context.policy),
+        "opened_at_text": format_local_datetime(context.now, context.policy),
         "respond_by_text": deadline_texts["respond_by_text"],
     }
     context.notify(
         "ticket.opened",
         message.requester_email,
-        template_vars | ({"next_opening": moment_text(opening, context.policy)} if opening else {}),
+        template_vars | ({"next_opening": format_local_datetime(opening, context.policy)} if opening else {}),
         occasion=ticket.number,
     )
     if ticket.category == "high":
-        for administrator in await administrators_to_tell(context):
+        for administrator in await list_administrator_addresses(context):
             requester_vars = {"requester_name": message.requester_name}
             context.notify(
                 "ticket.opened_administrators", administrator, template_vars | requester_vars, occasion=ticket.number
@@ -79,18 +79,18 @@ async def opened(context: HandlerContext[TicketOpened]) -> Done:
 
 
 @handles(TicketAnswered)
-async def answered(context: HandlerContext[TicketAnswered]) -> Done:
+async def answer_ticket(context: HandlerContext[TicketAnswered]) -> Done:
     """Store an answer. The first one meets the response target (rules 73, 74)."""
     ticket = await _load_for_step(context, "answered")
     ticket = replace(ticket, answered_at=ticket.answered_at or context.now)
     ticket = await _store_step(context, ticket, "answered", context.message.answer)
-    await ticket_targets.end(context.tx, ticket, "answered", context.now, what="response")
+    await ticket_targets.end(context.tx, ticket, "answered", context.now, target="response")
     _notify_requester("ticket.answered", context, ticket)
     return DONE
 
 
 @handles(TicketRecategorised)
-async def recategorised(context: HandlerContext[TicketRecategorised]) -> Done:
+async def recategorize_ticket(context: HandlerContext[TicketRecategorised]) -> Done:
     """Change the category. Its targets begin now (rules 71, 74)."""
     ticket = await _load_for_step(context, "recategorised")
     message = context.message
@@ -107,7 +107,7 @@ async def recategorised(context: HandlerContext[TicketRecategorised]) -> Done:
 
 
 @handles(TicketAssigned)
-async def assigned(context: HandlerContext[TicketAssigned]) -> Done:
+async def assign_ticket(context: HandlerContext[TicketAssigned]) -> Done:
     """Store who works on a ticket. The requester gets no email about it (rule 73)."""
     ticket = await _load_for_step(context, "assigned")
     assignee = context.message.assignee
@@ -116,7 +116,7 @@ async def assigned(context: HandlerContext[TicketAssigned]) -> Done:
 
 
 @handles(TicketEscalated)
-async def escalated(context: HandlerContext[TicketEscalated]) -> Done:
+async def escalate_ticket(context: HandlerContext[TicketEscalated]) -> Done:
     """Store to whom a ticket was escalated and why (rules 73, 74)."""
     ticket = await _load_for_step(context, "escalated")
     message = context.message
@@ -127,38 +127,44 @@ async def escalated(context: HandlerContext[TicketEscalated]) -> Done:
 
 
 @handles(TicketResolved)
-async def resolved(context: HandlerContext[TicketResolved]) -> Done:
+async def resolve_ticket(context: HandlerContext[TicketResolved]) -> Done:
     """Store the solution and end the targets (rules 74, 75)."""
     ticket = await _load_for_step(context, "resolved")
     ticket = replace(ticket, answered_at=ticket.answered_at or context.now, ended_at=context.now)
     ticket = await _store_step(context, ticket, "resolved", context.message.resolution)
     await ticket_targets.end(context.tx, ticket, "resolved", context.now)
     _notify_requester(
-        "ticket.resolved", context, ticket, reopen_until_on=reopen_until(context.now, context.policy).isoformat()
+        "ticket.resolved",
+        context,
+        ticket,
+        reopen_until_on=compute_reopen_deadline(context.now, context.policy).isoformat(),
     )
     return DONE
 
 
 @handles(TicketClosed)
-async def closed(context: HandlerContext[TicketClosed]) -> Done:
+async def close_ticket(context: HandlerContext[TicketClosed]) -> Done:
     """Close a resolved ticket (rule 74)."""
     ticket = replace(await _load_for_step(context, "closed"), ended_at=context.now)
     ticket = await _store_step(context, ticket, "closed", context.message.reason)
     _notify_requester(
-        "ticket.closed", context, ticket, reopen_until_on=reopen_until(context.now, context.policy).isoformat()
+        "ticket.closed",
+        context,
+        ticket,
+        reopen_until_on=compute_reopen_deadline(context.now, context.policy).isoformat(),
     )
     return DONE
 
 
 @handles(TicketReopened)
-async def reopened(context: HandlerContext[TicketReopened]) -> Done:
+async def reopen_ticket(context: HandlerContext[TicketReopened]) -> Done:
     """Reopen a ticket under its old number, with new targets (rule 75)."""
     await _reopen(context, await _load_for_step(context, "reopened"), "reopened", context.message.reason)
     return DONE
 
 
 @handles(TicketReplyReceived)
-async def reply_received(context: HandlerContext[TicketReplyReceived]) -> Done:
+async def store_ticket_reply(context: HandlerContext[TicketReplyReceived]) -> Done:
     """Store a reply of the requester. It reopens a resolved ticket (rule 75)."""
     ticket = await _load_for_step(context, "reply_received")
     reply = context.message.reply
@@ -178,11 +184,11 @@ async def _load_for_step(context: HandlerContext[Any], action: Act) -> Ticket:
     """
     ticket = await tickets.get(context.tx, context.message.ticket_id)
     if ticket is None:
-        raise UNKNOWN
+        raise TICKET_UNKNOWN
     reply_author = context.message.requester_email if action == "reply_received" else None
-    if reply_author is not None and normalise_address(reply_author) != normalise_address(ticket.requester_email):
+    if reply_author is not None and normalize_address(reply_author) != normalize_address(ticket.requester_email):
         raise Refuse("not_the_requester", "Only the person who opened a ticket replies to it.", field="requester_email")
-    new_state = next_state(ticket, action, context.today, context.policy)
+    new_state = next_ticket_state(ticket, action, context.today, context.policy)
     if isinstance(new_state, Refuse):
         raise new_state
     return replace(ticket, state=new_state)
@@ -192,7 +198,9 @@ async def _store_step(
     context: HandlerContext[Any], ticket: Ticket, action: Act, text: str | None = None, *, target: str | None = None
 ) -> Ticket:
     actor = ticket.requester_email if action == "reply_received" else context.message.actor
-    ticket = await tickets.store_step(context.tx, ticket, Step(action, actor, context.now, context.seq, text, target))
+    ticket = await tickets.store_step(
+        context.tx, ticket, TicketStep(action, actor, context.now, context.seq, text, target)
+    )
     _publish_ticket_event(context, action, ticket)
     return ticket
 
@@ -210,23 +218,23 @@ async def _begin_targets(context: HandlerContext[Any], ticket: Ticket) -> dict[s
     Returns:
         The times by which the ticket must be solved and, if nobody has answered yet, answered.
     """
-    resolution = promise("resolution", ticket.category, context.now, context.policy)
+    resolution = compute_target_times("resolution", ticket.category, context.now, context.policy)
     await ticket_targets.begin(context.tx, ticket, "resolution", resolution, context.now)
-    deadline_texts = {"resolve_by_text": moment_text(resolution.due_at, context.policy)}
+    deadline_texts = {"resolve_by_text": format_local_datetime(resolution.due_at, context.policy)}
     if ticket.answered_at is None:
-        response = promise("response", ticket.category, context.now, context.policy)
+        response = compute_target_times("response", ticket.category, context.now, context.policy)
         await ticket_targets.begin(context.tx, ticket, "response", response, context.now)
-        deadline_texts["respond_by_text"] = moment_text(response.due_at, context.policy)
+        deadline_texts["respond_by_text"] = format_local_datetime(response.due_at, context.policy)
     if ticket.category == "critical":
         template_vars = {
             "number": ticket.number,
             "requester_name": ticket.requester_name,
             "requester_email": ticket.requester_email,
             "requester_phone": ticket.requester_phone,
-            "since_text": moment_text(context.now, context.policy),
+            "since_text": format_local_datetime(context.now, context.policy),
             **deadline_texts,
         }
-        for recipient in await on_call_to_tell(context):
+        for recipient in await list_on_call_addresses(context):
             context.notify("ticket.critical", recipient, template_vars, occasion=f"{ticket.number}:{ticket.period}")
     return deadline_texts
 

@@ -25,8 +25,8 @@ from handlers.registry import ReplyPolicy, handles
 from handlers.reviews.attribution import attribute_rows
 from handlers.reviews.projection import read_patient_record
 from handlers.reviews.treatments import DAY
-from handlers.rights.patients import reader_of
-from handlers.rights.refused_queries import note_refusal
+from handlers.rights.patients import load_report_reader
+from handlers.rights.refused_queries import record_refused_query
 from messages.history import HistoryActivityRequested, Period
 from store.accounts import prescriber_numbers
 from store.contract import Row, Transaction
@@ -67,7 +67,7 @@ async def activity_requested(context: HandlerContext[HistoryActivityRequested]) 
         if asker.sees != "administrator":
             await _check_own_numbers(context, visible_fills)
     except Refuse as refusal:
-        raise await note_refusal(context, refusal, message.requester, None) from None
+        raise await record_refused_query(context, refusal, message.requester, None) from None
 
     request = await store(context, draft)
     if newest.first_day is None:
@@ -92,7 +92,7 @@ async def activity_requested(context: HandlerContext[HistoryActivityRequested]) 
 async def _check_may_list(context: HandlerContext[HistoryActivityRequested]) -> tuple[Asker, Collection[str]]:
     """Return who asks, and the numbers under which the fills were reported."""
     message = context.message
-    actor, access_level = await reader_of(context, message.requester, None)
+    actor, access_level = await load_report_reader(context, message.requester, None)
     if access_level == "administrator":
         if not message.reason:
             raise Refuse("field_missing", "An administrator must give a reason (rule 100).", field="reason")
@@ -106,7 +106,7 @@ async def _check_may_list(context: HandlerContext[HistoryActivityRequested]) -> 
             )
         numbers = set()
         if access_level in ("treating", "animals"):
-            numbers = set(await reviews.numbers_of(context.tx, actor.account_id))
+            numbers = set(await reviews.load_prescriber_numbers(context.tx, actor.account_id))
         if not numbers:
             raise Refuse("no_numbers", "This user has no number as a prescriber (rule 102).", field="requester")
     period = await validate_request(context, days=_DEFAULT_PERIOD_DAYS)
@@ -137,7 +137,7 @@ async def _load_requested_numbers(context: HandlerContext[HistoryActivityRequest
     return {registered.dispenser if registered else number}
 
 
-async def _read_prescriber_fills(tx: Transaction, numbers: Collection[str], period: Period) -> fills.Found:
+async def _read_prescriber_fills(tx: Transaction, numbers: Collection[str], period: Period) -> fills.FillSearchResult:
     """Return the newest fills under a prescriber's numbers, and those that are the prescriber's by NPI (rule 21)."""
 
     async def select_own_rows(rows: Sequence[Row]) -> Sequence[Row]:
@@ -145,8 +145,8 @@ async def _read_prescriber_fills(tx: Transaction, numbers: Collection[str], peri
         return [row for record, row in zip(records, rows, strict=True) if record.prescriber in numbers]
 
     by_npi = fills.NpiSearch(await prescriber_numbers.find_unregistered_numbers(tx, numbers), select_own_rows)
-    return await fills.of_prescriber(
-        tx, numbers, from_on=period.from_on, to_on=period.to_on, most=FILLS_MAX + 1, by_npi=by_npi
+    return await fills.load_by_prescriber(
+        tx, numbers, from_on=period.from_on, to_on=period.to_on, limit=FILLS_MAX + 1, by_npi=by_npi
     )
 
 
@@ -156,8 +156,8 @@ async def _read_newest_fills(
     """Read the fills of the period, and drop the oldest days if there are more fills than a report can hold."""
     if context.message.pharmacy:
         (number,) = numbers
-        result = await fills.of_dispenser(
-            context.tx, number, from_on=period.from_on, to_on=period.to_on, most=FILLS_MAX + 1
+        result = await fills.load_by_dispenser(
+            context.tx, number, from_on=period.from_on, to_on=period.to_on, limit=FILLS_MAX + 1
         )
     else:
         result = await _read_prescriber_fills(context.tx, numbers, period)

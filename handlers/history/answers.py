@@ -23,7 +23,7 @@ from messages.errors import Invalid, Misconfigured
 from messages.history import AnswerKey
 from messages.history_report import AnswerOutcome, HistoryAnswer
 from store.history import requests
-from store.history.requests import Copy, Request
+from store.history.requests import ReportCopy, Request
 
 
 @lru_cache(maxsize=256)  # A key is read when it is checked, and again for the reply.
@@ -76,7 +76,7 @@ async def stored_answers(context: HandlerContext[Any], request: Request) -> list
     return replies
 
 
-def _select_reply(copies: Sequence[Copy], keys: Mapping[str, bytes], report_id: str | None) -> str:
+def _select_reply(copies: Sequence[ReportCopy], keys: Mapping[str, bytes], report_id: str | None) -> str:
     """Return the reply with this report. Without an ID, return the first reply with any report, or else the last reply.
 
     A copy that cannot be decrypted may be the requested one, so no other reply is returned in its place.
@@ -99,7 +99,7 @@ def _select_reply(copies: Sequence[Copy], keys: Mapping[str, bytes], report_id: 
     return reply_json
 
 
-def _explain_unreadable_copy(copy: Copy) -> Refuse:
+def _explain_unreadable_copy(copy: ReportCopy) -> Refuse:
     if not copy.key_id:
         return Refuse("report_erased", "The stored answer was erased after its retention period.", field="request_id")
     text = f"The stored answer needs the key {copy.key_id}, which is missing or does not open it. Ask the operator."
@@ -108,13 +108,13 @@ def _explain_unreadable_copy(copy: Copy) -> Refuse:
 
 async def _store_copy(context: HandlerContext[Any], request_id: str, reply_json: str, record: str) -> Done:
     copy = encrypt_copy(reply_json, request_id, context.programme.report_keys, now=context.now)
-    await requests.keep_copy(context.tx, copy, seq=context.seq)
+    await requests.store_copy(context.tx, copy, seq=context.seq)
     return Done(record=record)
 
 
 async def sealed_answer(context: HandlerContext[Any]) -> Mapping[str, JsonValue]:
     """Return the stored answer to a message, encrypted to its key. A repeated message gets the same one (rule 110)."""
-    copy = await requests.copy_of_message(context.tx, context.seq)
+    copy = await requests.load_message_copy(context.tx, context.seq)
     assert copy is not None, "the handler stored it"
     reply_json = open_copy(copy, context.programme.report_keys)
     return {"request_id": copy.request_id, "sealed": seal(reply_json, validate_reply_key(context.message.answer_key))}

@@ -49,7 +49,7 @@ async def user_audited(context: HandlerContext[HistoryUserAudited]) -> Done:
     )
     account = await accounts.get(context.tx, message.account_id)
     audit = await _build_page(context, user_searches, user_name=account and account.name)
-    await searches.note_audit(
+    await searches.log_audit(
         context.tx,
         "user_audit",
         message.requester,
@@ -82,7 +82,7 @@ async def patient_audited(context: HandlerContext[HistoryPatientAudited]) -> Don
             context.tx, message.patient, patient_ids, _calculate_page_span(context)
         )
     audit = await _build_page(context, patient_searches, patient_ids, persons=tuple(persons))
-    await searches.note_audit(
+    await searches.log_audit(
         context.tx,
         "patient_audit",
         message.requester,
@@ -165,7 +165,7 @@ async def _build_page(
         period=context.message.period,
         reason=context.message.reason,
         searches=await audited_searches(context.tx, page, patient_ids, now=context.now),
-        numbers={user: tuple(await reviews.numbers_of(context.tx, user)) for user in sorted(users)},
+        numbers={user: tuple(await reviews.load_prescriber_numbers(context.tx, user)) for user in sorted(users)},
         next=next_cursor,
         **audit_fields,
     )

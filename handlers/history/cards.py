@@ -38,7 +38,7 @@ async def roster_received(context: HandlerContext[CardRosterReceived]) -> Done:
     """Store the cards. The store has no numbers and no names."""
     listed_cards, batch = _read_batch(context)
     await cards.put_all(context.tx, listed_cards, as_of=batch.counts_from)
-    await cards.note_list(context.tx, batch)
+    await cards.record_list(context.tx, batch)
     return Done({"cards": len(listed_cards)})
 
 
@@ -49,14 +49,14 @@ async def list_loaded(context: HandlerContext[CardListLoaded]) -> Done:
     tx = context.tx
     today = context.today
     listed_cards, batch = _read_batch(context)
-    valid_before = await cards.valid_among(tx, (card for card, _ in listed_cards), today=today, as_of=batch.counts_from)
+    valid_before = await cards.load_valid(tx, (card for card, _ in listed_cards), today=today, as_of=batch.counts_from)
     valid_after = {card for card, valid_until in listed_cards if valid_until >= today}
     ended = len(valid_before - valid_after)
     if ended > len(valid_before) * _ENDED_SHARE_MAX and not message.is_confirmed:
         text = f"The list would end {ended:,} of {len(valid_before):,} valid cards, or give them another date of birth."
         raise Refuse("ends_many_cards", text, field="cards")
     await cards.put_all(tx, listed_cards, as_of=batch.counts_from)
-    await cards.note_list(
+    await cards.record_list(
         tx, replace(batch, total=message.total, administrator=message.administrator, source=message.source)
     )
     return Done(EndedCards(ended=ended).as_json())

@@ -29,7 +29,7 @@ class Completeness(NamedTuple):
 
 async def completeness(tx: Transaction, unsearched_from: datetime | None, now: datetime) -> Completeness:
     """Check what is waiting in the backlog and in RabbitMQ. ``unsearched_from`` is set if a search skipped accepted records."""
-    waiting_since, is_paused = await unprocessed.waiting(tx)
+    waiting_since, is_paused = await unprocessed.find_unprocessed_start(tx)
     complete_to = min(timestamp for timestamp in (now, unsearched_from, waiting_since) if timestamp is not None)
     is_wait_unknown = waiting_since is not None and is_from_future(waiting_since, now)  # A clock was wrong.
     is_wait_long = now - complete_to > _USUAL_WAIT_MAX

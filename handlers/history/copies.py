@@ -12,12 +12,12 @@ from cryptography.exceptions import InvalidTag
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 
 from messages.errors import Misconfigured
-from store.history.requests import Copy
+from store.history.requests import ReportCopy
 
 _NONCE_BYTES = 12
 
 
-def encrypt_copy(answer: str, request_id: str, keys: Mapping[str, bytes], *, now: datetime) -> Copy:
+def encrypt_copy(answer: str, request_id: str, keys: Mapping[str, bytes], *, now: datetime) -> ReportCopy:
     """Return the answer as it is stored: packed, then encrypted with AES-256-GCM.
 
     Raises:
@@ -28,10 +28,10 @@ def encrypt_copy(answer: str, request_id: str, keys: Mapping[str, bytes], *, now
         raise Misconfigured("No key for stored reports is set (PMP_REPORT_KEYS). `pmp keys new --reports` makes one.")
     nonce = secrets.token_bytes(_NONCE_BYTES)
     box = AESGCM(key).encrypt(nonce, gzip.compress(answer.encode(), compresslevel=4, mtime=0), request_id.encode())
-    return Copy(request_id, now, key_id, nonce + box, hashlib.sha256(answer.encode()).hexdigest())
+    return ReportCopy(request_id, now, key_id, nonce + box, hashlib.sha256(answer.encode()).hexdigest())
 
 
-def open_copy(copy: Copy, keys: Mapping[str, bytes]) -> str:
+def open_copy(copy: ReportCopy, keys: Mapping[str, bytes]) -> str:
     """Return a stored answer, byte for byte as it was.
 
     Raises:

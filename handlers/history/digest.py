@@ -13,13 +13,22 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Final
 
-from handlers.digest import DigestContext, Entry, Rows, digest_section, first_rows, follow_up_section, rows_of, times
+from handlers.digest import (
+    DigestContext,
+    DigestEntry,
+    SectionRows,
+    collect_rows,
+    digest_section,
+    first_rows,
+    follow_up_section,
+    format_times,
+)
 from handlers.history.treating import Treating, has_many_looks, untreated_patients
 from handlers.patients.names import name_words
 from messages.history import Criteria
 from store.accounts import accounts
 from store.accounts.accounts import Account
-from store.contract import as_text
+from store.contract import format_db_timestamp
 from store.history import requests
 from store.history.requests import Request
 from store.patients import proposals
@@ -46,11 +55,11 @@ class _Usage:
 
 
 @digest_section(45, "Investigators' requests for histories", "Approve or deny each request.", page="admin_requests")
-async def requests_waiting(context: DigestContext) -> Rows:
+async def requests_waiting(context: DigestContext) -> SectionRows:
     """Return the investigators' requests that wait for a decision (rule 96)."""
-    return await rows_of(
-        requests.waiting(context.tx),
-        lambda request: Entry(
+    return await collect_rows(
+        requests.page_pending(context.tx),
+        lambda request: DigestEntry(
             f"by {{by}}, asked {context.ago(request.asked_at)}",
             request.request_id,
             by=request.requester_id,
@@ -66,24 +75,26 @@ async def requests_waiting(context: DigestContext) -> Rows:
     page="admin_proposal",
     about="Proposal",
 )
-async def mixes_reported(context: DigestContext) -> Rows:
+async def mixes_reported(context: DigestContext) -> SectionRows:
     """Return the reports in which a user saw two people, until an administrator decides."""
-    return await rows_of(
-        proposals.mixes(context.tx),
-        lambda mix_up: Entry(f"reported {context.ago(mix_up.found_at)}", str(mix_up.no), name=f"Proposal {mix_up.no}"),
+    return await collect_rows(
+        proposals.page_mix_ups(context.tx),
+        lambda mix_up: DigestEntry(
+            f"reported {context.ago(mix_up.found_at)}", str(mix_up.no), name=f"Proposal {mix_up.no}"
+        ),
     )
 
 
 @digest_section(53, "Patients who may be one person", "Compare the two. Merge them, or decline.", page="admin_patients")
-async def duplicates_found(context: DigestContext) -> Rows:
+async def duplicates_found(context: DigestContext) -> SectionRows:
     """Return how many proposals are new since the last digest, and how many wait (rule 117).
 
     The e-mail has them only if some are new. The list ``today`` has them until all are decided.
     """
-    waiting, new = await proposals.counts(context.tx, *context.since_last)
+    waiting, new = await proposals.count_pending(context.tx, *context.since_last)
     number = waiting if context.includes_today else new
     text = f"{new:,} new, {waiting:,} waiting" if new else f"{waiting:,} waiting"
-    return first_rows([Entry(text)] if number else [], number)
+    return first_rows([DigestEntry(text)] if number else [], number)
 
 
 @follow_up_section(
@@ -93,7 +104,7 @@ async def duplicates_found(context: DigestContext) -> Rows:
     page="admin_account",
     is_slow=has_many_looks,
 )
-async def unusual_use(context: DigestContext) -> list[Entry]:
+async def unusual_use(context: DigestContext) -> list[DigestEntry]:
     """Return each user with an unusual pattern since the last e-mail, and how often (rule 115)."""
     treating = Treating(context)
     usage = await _scan_requests(context, treating)
@@ -106,13 +117,15 @@ async def unusual_use(context: DigestContext) -> list[Entry]:
                 usage.pattern_times[user_id, "many users for one person"].append(requested_at)
 
     # For each user and pattern: how often it occurred, and when it last did.
-    findings = {key: (len(timestamps), as_text(max(timestamps))) for key, timestamps in usage.pattern_times.items()}
+    findings = {
+        key: (len(timestamps), format_db_timestamp(max(timestamps))) for key, timestamps in usage.pattern_times.items()
+    }
     if usage.accounts:
         for user_id, count in await untreated_patients(context, treating):
             if user_id in usage.accounts:
                 findings[user_id, "no treatment"] = count, ""
     return [
-        Entry(f"{pattern}, {times(count)}", user_id, task=f"{user_id} {pattern}", newest=newest)
+        DigestEntry(f"{pattern}, {format_times(count)}", user_id, task=f"{user_id} {pattern}", newest=newest)
         for (user_id, pattern), (count, newest) in sorted(findings.items())
     ]
 
@@ -120,7 +133,7 @@ async def unusual_use(context: DigestContext) -> list[Entry]:
 async def _scan_requests(context: DigestContext, treating: Treating) -> _Usage:
     """Read the requests since the last digest, and collect the signs of unusual use."""
     usage = _Usage()
-    async for page in requests.pages_between(context.tx, *context.since_last):
+    async for page in requests.page_requests(context.tx, *context.since_last):
         usage.misses.update(_find_misses(page))
         # A look is one user's access to one patient's fills.
         treated_looks = await treating.among(look for request in page for look in request.looks)

@@ -16,13 +16,13 @@ from handlers.drugs.derived_fields import is_buprenorphine, is_gabapentinoid
 from handlers.history.supplies import Dispensed
 from handlers.patients.keys import Person, patient_key
 from handlers.patients.unprojected_records import UnprojectedRecords
-from handlers.program.dates import counted
+from handlers.program.dates import format_count
 from handlers.reviews.assessment import RuleAssessment, Span
 from handlers.reviews.projection import read_patient_record
 from handlers.reviews.treatments import DAY
 from messages.asap.fields import ANIMAL
 from messages.history_report import Fact, Fill
-from messages.values.sentences import joined
+from messages.values.sentences import join_with_and
 from store.contract import Transaction
 from store.history import fills as stored_fills
 
@@ -85,8 +85,8 @@ async def about_animals(tx: Transaction, owner: Collection[Person], span: Span) 
     animal_keys = {patient_key(variant._replace(gender=sex, species=ANIMAL)) for variant in owner for sex in _SEX_CODES}
     unprojected = UnprojectedRecords(tx)  # The newest records, which are not yet indexed by patient key.
     await unprojected.read(variant.born_on for variant in owner)
-    projected_rows = await stored_fills.of_keys(
-        tx, animal_keys, from_on=span.first_on, to_on=span.last_on, most=_ANIMAL_FILLS_MAX
+    projected_rows = await stored_fills.load_by_patient_keys(
+        tx, animal_keys, from_on=span.first_on, to_on=span.last_on, limit=_ANIMAL_FILLS_MAX
     )
     unprojected_rows = (row for row in unprojected.rows if row["species"] == ANIMAL)
     first_day = span.first_on.isoformat()
@@ -99,7 +99,7 @@ async def about_animals(tx: Transaction, owner: Collection[Person], span: Span) 
     if not fill_keys:
         return []
     text = (
-        f"Animals of an owner with this name and birth date have {counted(len(fill_keys), 'fill')} in this period. "
+        f"Animals of an owner with this name and birth date have {format_count(len(fill_keys), 'fill')} in this period. "
         "They are not in this report. Search for an animal to see them."
     )
     return [Fact(code="animals_have_fills", text=text)]
@@ -161,7 +161,7 @@ def _describe_opioid_with_gabapentinoid(drugs: Collection[_Drug]) -> str:
 
 
 def _list_ingredients(drugs: Collection[_Drug], *categories: str) -> str:
-    return joined(sorted({ingredient for category, ingredient in drugs if category in categories}))
+    return join_with_and(sorted({ingredient for category, ingredient in drugs if category in categories}))
 
 
 def _format_day(day: date, span: Span) -> str:

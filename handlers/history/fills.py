@@ -47,8 +47,8 @@ _DATE_SOLD: Final = "DSP17"
 
 
 def build_fill_line(
-    no: int,
-    one: Dispensed,
+    line_number: int,
+    fill: Dispensed,
     identities: Mapping[IdentityKey, Identity],
     prescribers: Mapping[str, Prescriber],
     pharmacies: Mapping[str, Pharmacy],
@@ -59,22 +59,22 @@ def build_fill_line(
     """Return a report's line for a fill. Only a clinical reader gets the daily doses, and how early a refill was (rule 98).
 
     Args:
-        no: The line number.
-        one: The fill to describe.
-        identities: The report's variants of the patient's name. The line refers to one by its list number, ``no``.
+        line_number: The line number.
+        fill: The fill to describe.
+        identities: The report's variants of the patient's name. The line refers to one by its list number, ``line_number``.
         prescribers: The report's prescribers by identifier, which the line refers to in the same way.
         pharmacies: The report's pharmacies by identifier, likewise.
         is_clinical: Whether the reader may see doses.
         numbers: The line number of each fill in the report.
     """
-    record = one.record
-    supply = one.supply
-    read_field = one.original
-    drug_name, strength, dosage_form = _describe_drug(one)
+    record = fill.record
+    supply = fill.supply
+    read_field = fill.original
+    drug_name, strength, dosage_form = _describe_drug(fill)
     refills = read_field(_REFILLS_AUTHORIZED)
     unit_code = read_field(_DOSAGE_UNIT)
     product = (
-        one.drugs[0] if one.drugs and supply.kind == "ndc" else None
+        fill.drugs[0] if fill.drugs and supply.kind == "ndc" else None
     )  # Compounds and cannabis have no single product.
 
     buprenorphine_mg_per_day = None
@@ -84,14 +84,14 @@ def build_fill_line(
         if supply.dose:
             buprenorphine_mg_per_day = supply.dose.buprenorphine_mg
         mme_per_day = rounded_mme(supply)
-        if mme_per_day is not None and is_for_animal(one):  # The MME conversion factors apply only to people.
+        if mme_per_day is not None and is_for_animal(fill):  # The MME conversion factors apply only to people.
             mme_per_day = None
         if product:
             daily_doses = _calculate_daily_doses(product, record.quantity, unit_code, record.days_supply)
 
     return Fill(
-        no=no,
-        identity=identities[identity_key(one)].no,
+        no=line_number,
+        identity=identities[identity_key(fill)].no,
         prescriber=prescribers[record.prescriber].no,
         pharmacy=pharmacies[record.dispenser].no,
         filled_on=date.fromisoformat(record.filled_on),
@@ -106,13 +106,13 @@ def build_fill_line(
         quantity=record.quantity,
         unit=UNIT_NAMES.get(unit_code) or (get_quantity_unit(product) if product else ""),
         days_supply=record.days_supply,
-        payment=PAYMENTS.get(one.row["payment_type"], "Other"),
-        marks=_collect_flags(one),
+        payment=PAYMENTS.get(fill.row["payment_type"], "Other"),
+        marks=_collect_flags(fill),
         drug=drug_name,
         strength=strength,
         form=dosage_form,
-        schedule=_find_strictest_schedule(one),
-        ndc=one.row["product_id"],
+        schedule=_find_strictest_schedule(fill),
+        ndc=fill.row["product_id"],
         drug_class=next((drug_class for drug_class in _DRUG_CLASSES if supply.holds(drug_class)), "other"),
         mme_per_day=mme_per_day,
         mg_per_day=None if buprenorphine_mg_per_day is None else round(float(buprenorphine_mg_per_day), 2),
@@ -124,7 +124,7 @@ def build_fill_line(
         is_device=supply.is_device or None,
         same_as=numbers.get(supply.same_as) if supply.same_as else None,  # The line that may be the same fill.
         is_compound=supply.kind == "compound",
-        is_sedative=any(drug.is_sedative for drug in one.drugs),
+        is_sedative=any(drug.is_sedative for drug in fill.drugs),
         is_unknown=supply.is_unknown,  # The drug, or an ingredient of it, is not in the drug table.
     )
 

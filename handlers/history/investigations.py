@@ -9,9 +9,9 @@ from handlers.history.answers import sealed_answer, validate_reply_key
 from handlers.history.permission import Asker
 from handlers.history.requests import own_request, respond
 from handlers.outcomes import DONE, Done, Refuse
-from handlers.program.dates import moment_text
+from handlers.program.dates import format_local_datetime
 from handlers.registry import ReplyPolicy, handles
-from handlers.rights.patients import reader_of
+from handlers.rights.patients import load_report_reader
 from messages.history import HistoryReportCollected, HistoryRequestDecided, Period
 from store.accounts import accounts
 from store.history import requests
@@ -41,7 +41,7 @@ async def decided(context: HandlerContext[HistoryRequestDecided]) -> Done:
     facts = {
         "name": investigator.name,
         "request_id": request.request_id,
-        "asked_at_text": moment_text(request.asked_at, context.policy),
+        "asked_at_text": format_local_datetime(request.asked_at, context.policy),
     }
     context.notify("history.decided", investigator.email, facts, occasion=request.request_id)
     return DONE
@@ -53,7 +53,7 @@ async def collected(context: HandlerContext[HistoryReportCollected]) -> Done:
     message = context.message
     validate_reply_key(message.answer_key)
     request = await own_request(context)
-    actor, sees = await reader_of(context, message.requester, None)
+    actor, sees = await load_report_reader(context, message.requester, None)
     if request.state not in _COLLECTED_FROM or request.collect_until is None or context.today > request.collect_until:
         raise Refuse("not_approved", f"The state of this request is {request.state} (rule 97).", field="request_id")
     return await respond(context, Asker(actor, sees, Period(from_on=request.from_on, to_on=request.to_on)), request)

@@ -18,7 +18,7 @@ from handlers.patients.unprojected_records import UnprojectedRecords
 from handlers.program.policy import Policy
 from messages.history import Criteria
 from messages.history_report import Access, PostedAlert
-from store.contract import Transaction, as_moment
+from store.contract import Transaction, parse_timestamp
 from store.fill_rows import read_fill_patient
 from store.history import releases, searches
 from store.history.searches import Search, Span
@@ -36,12 +36,12 @@ async def load_accesses(
     """Return who got the fills of these patient IDs, newest first. Patients do not learn of open investigations (rule 104)."""
     all_ids = await _find_equivalent_ids(tx, people)
     accesses = []
-    for row in await releases.of_keys(tx, _extract_patient_keys(all_ids), most=_ACCESS_MAX):
+    for row in await releases.load_by_patient_keys(tx, _extract_patient_keys(all_ids), limit=_ACCESS_MAX):
         if not _matches_any_id(row["patient_id"], all_ids):
             continue
         if is_for_patient and row["open_cases"]:
             continue
-        released_at = as_moment(row["released_at"]).astimezone(policy.zone)
+        released_at = parse_timestamp(row["released_at"]).astimezone(policy.zone)
         accesses.append(Access(at=released_at, name=row["name"], role=row["role"], on_behalf_of=row["on_behalf_of"]))
     return tuple(accesses)
 
@@ -108,12 +108,12 @@ async def posted_alerts(tx: Transaction, people: Collection[str], policy: Policy
     all_ids = await _find_equivalent_ids(tx, people)
     return tuple(
         PostedAlert(
-            posted_at=as_moment(row["posted_at"]).astimezone(policy.zone),
+            posted_at=parse_timestamp(row["posted_at"]).astimezone(policy.zone),
             author=row["author"],
             concern=row["concern"],
             text=row["text"],
         )
-        for row in await alerts.of_keys(tx, _extract_patient_keys(all_ids))
+        for row in await alerts.load_by_patient_keys(tx, _extract_patient_keys(all_ids))
         if _matches_any_id(row["patient_key"] + row["part"], all_ids)  # The column "part" is the ID's suffix.
     )
 
@@ -124,7 +124,7 @@ async def _find_equivalent_ids(tx: Transaction, patient_ids: Collection[str]) ->
     for patient_id in patient_ids:
         _, current_id = await patients.resolve(tx, *split_patient_id(patient_id))
         current_ids.add(current_id)
-    ids_by_patient = await patients.keys_of(tx, current_ids)
+    ids_by_patient = await patients.load_keys(tx, current_ids)
     merged_ids = {merged_id for ids in ids_by_patient.values() for merged_id in ids}
     if not current_ids.issuperset(patient_ids):  # Namesakes and animals own only some of the records under their keys.
         merged_ids = {merged_id + _NO_SUFFIX for merged_id in merged_ids}

@@ -23,7 +23,7 @@ from messages.values.identifiers import NCPDP_LENGTH
 from store.contract import Transaction
 from store.dispensing import dispensers, registrants
 from store.dispensing.dispensers import Dispenser
-from store.dispensing.registrants import Registrant, written_address
+from store.dispensing.registrants import Registrant, format_address
 
 IdentityKey = tuple[str, str, str, str, str, str | None]
 """The key of an identity: last name, first name, birth date, ZIP code, middle name, and an animal's name or None."""
@@ -115,7 +115,7 @@ def reported_patient(
     middle_name = _clean_middle_name(read_field(_PATIENT_MIDDLE_NAME))
     if not middle_name:
         middle_name = _find_first_nonempty(identity.middle_name for identity in identities)
-    street = written_address(read_field(_PATIENT_ADDRESS_1), read_field(_PATIENT_ADDRESS_2))
+    street = format_address(read_field(_PATIENT_ADDRESS_1), read_field(_PATIENT_ADDRESS_2))
     return ReportedPatient(
         last_name=repair_encoding(row["patient_last_name"]),
         first_name=repair_encoding(row["patient_first_name"]),
@@ -172,7 +172,7 @@ def _format_prescriber_name(original: Original) -> str:
 
 def _format_prescriber_address(original: Original) -> str:
     state_and_zip = f"{original(_PRESCRIBER_STATE)} {original(_PRESCRIBER_ZIP)}".strip()
-    return written_address(
+    return format_address(
         original(_PRESCRIBER_ADDRESS_1), original(_PRESCRIBER_ADDRESS_2), original(_PRESCRIBER_CITY), state_and_zip
     )
 
@@ -181,14 +181,14 @@ def _find_first_nonempty(texts: Iterable[str]) -> str:
     return next((text for text in texts if text), "")
 
 
-async def load_pharmacies(tx: Transaction, found: Sequence[Dispensed]) -> dict[str, Pharmacy]:
-    """Return the pharmacies of the fills ``found``, by identifier (rule 42).
+async def load_pharmacies(tx: Transaction, fills: Sequence[Dispensed]) -> dict[str, Pharmacy]:
+    """Return the pharmacies of the fills ``fills``, by identifier (rule 42).
 
     What a pharmacy reported about itself in its newest file takes precedence over the program's register of dispensers.
     """
-    identifiers = list(dict.fromkeys(fill.record.dispenser for fill in found))
-    self_reported = await registrants.among(tx, identifiers)
-    register = await dispensers.by_number(tx, identifiers) or {}
+    identifiers = list(dict.fromkeys(fill.record.dispenser for fill in fills))
+    self_reported = await registrants.load_registrants(tx, identifiers)
+    register = await dispensers.load_by_number(tx, identifiers) or {}
     pharmacies = {}
     for number, identifier in enumerate(identifiers, start=1):
         pharmacies[identifier] = _describe_pharmacy(
@@ -254,5 +254,5 @@ async def find_treatment_programs(tx: Transaction, found: Sequence[Dispensed]) -
 
     Investigators never see their records (rule 98).
     """
-    register = await dispensers.by_number(tx, {fill.record.dispenser for fill in found}) or {}
+    register = await dispensers.load_by_number(tx, {fill.record.dispenser for fill in found}) or {}
     return {identifier for identifier, dispenser in register.items() if dispenser.facility == "treatment_programme"}

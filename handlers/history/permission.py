@@ -17,9 +17,9 @@ from handlers.outcomes import Refuse
 from handlers.patients.matching import is_similar_name
 from handlers.patients.originals import read_original
 from handlers.program.roles import History
-from handlers.rights.patients import reader_of
-from handlers.rights.refused_queries import note_refusal
-from handlers.rights.subjects import own_accounts
+from handlers.rights.patients import load_report_reader
+from handlers.rights.refused_queries import record_refused_query
+from handlers.rights.subjects import find_own_account_ids
 from handlers.rights.users import Actor
 from messages.asap.fields import PLACEHOLDERS
 from messages.history import HistoryCopyRequested, HistoryPatientAudited, HistoryRequested, HistoryUserAudited, Period
@@ -74,7 +74,7 @@ async def check_may_ask(context: HandlerContext[HistoryRequested]) -> Asker:
         Refuse: this user may not ask for a history, or the request is not complete.
     """
     message = context.message
-    actor, access_level = await reader_of(context, message.requester, message.on_behalf_of)
+    actor, access_level = await load_report_reader(context, message.requester, message.on_behalf_of)
     for name in _REQUIRED_FIELDS.get(access_level, ()):
         if not getattr(message, name):
             raise Refuse("field_missing", f"This role must give {name} (rules 94–100).", field=name)
@@ -88,7 +88,7 @@ async def check_may_copy(context: HandlerContext[HistoryCopyRequested]) -> Asker
     Raises:
         Refuse: the user is no administrator, or the request is not complete.
     """
-    actor, access_level = await reader_of(context, context.message.requester, None)
+    actor, access_level = await load_report_reader(context, context.message.requester, None)
     if access_level != "administrator":
         raise Refuse("not_an_administrator", "Only administrators make a patient's copy (rule 104).", field="requester")
     _check_person(context)
@@ -101,10 +101,12 @@ async def check_may_audit(context: HandlerContext[Any]) -> None:
     account = await accounts.get(context.tx, message.requester)
     if account is None or not context.programme.roles.named(account.role).is_admin:
         refusal = Refuse("not_an_administrator", "Only administrators audit searches (rule 124).", field="requester")
-        raise await note_refusal(context, refusal, message.requester, None)
-    if isinstance(message, HistoryUserAudited) and message.account_id in await own_accounts(context, account.email):
+        raise await record_refused_query(context, refusal, message.requester, None)
+    if isinstance(message, HistoryUserAudited) and message.account_id in await find_own_account_ids(
+        context, account.email
+    ):
         refusal = Refuse("own_account", "Nobody audits their own searches (rule 124).", field="account_id")
-        raise await note_refusal(context, refusal, message.requester, None)
+        raise await record_refused_query(context, refusal, message.requester, None)
     if isinstance(message, HistoryPatientAudited):
         _check_person(context)
     if message.period.to_on > context.today:
@@ -121,7 +123,9 @@ async def validate_request(context: HandlerContext[Any], last_day: date | None =
     period = _validate_period(context, last_day or context.today, days or context.policy.history_days)
     check_can_answer(context)
     requester = context.message.requester
-    search_count = await requests.searches_since(context.tx, requester, now=context.now, minutes=_RATE_LIMIT_MINUTES)
+    search_count = await requests.count_recent_searches(
+        context.tx, requester, now=context.now, minutes=_RATE_LIMIT_MINUTES
+    )
     limit = context.policy.history_searches_max
     if search_count >= limit:
         raise Refuse(

@@ -50,7 +50,7 @@ async def mix_reported(context: HandlerContext[PatientMixReported]) -> Done:
     for released_id in request.patient_ids:
         _, current_id = await patients.resolve(context.tx, *split_patient_id(released_id))
         evidence = [f"two persons in one report: request {request.request_id}"]
-        await proposals.propose(context.tx, current_id, "", evidence, now=context.now, text=message.text or "")
+        await proposals.propose_match(context.tx, current_id, "", evidence, now=context.now, text=message.text or "")
     return DONE
 
 
@@ -73,24 +73,24 @@ async def _select_proposals(tx: Transaction, message: PatientProposalsListed) ->
         proposal = await proposals.get(tx, min(message.only, sys.maxsize))
         return [proposal] if proposal else []
     if message.patient is None:
-        return await proposals.ranked(tx, message.state, before=before, limit=_PAGE)
+        return await proposals.load_ranked_page(tx, message.state, before=before, limit=_PAGE)
 
     current_ids = []
     for match in await Search(tx).persons(message.patient):
         if match.is_exact:
             _, current_id = await patients.resolve(tx, *split_patient_id(match.patient_id))
             current_ids.append(current_id)
-    merged_ids_by_patient = await patients.keys_of(tx, current_ids)
+    merged_ids_by_patient = await patients.load_keys(tx, current_ids)
     patient_ids = {patient_id for merged_ids in merged_ids_by_patient.values() for patient_id in merged_ids}
     patient_keys = {key for key, _ in map(split_patient_id, patient_ids)}
-    patient_proposals = await proposals.naming(tx, patient_ids | patient_keys)
+    patient_proposals = await proposals.load_by_keys(tx, patient_ids | patient_keys)
     return [proposal for proposal in patient_proposals if proposal.no < before][:_PAGE]
 
 
 async def describe(tx: Transaction, one: proposals.Proposal, policy: Policy, *, now: datetime) -> Proposal:
     """Return the stored proposal ``one`` with its persons, as their fills describe them now."""
     proposed_ids = [one.patient_id] if one.is_mix else [one.patient_id, one.other_id]
-    resolved_ids = [await patients.patient_of(tx, patient_id) for patient_id in proposed_ids]
+    resolved_ids = [await patients.find_patient_id(tx, patient_id) for patient_id in proposed_ids]
     current_ids = list(dict.fromkeys(resolved_ids))  # After a merge, both resolve to the same ID.
     fills_by_person = [await _supplies(tx, {patient_id}, policy, now) for patient_id in current_ids]
 
@@ -99,14 +99,15 @@ async def describe(tx: Transaction, one: proposals.Proposal, policy: Policy, *, 
         patient_ids = set(current_ids)
         if one.state == "told_apart":  # The records were separated, so each person now has an ID with a suffix.
             patient_ids = {
-                key + hash_id_suffix(key, zip_code) for key, zip_code in await treatments.zips_of(tx, current_ids)
+                key + hash_id_suffix(key, zip_code)
+                for key, zip_code in await treatments.load_zip_codes(tx, current_ids)
             }
             fills_by_person = [await _supplies(tx, patient_ids, policy, now)]
         (mixed_fills,) = fills_by_person
         fills_by_person = _separate_persons(mixed_fills)
         merge_numbers = await _find_merge_numbers(tx, patient_ids)
     elif one.state == "merged":  # Show the persons as they were before the merge.
-        former_owners = await patients.moved_by(tx, one.merge_seq or 0)
+        former_owners = await patients.load_moved_keys(tx, one.merge_seq or 0)
         merged_fills = fills_by_person[0]
         fills_by_person = _group_fills(
             merged_fills, lambda fill: former_owners.get(_derive_patient_id(fill, former_owners), "")
@@ -137,18 +138,18 @@ async def describe(tx: Transaction, one: proposals.Proposal, policy: Policy, *, 
 
 async def _find_merge_numbers(tx: Transaction, patient_ids: set[str]) -> set[int]:
     """Return the proposal numbers of the merges into these patients that can be undone."""
-    keys_by_patient = await patients.keys_of(tx, patient_ids)
+    keys_by_patient = await patients.load_keys(tx, patient_ids)
     merge_numbers: set[int] = set()
     for patient_id in patient_ids:
         for key in keys_by_patient[patient_id]:
-            merge_numbers.update(await proposals.merges_of(tx, key))
+            merge_numbers.update(await proposals.load_merge_numbers(tx, key))
     return merge_numbers
 
 
 async def _add_patient_ids(tx: Transaction, key: str, persons: Sequence[ProposedPerson]) -> list[ProposedPerson]:
     """Return the persons who share a key. Each one who is alone in a ZIP code gets their current patient ID."""
     suffixed_ids = [key + hash_id_suffix(key, person.zip) for person in persons]
-    current_ids = await patients.patients_of(tx, suffixed_ids)
+    current_ids = await patients.find_patient_ids(tx, suffixed_ids)
     identified = []
     for person, suffixed_id in zip(persons, suffixed_ids, strict=True):
         if suffixed_ids.count(suffixed_id) == 1:

@@ -19,7 +19,7 @@ from handlers.outcomes import Done, Refuse
 from handlers.program.roles import Role
 from handlers.registry import ReplyPolicy, handles
 from handlers.rights.patients import check_earlier_request
-from handlers.rights.users import active_account
+from handlers.rights.users import require_active_account
 from messages.history import Animal, Criteria, HistoryReportReopened, HistoryRequestsListed, Period
 from messages.history_report import ListedRequest
 from store.accounts import accounts
@@ -49,10 +49,12 @@ async def requests_listed(context: HandlerContext[HistoryRequestsListed]) -> Don
     if message.is_waiting:  # The user wants all requests that await a decision.
         if not role.is_admin:
             raise Refuse("not_an_administrator", "Only administrators decide on requests.", field="is_waiting")
-        page = [request async for batch in requests.waiting(context.tx, page=_PAGE) for request in batch]
+        page = [request async for batch in requests.page_pending(context.tx, page=_PAGE) for request in batch]
     else:
         account_id = "" if role.is_admin else message.requester  # An empty ID selects the requests of all users.
-        page = list(await requests.listed(context.tx, account_id, before=message.before or sys.maxsize, most=_PAGE + 1))
+        page = list(
+            await requests.load_page(context.tx, account_id, before=message.before or sys.maxsize, limit=_PAGE + 1)
+        )
         if len(page) > _PAGE:
             del page[_PAGE:]
             next_cursor = page[-1].no
@@ -123,7 +125,7 @@ async def reopened(context: HandlerContext[HistoryReportReopened]) -> Done:
     patient_ids = await releases.patients(context.tx, request.request_id)
     await record_release(context, request, patient_ids, message.requester, role.name, message.reason)
     if not patient_ids:  # No release was recorded, so the audit trail needs an entry of its own.
-        await searches.note_audit(
+        await searches.log_audit(
             context.tx,
             "reopened",
             message.requester,
@@ -137,7 +139,7 @@ async def reopened(context: HandlerContext[HistoryReportReopened]) -> Done:
 
 
 async def _load_role(context: AnyContext) -> Role:
-    account = await active_account(context, context.message.requester, field="requester")
+    account = await require_active_account(context, context.message.requester, field="requester")
     return context.programme.roles.named(account.role)
 
 

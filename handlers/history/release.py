@@ -176,7 +176,7 @@ async def record_review(
 
     ``also_key`` is another patient key for which the review counts.
     """
-    numbers = await reviews.numbers_of(context.tx, asker.actor.acts_for)
+    numbers = await reviews.load_prescriber_numbers(context.tx, asker.actor.acts_for)
     if asker.audience != "treating" or not list(numbers):
         return
     for patient_id in patient_ids:

@@ -27,8 +27,8 @@ from handlers.patients.matches import Match
 from handlers.patients.names import all_words
 from handlers.patients.search import Search
 from handlers.registry import ReplyPolicy, handles
-from handlers.rights.patients import reader_of
-from handlers.rights.refused_queries import note_refusal
+from handlers.rights.patients import load_report_reader
+from handlers.rights.refused_queries import record_refused_query
 from messages.history import Animal, Criteria, HistoryCopyRequested, HistoryPersonChosen, HistoryRequested, Period
 from messages.history_report import AnswerOutcome, ListedPerson
 from messages.values.patient_codes import species_code
@@ -76,7 +76,7 @@ async def requested(context: HandlerContext[HistoryRequested]) -> Done:
         )
         existing = await find_existing_request(context, draft)
     except Refuse as refusal:
-        raise await note_refusal(context, refusal, message.requester, message.on_behalf_of) from None
+        raise await record_refused_query(context, refusal, message.requester, message.on_behalf_of) from None
     request = existing or await store(context, draft)
     if asker.sees == "investigator":  # No search runs before the approval, so this reply reveals nothing (rule 96).
         return Done({"request_id": request.request_id, "outcome": "deferred"})
@@ -100,7 +100,7 @@ async def copy_requested(context: HandlerContext[HistoryCopyRequested]) -> Done:
         )
         existing = await find_existing_request(context, draft)
     except Refuse as refusal:
-        raise await note_refusal(context, refusal, message.requester, None) from None
+        raise await record_refused_query(context, refusal, message.requester, None) from None
     if existing:
         return await release_again(context, asker, existing)
     request = await store(context, draft)
@@ -169,7 +169,7 @@ async def _answer_without_report(
     await requests.settle(
         context.tx, request.request_id, outcome, persons=_serialize_candidates(listed), now=context.now
     )
-    await searches.note_offers(context.tx, request.request_id, listed)
+    await searches.log_offers(context.tx, request.request_id, listed)
     missing_from = (await completeness(context.tx, search.complete_to, context.now)).missing_from
     complete_to = missing_from.astimezone(context.policy.zone) if missing_from else None
     if outcome == "no-data":
@@ -233,7 +233,7 @@ async def _propose_namesakes(context: HandlerContext[Any], search: Search, match
     persons = [search.known[match.patient_id] for match in matches]  # The search keeps each person that it has loaded.
     evidence_by_patient = {person.decided_id: person.evidence for person in persons if person.evidence}
     for patient_id, evidence in sorted(evidence_by_patient.items()):
-        await proposals.propose(context.tx, patient_id, "", evidence, now=context.now)
+        await proposals.propose_match(context.tx, patient_id, "", evidence, now=context.now)
 
 
 async def _answer_with_report(
@@ -299,7 +299,7 @@ async def person_chosen(context: HandlerContext[HistoryPersonChosen]) -> Done:
     validate_reply_key(message.answer_key)
     await check_launch(context)
     request = await own_request(context)
-    actor, access_level = await reader_of(context, message.requester, request.on_behalf_of or None)
+    actor, access_level = await load_report_reader(context, message.requester, request.on_behalf_of or None)
     candidates = _read_candidates(request)
     chosen_ids = _validate_choice(context, request, candidates)
     if access_level == "investigator" and len(chosen_ids) > 1:  # The approval was for one patient (rule 97).
@@ -321,7 +321,7 @@ async def _propose_merges(context: HandlerContext[HistoryPersonChosen], patient_
     first_id, *other_ids = current_ids
     for other_id in other_ids:
         evidence = [f"chosen as one patient: by {context.message.requester}"]
-        await proposals.propose(context.tx, first_id, other_id, evidence, now=context.now)
+        await proposals.propose_match(context.tx, first_id, other_id, evidence, now=context.now)
 
 
 def _validate_choice(
@@ -384,7 +384,7 @@ async def own_request(context: HandlerContext[Any]) -> Request:
 async def record_foreign_request(context: HandlerContext[Any], text: str) -> Refuse:
     """Record that a user asked for the report of a request that is not theirs, so that audits list it (rules 24, 124)."""
     refusal = Refuse("request_unknown", text, field="request_id", is_kept=True)
-    await note_refusal(context, refusal, context.message.requester, None)
+    await record_refused_query(context, refusal, context.message.requester, None)
     return refusal
 
 

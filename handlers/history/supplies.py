@@ -26,7 +26,7 @@ from handlers.reviews.supply import LOOKBACK_DAYS, Supply, build_supply, find_re
 from handlers.reviews.treatments import add_days
 from store.contract import Row, Transaction
 from store.dispensing import drugs
-from store.dispensing.drugs import Drug, Knowledge
+from store.dispensing.drugs import Drug, DrugLookup
 from store.history import fills
 from store.reviews.treatments import PatientRecord, RecordKey
 
@@ -34,7 +34,7 @@ FILLS_MAX: Final = 2000
 """The largest number of fills that a report's period may contain."""
 _ROWS_MAX: Final = 10_000
 """The largest number of records that are read for a report, including those from before its period."""
-_NO_DRUG_DATA: Final = Knowledge({}, {})
+_NO_DRUG_DATA: Final = DrugLookup({}, {})
 
 RecordAndRow = tuple[PatientRecord, Row]
 """A parsed record and the database row that it came from. It is a plain tuple because one is built for every fill."""
@@ -54,7 +54,7 @@ class Dispensed:
     """The monitored drug, or each monitored ingredient of a compound."""
     supply: Supply
     """The days that the fill covers, and its daily dose."""
-    known: Knowledge = _NO_DRUG_DATA
+    known: DrugLookup = _NO_DRUG_DATA
     """The drug table's entries for the products that were looked up together with this fill's."""
 
 
@@ -148,7 +148,9 @@ async def _load_records(
     unprojected = UnprojectedRecords(tx)
     await unprojected.read(born_on)
     ownership = await load_record_set(tx, patient_ids, unread=unprojected)
-    projected_rows = await fills.of_keys(tx, ownership.keys, from_on=from_on, to_on=to_on, most=_ROWS_MAX + 1)
+    projected_rows = await fills.load_by_patient_keys(
+        tx, ownership.keys, from_on=from_on, to_on=to_on, limit=_ROWS_MAX + 1
+    )
     if len(projected_rows) > _ROWS_MAX:
         return None
 
@@ -158,7 +160,7 @@ async def _load_records(
         if projected_rows and len(ownership.keys) == 1:
             sample_rows = projected_rows
         else:
-            sample_rows = await fills.newest(tx, ownership.keys)
+            sample_rows = await fills.load_newest_by_variant(tx, ownership.keys)
         birth_dates = {
             read_identity(row).patient_key: row["patient_born_on"] for row in (*sample_rows, *unprojected.rows)
         }
@@ -222,12 +224,14 @@ async def _attribute_prescribers(tx: Transaction, records: Sequence[RecordAndRow
     return list(zip(separated, rows, strict=True))
 
 
-async def _load_drug_data(tx: Transaction, records: Iterable[RecordAndRow]) -> Knowledge:
+async def _load_drug_data(tx: Transaction, records: Iterable[RecordAndRow]) -> DrugLookup:
     product_ids = {product for record, _ in records for product in record.products}
-    return await drugs.knowledge_of(tx, product_ids)
+    return await drugs.look_up_drugs(tx, product_ids)
 
 
-def _build_fills(records: Sequence[RecordAndRow], drug_data: Knowledge, today: date, policy: Policy) -> list[Dispensed]:
+def _build_fills(
+    records: Sequence[RecordAndRow], drug_data: DrugLookup, today: date, policy: Policy
+) -> list[Dispensed]:
     """Return one patient's fills, in the order of the records. An early refill may start when the previous supply ends."""
     parsed = [(record, row, read_original(row["original"])) for record, row in records]
     supplies = [

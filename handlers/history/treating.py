@@ -19,11 +19,11 @@ from store.accounts import accounts
 from store.contract import Transaction
 from store.dispensing import dispensers
 from store.history import requests
-from store.history.requests import Look
+from store.history.requests import PatientAccess
 from store.registration import registrations
 from store.reviews import reviews, treatments
 from store.reviews.reviews import Numbers
-from store.reviews.treatments import month_of
+from store.reviews.treatments import to_month_number
 
 _LOOKS_DAYS: Final = 30
 """The looks of this many days are examined."""
@@ -44,18 +44,20 @@ class Treating:
     context: DigestContext
     _numbers: dict[str, frozenset[str]] = field(default_factory=dict)
 
-    async def known(self, looks: Iterable[Look]) -> list[Look]:
+    async def known(self, looks: Iterable[PatientAccess]) -> list[PatientAccess]:
         """Return the looks of users who can be identified in fills. A pharmacist must have registered a pharmacy's number."""
         return [look for look in looks if await self._load_numbers(look.acts_for)]
 
-    async def among(self, looks: Iterable[Look]) -> set[Look]:
+    async def among(self, looks: Iterable[PatientAccess]) -> set[PatientAccess]:
         """Return the looks at patients whom the user treats."""
         numbers_by_look = {look: await self._load_numbers(look.acts_for) for look in looks}
         since = self.context.today - timedelta(days=_LOOKS_DAYS + _TREATED_DAYS)
-        first_month = month_of(since.isoformat())
+        first_month = to_month_number(since.isoformat())
         # Fills are stored under the patient key, which is the beginning of a patient ID.
         first_month_by_key = {look.patient_id[:KEY_DIGITS]: first_month for look in numbers_by_look}
-        records = await treatments.records_since(self.context.tx, first_month_by_key) if first_month_by_key else []
+        records = (
+            await treatments.load_patient_records(self.context.tx, first_month_by_key) if first_month_by_key else []
+        )
         # A fill also counts for the prescriber whose National Provider Identifier it has.
         records = [*records, *await attribute_by_npi(self.context.tx, records)]
         relationships = {
@@ -79,7 +81,7 @@ async def numbers_in_fills(tx: Transaction, account_id: str) -> Numbers:
     registration = await registrations.get(tx, account_id)
     pharmacy_number = registration.applicant.ncpdp if registration else None
     pharmacy = await dispensers.get(tx, pharmacy_number or "")
-    numbers = await reviews.numbers_of(tx, account_id)
+    numbers = await reviews.load_prescriber_numbers(tx, account_id)
     return replace(numbers, others=(*numbers.others, pharmacy.dispenser)) if pharmacy else numbers
 
 
@@ -94,7 +96,7 @@ async def untreated_patients(context: DigestContext, treating: Treating) -> Sequ
     """Return the users who look at untreated patients far more often than others in their role, each with the count."""
     look_counts: Counter[str] = Counter()
     untreated_counts: Counter[str] = Counter()
-    async for page in requests.looks(context.tx, since=context.now - timedelta(days=_LOOKS_DAYS)):
+    async for page in requests.page_accesses(context.tx, since=context.now - timedelta(days=_LOOKS_DAYS)):
         identifiable_looks = await treating.known(page)
         treated_looks = await treating.among(identifiable_looks)
         look_counts.update(look.requester_id for look in identifiable_looks)

@@ -13,13 +13,13 @@ from datetime import date
 from functools import partial
 from typing import Final, get_args
 
-from handlers.accounts.numbers import own_numbers
-from handlers.accounts.states import NEXT, Decision, State
+from handlers.accounts.numbers import load_account_numbers
+from handlers.accounts.states import NEXT_ACCOUNT_STATE, Decision, State
 from handlers.context import AnyContext
 from handlers.lists import owners
-from handlers.lists.changes import listed_change
-from handlers.lists.reading import newest_first, shown
-from handlers.lists.word_patterns import search_words
+from handlers.lists.changes import describe_change_request
+from handlers.lists.reading import newest_first, row_to_model
+from handlers.lists.word_patterns import build_search_parameters
 from messages.list import ListRequested
 from messages.lists.accounts import (
     AccountChange,
@@ -29,7 +29,7 @@ from messages.lists.accounts import (
     SharedNumber,
     SuspensionCause,
 )
-from messages.values.typed import plain_number
+from messages.values.typed import normalize_identifier
 from store.accounts import change_requests, factors, numbers
 from store.accounts.credentials import match_key
 from store.contract import Row
@@ -50,7 +50,12 @@ def _choose_query(request: ListRequested) -> str:
 def _search_parameters(request: ListRequested) -> Mapping[str, str]:
     """Return the search text in each form that the query compares: as typed, as a number, and as word patterns."""
     search = (request.search or "").strip()
-    return {"typed": search, "number": plain_number(search), "csp": match_key("csp", search), **search_words(search)}
+    return {
+        "typed": search,
+        "number": normalize_identifier(search),
+        "csp": match_key("csp", search),
+        **build_search_parameters(search),
+    }
 
 
 @newest_first(owners.account, page=1, query="lists_accounts.one", values=lambda request: {"only": request.reader or ""})
@@ -94,15 +99,17 @@ async def _describe_account(context: AnyContext, row: Row, *, is_for_staff: bool
     shared_numbers = None
     if is_single and is_for_staff:
         if row["state"] in ("active", "suspended"):
-            delisted_by = await agencies.dropped_by(tx, row["email"])  # the agency whose staff list dropped the user
+            delisted_by = await agencies.find_dropping_agency(
+                tx, row["email"]
+            )  # the agency whose staff list dropped the user
         shared_numbers = await _list_shared_numbers(context, account_id) or None
 
     # Fields that are None are left out of the reply.
-    return shown(
+    return row_to_model(
         ListedAccount,
         row,
         **_profile_fields(row, details, registration),
-        causes=[shown(SuspensionCause, cause_row) for cause_row in cause_rows],
+        causes=[row_to_model(SuspensionCause, cause_row) for cause_row in cause_rows],
         decisions=_list_possible_decisions(row["state"], cause_rows) if is_for_staff else (),
         has_factor=await factors.get(tx, account_id) is not None,  # whether MFA is set up
         in_question=details[
@@ -136,7 +143,7 @@ def _profile_fields(row: Row, details: Row, registration: Registration) -> dict[
 
 def _list_possible_decisions(state: State, cause_rows: Sequence[Row]) -> list[Decision]:
     """Return what an administrator can decide. A suspension for an expired credential ends only with its renewal."""
-    decisions = [decision for decision, next_state in NEXT[state].items() if next_state is not None]
+    decisions = [decision for decision, next_state in NEXT_ACCOUNT_STATE[state].items() if next_state is not None]
     if state == "suspended" and all(row["cause"] != "administrator" for row in cause_rows):
         decisions.remove("reinstated")
     return decisions
@@ -144,23 +151,23 @@ def _list_possible_decisions(state: State, cause_rows: Sequence[Row]) -> list[De
 
 def _describe_history(rows: Sequence[Row], *, is_for_staff: bool) -> list[AccountChange]:
     """Return the account's changes. Only administrators see who made them."""
-    return [shown(AccountChange, row, by=row["by"] if is_for_staff else None) for row in rows]
+    return [row_to_model(AccountChange, row, by=row["by"] if is_for_staff else None) for row in rows]
 
 
 async def _list_open_requests(context: AnyContext, account_id: str, *, is_for_staff: bool) -> list[ListedChange]:
     """Return the open change requests. A pending correction of numbers is hidden from the user."""
     items = []
-    for change in await change_requests.open_of(context.tx, account_id):
+    for change in await change_requests.list_open(context.tx, account_id):
         if is_for_staff or change.what != "numbers":
-            items.append(await listed_change(context, change, is_for_staff=is_for_staff))
+            items.append(await describe_change_request(context, change, is_for_staff=is_for_staff))
     return items
 
 
 async def _list_shared_numbers(context: AnyContext, account_id: str) -> list[SharedNumber]:
     """Return the other accounts that claim one of this account's NPI or DEA numbers."""
     shared = []
-    for number in await own_numbers(context.tx, account_id):
-        claimants = await numbers.rivals(context.tx, number)
+    for number in await load_account_numbers(context.tx, account_id):
+        claimants = await numbers.find_competing_accounts(context.tx, number)
         if all(claimant.registration_id != account_id for claimant in claimants):
             continue
         for other in claimants:
@@ -178,7 +185,7 @@ async def _list_shared_numbers(context: AnyContext, account_id: str) -> list[Sha
 
 def _describe_credential(row: Row, today: date) -> ListedCredential:
     """Return a credential with its status. ``is_further`` marks an additional DEA number. ``date.max`` means no expiry."""
-    build = partial(shown, ListedCredential, row, is_further=bool(row["is_further"]))
+    build = partial(row_to_model, ListedCredential, row, is_further=bool(row["is_further"]))
     if row["lapses_on"] is None:
         return build(status="unknown")
     lapses_on = date.fromisoformat(row["lapses_on"])

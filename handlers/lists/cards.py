@@ -7,13 +7,13 @@ from dataclasses import asdict
 
 from handlers.context import AnyContext
 from handlers.lists import owners
-from handlers.lists.reading import computed
+from handlers.lists.reading import computed_list
 from messages.lists.patients import ListedCards
 from store.contract import Row
 from store.history import cards
 
 
-@computed(owners.administrator, is_slow=True)
+@computed_list(owners.administrator, is_slow=True)
 async def card_list(context: AnyContext, _: Sequence[Row]) -> Sequence[ListedCards]:
     """Size and origin of the newest list of medical marijuana cards."""
     newest = await cards.newest_list(context.tx)

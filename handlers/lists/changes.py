@@ -14,11 +14,11 @@ from typing import Literal
 from handlers.context import AnyContext
 from handlers.lists import owners
 from handlers.lists.reading import newest_first
-from handlers.registration.amending import approved_registration
-from handlers.registration.change_requests import as_registration, may_approve, requirements
-from handlers.registration.form import warnings_about
+from handlers.registration.amending import load_approved_registration
+from handlers.registration.change_requests import as_registration, list_request_requirements, may_approve
+from handlers.registration.form import find_form_warnings
 from handlers.registration.newer_data import find_newer_data
-from handlers.rights.administrators import administrators_to_tell, held_by
+from handlers.rights.administrators import classify_address, list_administrator_addresses
 from messages.lists.accounts import ListedChange
 from messages.lists.registrations import Need
 from messages.values.role_titles import role_title
@@ -31,16 +31,16 @@ from store.contract import Row
 @newest_first(owners.administrator, page=20, query="change_requests.open", is_slow=True)
 async def changes(context: AnyContext, rows: Sequence[Row]) -> Sequence[ListedChange]:
     """Open requests for a new role, a further DEA number, a new address or a correction of numbers, the newest first."""
-    return [await listed_change(context, change_requests.from_row(row), is_for_staff=True) for row in rows]
+    return [await describe_change_request(context, change_requests.from_row(row), is_for_staff=True) for row in rows]
 
 
-async def listed_change(context: AnyContext, request: ChangeRequest, *, is_for_staff: bool) -> ListedChange:
+async def describe_change_request(context: AnyContext, request: ChangeRequest, *, is_for_staff: bool) -> ListedChange:
     """Return a request with its unmet requirements. Administrators also get what they need for the decision."""
     account = await accounts.get(context.tx, request.account_id)
     assert account is not None, "accounts are never deleted"
     # In the form of a registration, the request can go through the same checks as a new applicant.
     registration = await as_registration(context, account, request)
-    unmet = await requirements(context, account, request)
+    unmet = await list_request_requirements(context, account, request)
     build = partial(
         ListedChange,
         change_id=request.change_id,
@@ -56,7 +56,7 @@ async def listed_change(context: AnyContext, request: ChangeRequest, *, is_for_s
     )
     if not is_for_staff:
         return build(warnings=(), started_by=None, approver=None, reason=None, newer_data=None)
-    warnings = [warning async for warning in warnings_about(context, registration)]
+    warnings = [warning async for warning in find_form_warnings(context, registration)]
     return build(
         warnings=tuple(warnings),
         started_by=request.started_by,
@@ -70,7 +70,7 @@ async def _describe_newer_data(context: AnyContext, account: Account, request: C
     """Describe the account data that is newer than a request for a role, and that its approval will therefore not overwrite."""
     if request.what != "role":
         return None
-    registration = await approved_registration(context, account)
+    registration = await load_approved_registration(context, account)
     newer_data = await find_newer_data(context, request, registration.applicant)
     return tuple(newer_data.describe()) or None
 
@@ -79,8 +79,8 @@ async def _find_approver(context: AnyContext, request: ChangeRequest) -> Literal
     """Return who can approve the request: the administrator who is reading the list, another one, or nobody."""
     if await may_approve(context, context.message.administrator, request):
         return "reader"
-    for address in await administrators_to_tell(context):
+    for address in await list_administrator_addresses(context):
         # An administrator who is only named in the settings has no account, and so cannot sign in.
-        if await held_by(context, address) != "nothing" and await may_approve(context, address, request):
+        if await classify_address(context, address) != "nothing" and await may_approve(context, address, request):
             return "another"
     return "nobody"

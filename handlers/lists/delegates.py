@@ -12,7 +12,7 @@ from datetime import timedelta
 
 from handlers.context import AnyContext
 from handlers.lists import owners
-from handlers.lists.reading import newest_first, shown
+from handlers.lists.reading import newest_first, row_to_model
 from messages.list import DelegateLink, EndedLink, LinkedPerson
 from messages.registration import Applicant
 from store.accounts import delegates as links
@@ -22,12 +22,12 @@ from store.contract import Row
 @newest_first(owners.account, page=50, query="lists_delegates.open")
 async def delegates(context: AnyContext, rows: Sequence[Row]) -> Sequence[DelegateLink]:
     """One's own delegates and supervisors, and requests for a link."""
-    confirmed_at = await links.roster_since(context.tx, context.message.reader)
+    confirmed_at = await links.get_roster_period_start(context.tx, context.message.reader)
     due_on = None
     if confirmed_at is not None:
         due_on = context.policy.local_date(confirmed_at) + timedelta(days=context.policy.roster_days)
     return [
-        shown(
+        row_to_model(
             DelegateLink,
             row,
             **_describe_both_people(row),
@@ -44,7 +44,7 @@ async def delegates(context: AnyContext, rows: Sequence[Row]) -> Sequence[Delega
 @newest_first(owners.account, page=50, query="lists_delegates.ended")
 async def ended_links(_: AnyContext, rows: Sequence[Row]) -> Sequence[EndedLink]:
     """One's own links that were refused or have ended."""
-    return [shown(EndedLink, row, **_describe_both_people(row)) for row in rows]
+    return [row_to_model(EndedLink, row, **_describe_both_people(row)) for row in rows]
 
 
 def _describe_both_people(row: Row) -> dict[str, LinkedPerson]:

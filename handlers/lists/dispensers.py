@@ -16,8 +16,8 @@ from handlers.context import AnyContext
 from handlers.dispensing.deadlines import check_overdue, find_unprocessed_day
 from handlers.dispensing.senders import configured_senders, is_sender
 from handlers.lists import owners
-from handlers.lists.reading import computed, newest_first, oldest_first, shown
-from handlers.lists.word_patterns import search_words
+from handlers.lists.reading import computed_list, newest_first, oldest_first, row_to_model
+from handlers.lists.word_patterns import build_search_parameters
 from handlers.outcomes import Refuse
 from messages.list import ListRequested
 from messages.lists.dispensers import (
@@ -28,13 +28,13 @@ from messages.lists.dispensers import (
     ListedSender,
     UncorrectedFile,
 )
-from messages.values.typed import plain_number
+from messages.values.typed import normalize_identifier
 from store.contract import Row, Value
 from store.dispensing import contact_changes, publishers, reporting_gaps, submissions
 from store.dispensing import dispensers as register
 from store.dispensing.dispensers import Dispenser, OverdueDispenser
 from store.dispensing.reporting_gaps import Gap
-from store.fields import count_with
+from store.fields import read_count
 
 _CLOSINGS_MAX: Final = 20
 _CONTACT_CHANGES_MAX: Final = 100
@@ -54,10 +54,10 @@ def _choose_dispenser_query(request: ListRequested) -> str:
 
 def _search_parameters(request: ListRequested) -> Mapping[str, Value]:
     """Return the search as a number, and as the patterns of its words."""
-    words = search_words(request.search or "")
+    words = build_search_parameters(request.search or "")
     if request.search and request.state:
         raise Refuse("not_valid", "This list takes a state or a search, not both.", field="state")
-    return {"number": plain_number(request.only or request.search or ""), **words}
+    return {"number": normalize_identifier(request.only or request.search or ""), **words}
 
 
 @oldest_first(
@@ -71,8 +71,8 @@ def _search_parameters(request: ListRequested) -> Mapping[str, Value]:
 )
 async def dispensers(context: AnyContext, rows: Sequence[Row]) -> Sequence[ListedDispenser]:
     """Dispensers by name, or those of a `state`; `search` takes parts of a name or address, or a number."""
-    dispensers_by_number = await register.by_number(context.tx, [_primary_number(row) for row in rows]) or {}
-    reporting_statuses = await register.with_periods(context.tx, rows)
+    dispensers_by_number = await register.load_by_number(context.tx, [_primary_number(row) for row in rows]) or {}
+    reporting_statuses = await register.read_with_periods(context.tx, rows)
     # Nobody counts as late for a day whose submissions are still waiting in our own queue.
     processed_before = await find_unprocessed_day(context.tx, context.today, context.policy)
     items = []
@@ -107,7 +107,7 @@ async def _describe_dispenser(
     optional_columns = {
         name: row[name] or None for name in ("facility", "dea", "npi", "ncpdp", "contact_phone", "last_report_on")
     }
-    return shown(
+    return row_to_model(
         ListedDispenser,
         row,
         **optional_columns,
@@ -117,10 +117,10 @@ async def _describe_dispenser(
         submitters=dispenser.submitters,
         missing_from=overdue and overdue.missing_from,
         days_overdue=overdue and overdue.business_days,
-        open_errors=await count_with(tx, "lists_dispensers.open_errors", dispenser=dispenser_key),
+        open_errors=await read_count(tx, "lists_dispensers.open_errors", dispenser=dispenser_key),
         exemptions=_list_exemptions(dispenser),
         stops_reminders=stops_reminders,
-        closings=[shown(ErrorClosing, closing_row) for closing_row in closing_rows],
+        closings=[row_to_model(ErrorClosing, closing_row) for closing_row in closing_rows],
         contact_changes=await _list_contact_changes(context, dispenser_key) if is_single else (),
         gaps=_list_gaps(gaps),
     )
@@ -155,7 +155,7 @@ def _choose_error_query(request: ListRequested) -> str:
 def _error_parameters(request: ListRequested) -> Mapping[str, Value]:
     only = request.only or ""
     is_file_id = only.isdecimal() and len(only) <= _FILE_ID_DIGITS_MAX
-    return {"file": int(only) if is_file_id else 0, "number": plain_number(request.search or "")}
+    return {"file": int(only) if is_file_id else 0, "number": normalize_identifier(request.search or "")}
 
 
 @newest_first(
@@ -167,7 +167,7 @@ def _error_parameters(request: ListRequested) -> Mapping[str, Value]:
 )
 async def uncorrected_files(context: AnyContext, rows: Sequence[Row]) -> Sequence[UncorrectedFile]:
     """Open errors by file and pharmacy; `only` takes a file, `search` a number."""
-    dispensers_by_number = await register.by_number(context.tx, {row["number"] for row in rows}) or {}
+    dispensers_by_number = await register.load_by_number(context.tx, {row["number"] for row in rows}) or {}
     items = []
     for row in rows:
         errors = await context.tx.rows(
@@ -178,18 +178,18 @@ async def uncorrected_files(context: AnyContext, rows: Sequence[Row]) -> Sequenc
         if pharmacy := dispensers_by_number.get(row["number"]):
             number_and_name = (row["number"], pharmacy.name)
         else:  # the number is not registered, but the file may be from a single pharmacy
-            number_and_name = await submissions.only_pharmacy(context.tx, row["file"])
+            number_and_name = await submissions.find_only_pharmacy(context.tx, row["file"])
         number, name = number_and_name or (None, None)
         gaps: Sequence[Gap] = ()
         if row["problem"] == "missing_days":
             gaps = await reporting_gaps.load_for_error(context.tx, row["file"], row["number"])
         items.append(
-            shown(UncorrectedFile, row, dispenser=number, name=name, checks=failed_checks, gaps=_list_gaps(gaps))
+            row_to_model(UncorrectedFile, row, dispenser=number, name=name, checks=failed_checks, gaps=_list_gaps(gaps))
         )
     return items
 
 
-@computed(owners.administrator)
+@computed_list(owners.administrator)
 async def senders(context: AnyContext, _: Sequence[Row]) -> Sequence[ListedSender]:
     """Senders of records in the settings; `only` takes any sender."""
     names = configured_senders(context.programme)
@@ -197,4 +197,4 @@ async def senders(context: AnyContext, _: Sequence[Row]) -> Sequence[ListedSende
     if only:
         exists = await is_sender(context, only) or await context.tx.row("lists_dispensers.has_sent", sender=only)
         names = [only] if exists else []
-    return [ListedSender(sender=name, contact_email=await publishers.contact_of(context.tx, name)) for name in names]
+    return [ListedSender(sender=name, contact_email=await publishers.load_contact(context.tx, name)) for name in names]

@@ -6,17 +6,17 @@ from collections.abc import Sequence
 
 from handlers.context import AnyContext
 from handlers.lists import owners
-from handlers.lists.reading import computed
+from handlers.lists.reading import computed_list
 from handlers.measures.publishing import LISTED_MEASURES, shown_quarters
 from messages.lists.figures import ListedFigures
 from store.contract import Row
-from store.measures.figures import kept
+from store.measures.figures import load_quarter
 
 
-@computed(owners.administrator)
+@computed_list(owners.administrator)
 async def figures(context: AnyContext, _: Sequence[Row]) -> Sequence[ListedFigures]:
     """Measures of the last eight quarters, with small cells hidden."""
     is_on = context.policy.figures_page
     quarter_names = map(str, reversed(shown_quarters(context.today))) if is_on else ()
-    quarters = tuple([await kept(context.tx, name) for name in quarter_names])
+    quarters = tuple([await load_quarter(context.tx, name) for name in quarter_names])
     return [ListedFigures(is_on=is_on, measures=LISTED_MEASURES, quarters=quarters)]

@@ -11,11 +11,11 @@ from collections.abc import Iterable, Sequence
 from typing import Final, get_args
 
 from handlers.context import AnyContext
-from handlers.help_desk.states import NEXT_OF_CASE, next_state
+from handlers.help_desk.states import NEXT_CASE_STATE, next_ticket_state
 from handlers.lists import owners
-from handlers.lists.reading import newest_first, oldest_first, shown
+from handlers.lists.reading import newest_first, oldest_first, row_to_model
 from handlers.outcomes import Refuse
-from handlers.rights.subjects import is_about
+from handlers.rights.subjects import is_same_person
 from messages.list import ConductCase, ListedStep, ListedTicket, ListRequested
 from store.contract import Row
 from store.help_desk import tickets as stored
@@ -34,12 +34,12 @@ async def tickets(context: AnyContext, rows: Sequence[Row]) -> Sequence[ListedTi
     for row in rows:
         step_rows = await context.tx.rows("lists_help_desk.ticket_steps", no=row["no"])
         steps = [
-            shown(ListedStep, step_row, by=None, to=None, category=None)
+            row_to_model(ListedStep, step_row, by=None, to=None, category=None)
             for step_row in step_rows
             if step_row["act"] in _ACTIONS_SHOWN_TO_REQUESTER
         ]
         next_acts = await _filter_allowed_actions(context, row, ["reply_received"])
-        items.append(shown(ListedTicket, row, steps=steps, next_acts=next_acts, **_BLANKED_STAFF_FIELDS))
+        items.append(row_to_model(ListedTicket, row, steps=steps, next_acts=next_acts, **_BLANKED_STAFF_FIELDS))
     return items
 
 
@@ -76,7 +76,7 @@ async def conduct_cases(context: AnyContext, rows: Sequence[Row]) -> Sequence[Co
     return [
         await _describe_case(context, row)
         for row in rows
-        if not await is_about(context, reader, row["account_id"], row["account_email"])
+        if not await is_same_person(context, reader, row["account_id"], row["account_email"])
     ]
 
 
@@ -84,10 +84,10 @@ async def _describe_ticket_for_staff(context: AnyContext, row: Row) -> ListedTic
     steps = await context.tx.rows("lists_help_desk.ticket_steps", no=row["no"])
     targets = await context.tx.rows("lists_help_desk.ticket_targets", no=row["no"])
     deadlines = {target["what"]: target["due_at"] for target in targets}
-    return shown(
+    return row_to_model(
         ListedTicket,
         row,
-        steps=[shown(ListedStep, step_row) for step_row in steps],
+        steps=[row_to_model(ListedStep, step_row) for step_row in steps],
         next_acts=await _filter_allowed_actions(context, row, _STAFF_ACTIONS),
         respond_by=deadlines.get("response"),
         resolve_by=deadlines.get("resolution"),
@@ -100,16 +100,18 @@ async def _filter_allowed_actions(context: AnyContext, row: Row, actions: Iterab
     return [
         action
         for action in actions
-        if not isinstance(next_state(ticket, action, context.today, context.policy), Refuse)
+        if not isinstance(next_ticket_state(ticket, action, context.today, context.policy), Refuse)
     ]
 
 
 async def _describe_case(context: AnyContext, row: Row) -> ConductCase:
     steps = await context.tx.rows("lists_help_desk.case_steps", no=row["no"])
-    return shown(
+    return row_to_model(
         ConductCase,
         row,
-        steps=[shown(ListedStep, step_row, category=None) for step_row in steps],
+        steps=[row_to_model(ListedStep, step_row, category=None) for step_row in steps],
         is_automatic=row["occasion"] is not None,  # only cases that the system opened have a deduplication key
-        next_acts=[action for action, outcome in NEXT_OF_CASE[row["state"]].items() if not isinstance(outcome, Refuse)],
+        next_acts=[
+            action for action, outcome in NEXT_CASE_STATE[row["state"]].items() if not isinstance(outcome, Refuse)
+        ],
     )

@@ -11,8 +11,8 @@ from collections.abc import Sequence
 
 from handlers.context import AnyContext
 from handlers.lists import owners
-from handlers.lists.reading import newest_first, shown
-from handlers.registration.states import PENDING
+from handlers.lists.reading import newest_first, row_to_model
+from handlers.registration.states import PENDING_STATES
 from messages.lists.investigators import AgencyMember, ListedAgency, ListedCase
 from store.contract import Row
 
@@ -20,13 +20,13 @@ from store.contract import Row
 @newest_first(owners.account, page=50, states=("open", "closed"), query="lists_investigators.cases")
 async def cases(_: AnyContext, rows: Sequence[Row]) -> Sequence[ListedCase]:
     """One's own cases of law enforcement."""
-    return [shown(ListedCase, row) for row in rows]
+    return [row_to_model(ListedCase, row) for row in rows]
 
 
 @newest_first(owners.administrator, page=50, is_searchable=True, query="lists_investigators.agencies")
 async def agencies(context: AnyContext, rows: Sequence[Row]) -> Sequence[ListedAgency]:
     """Agencies that sent a list; with `only`, its people and their training."""
-    return [shown(ListedAgency, row, members=await _list_members(context, row)) for row in rows]
+    return [row_to_model(ListedAgency, row, members=await _list_members(context, row)) for row in rows]
 
 
 async def _list_members(context: AnyContext, agency: Row) -> Sequence[AgencyMember] | None:
@@ -44,7 +44,7 @@ def _describe_member(context: AnyContext, row: Row) -> AgencyMember:
         and context.programme.roles.named(row["role"]).training
     )
     registration_form = json.loads(row["applicant"] or "{}")
-    return shown(
+    return row_to_model(
         AgencyMember,
         row,
         standing=status,
@@ -57,5 +57,5 @@ def _member_status(row: Row) -> str:
     """Return the state of a member's account, or how far they are from having one."""
     account_state: str | None = row["account_state"]
     if account_state is None:
-        return "applicant" if row["registration_state"] in PENDING else "not_registered"
+        return "applicant" if row["registration_state"] in PENDING_STATES else "not_registered"
     return account_state if account_state in ("active", "suspended") else "closed"

@@ -18,9 +18,9 @@ from handlers.context import AnyContext
 from handlers.lists.reading import OtherOwner
 from handlers.outcomes import Refuse
 from handlers.rights.patients import check_reviewer
-from handlers.rights.users import active_account, check_contact
+from handlers.rights.users import check_contact, require_active_account
 from messages.dispensation import DispensationListRequested
-from messages.message import normalise_address
+from messages.message import normalize_address
 from store.accounts import accounts
 from store.accounts.accounts import Account
 from store.dispensing import dispensers
@@ -52,7 +52,7 @@ async def anyone(_: AnyContext) -> Sequence[str]:
 async def prescriber(context: AnyContext) -> Sequence[str]:
     """Return the identifying numbers of the prescriber, or of the supervisor on whose behalf a delegate reads (rules 7, 52)."""
     actor = await check_reviewer(context, _require_field(context, "reader"), "reader")
-    return list(await reviews.numbers_of(context.tx, actor.acts_for))
+    return list(await reviews.load_prescriber_numbers(context.tx, actor.acts_for))
 
 
 async def account(context: AnyContext) -> Sequence[str]:
@@ -63,14 +63,14 @@ async def account(context: AnyContext) -> Sequence[str]:
 async def requester(context: AnyContext) -> Sequence[str]:
     """Return the address of the reader. Tickets belong to addresses, because some requesters have no account yet."""
     if context.message.address is not None:
-        return [normalise_address(context.message.address)]
+        return [normalize_address(context.message.address)]
     if context.message.applicant is None:
-        return [normalise_address((await _load_reader_account(context)).email)]
+        return [normalize_address((await _load_reader_account(context)).email)]
     registration = await registrations.get(context.tx, context.message.applicant)
     if registration is None or registration.verified_at is None:
         raise Refuse("email_unverified", "The applicant has not verified an e-mail address.", field="applicant")
     account = await accounts.get(context.tx, registration.registration_id)  # its address may have changed since
-    return [normalise_address((account or registration).email)]
+    return [normalize_address((account or registration).email)]
 
 
 async def applicant(context: AnyContext) -> Sequence[str]:
@@ -96,9 +96,9 @@ async def submitter(context: AnyContext) -> Sequence[str]:
     (address,) = await contact(context)
     submitters = context.programme.submitters  # maps a sender to the address that gets its reports
     configured_senders = [
-        sender for sender, reports_to in submitters.items() if normalise_address(reports_to) == address
+        sender for sender, reports_to in submitters.items() if normalize_address(reports_to) == address
     ]
-    pharmacy_senders = await dispensers.submitters_of_contact(context.tx, address)
+    pharmacy_senders = await dispensers.load_contact_submitters(context.tx, address)
     return [*configured_senders, *(sender for sender in pharmacy_senders if sender not in submitters)]
 
 
@@ -106,7 +106,7 @@ async def contact(context: AnyContext) -> Sequence[str]:
     """Return the address of the reader. The contact of a pharmacy needs no account."""
     if context.message.address is not None:
         await check_contact(context, context.message.address, "address")
-    return [normalise_address(context.message.address or (await _load_reader_account(context)).email)]
+    return [normalize_address(context.message.address or (await _load_reader_account(context)).email)]
 
 
 async def reporter(context: AnyContext) -> Sequence[str | OtherOwner]:
@@ -115,7 +115,7 @@ async def reporter(context: AnyContext) -> Sequence[str | OtherOwner]:
     if isinstance(context.message, DispensationListRequested):
         return senders
     (address,) = await contact(context)
-    pharmacies = await dispensers.of_contact(context.tx, address)
+    pharmacies = await dispensers.load_by_contact(context.tx, address)
     return [*senders, *(OtherOwner(pharmacy.dispenser, "pharmacy") for pharmacy in pharmacies)]
 
 
@@ -126,7 +126,7 @@ async def uploader(context: AnyContext) -> Sequence[str | OtherOwner]:
 
 
 async def _load_reader_account(context: AnyContext) -> Account:
-    return await active_account(context, _require_field(context, "reader"), field="reader")
+    return await require_active_account(context, _require_field(context, "reader"), field="reader")
 
 
 def _require_field(context: AnyContext, field: str) -> str:

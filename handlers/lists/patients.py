@@ -14,11 +14,11 @@ from typing import Final
 from handlers.context import AnyContext
 from handlers.history.permission import match_prescriber_names
 from handlers.lists import owners
-from handlers.lists.reading import newest_first, oldest_first, shown
+from handlers.lists.reading import newest_first, oldest_first, row_to_model
 from handlers.patients.names import repair_encoding
 from handlers.patients.persons import load_record_set
 from handlers.reviews.projection import read_patient_record
-from handlers.rights.users import actor_of
+from handlers.rights.users import resolve_actor
 from messages.list import DueReview, ListedPatient, PostedAlert, RaisedAlert
 from store.contract import Row
 from store.history import fills
@@ -35,14 +35,17 @@ async def reviews_due(context: AnyContext, rows: Sequence[Row]) -> Sequence[DueR
     for row in rows:
         filled_on = date.fromisoformat(row["last_filled_on"])
         patient = await _describe_patient(context, row["patient_id"], from_on=filled_on, to_on=filled_on)
-        items.append(shown(DueReview, row, patient=patient))
+        items.append(row_to_model(DueReview, row, patient=patient))
     return items
 
 
 @newest_first(owners.prescriber, page=25, by_day=True)
 async def alerts(context: AnyContext, rows: Sequence[Row]) -> Sequence[RaisedAlert]:
     """Clinical alerts about one's own patients."""
-    return [shown(RaisedAlert, row, patient=await _describe_recent_patient(context, row["patient_id"])) for row in rows]
+    return [
+        row_to_model(RaisedAlert, row, patient=await _describe_recent_patient(context, row["patient_id"]))
+        for row in rows
+    ]
 
 
 @newest_first(
@@ -53,7 +56,7 @@ async def posted_alerts(context: AnyContext, rows: Sequence[Row]) -> Sequence[Po
     items = []
     for row in rows:
         _, patient_id = await patients.resolve(context.tx, row["patient_key"], row["part"])
-        items.append(shown(PostedAlert, row, patient=await _describe_recent_patient(context, patient_id)))
+        items.append(row_to_model(PostedAlert, row, patient=await _describe_recent_patient(context, patient_id)))
     return items
 
 
@@ -67,7 +70,7 @@ async def own_alerts(context: AnyContext, rows: Sequence[Row]) -> Sequence[Poste
         if row["reports"]:
             _, patient_id = await patients.resolve(context.tx, row["patient_key"], row["part"])
             patient = await _describe_recent_patient(context, patient_id)
-        items.append(shown(PostedAlert, row, patient=patient))
+        items.append(row_to_model(PostedAlert, row, patient=patient))
     return items
 
 
@@ -82,9 +85,11 @@ async def _describe_patient(context: AnyContext, patient_id: str, from_on: date,
     a form.
     """
     record_set = await load_record_set(context.tx, [patient_id])
-    fill_rows = await fills.of_keys(context.tx, record_set.keys, from_on=from_on, to_on=to_on, most=_FILLS_MAX)
+    fill_rows = await fills.load_by_patient_keys(
+        context.tx, record_set.keys, from_on=from_on, to_on=to_on, limit=_FILLS_MAX
+    )
     if context.message.list in ("reviews_due", "alerts"):
-        actor = await actor_of(context, context.message.reader, context.message.on_behalf_of, field="reader")
+        actor = await resolve_actor(context, context.message.reader, context.message.on_behalf_of, field="reader")
         if not any(await match_prescriber_names(context.tx, actor.acts_for, fill_rows)):
             fill_rows = ()
     for row in sorted(fill_rows, key=lambda row: str(row["filled_on"]), reverse=True):

@@ -4,24 +4,24 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 
-from handlers.accounts.passwords import weaknesses
+from handlers.accounts.passwords import list_unmet_requirements
 from handlers.context import AnyContext
 from handlers.lists import owners
-from handlers.lists.reading import computed
+from handlers.lists.reading import computed_list
 from handlers.program.roles import Role
 from messages.lists.programme import ListedProgramme, OfferedRole, PasswordRules, Step
 from store.accounts import terms
 from store.contract import Row
 
 
-@computed(owners.anyone)
+@computed_list(owners.anyone)
 async def programme(context: AnyContext, _: Sequence[Row]) -> Sequence[ListedProgramme]:
     """Roles with their fields and steps, the password rules, and the program's contact."""
     policy = context.policy
-    current_terms = await terms.in_force(context.tx, context.today)
+    current_terms = await terms.get_current(context.tx, context.today)
     # An empty password meets no requirement, so checking it lists them all.
     password = PasswordRules(
-        length_min=policy.password_length_min, needs=weaknesses("", policy), days=policy.password_days
+        length_min=policy.password_length_min, needs=list_unmet_requirements("", policy), days=policy.password_days
     )
     description = ListedProgramme(
         office=context.programme.office,

@@ -11,7 +11,7 @@ from collections.abc import Sequence
 
 from handlers.context import AnyContext
 from handlers.lists import owners
-from handlers.lists.reading import newest_first, shown
+from handlers.lists.reading import newest_first, row_to_model
 from messages.lists.patients import ListedProposal
 from store.contract import Row
 
@@ -39,6 +39,6 @@ def _describe_proposal(row: Row) -> ListedProposal:
     evidence_types = [item.partition(":")[0] for item in json.loads(row["evidence"])]
     evidence = tuple(dict.fromkeys(evidence_types))
     blanked_fields = {"decided_at": None, "decided_by": None} if row["state"] == "open" else {}
-    return shown(
+    return row_to_model(
         ListedProposal, row, kind="merge" if row["other_id"] else "tell_apart", evidence=evidence, **blanked_fields
     )

@@ -76,7 +76,7 @@ class ReadableList:
     """The statement for each sort of ``OtherOwner``."""
 
 
-readable: dict[str, ReadableList] = {}
+REGISTERED_LISTS: dict[str, ReadableList] = {}
 """All lists by name."""
 
 
@@ -104,14 +104,14 @@ def oldest_first(owners: Owners, *, page: int, **options: Unpack[Options]) -> Ca
     return _register(owners, page, "", options)
 
 
-def computed(owners: Owners, **options: Unpack[Options]) -> Callable[[B], B]:
+def computed_list(owners: Owners, **options: Unpack[Options]) -> Callable[[B], B]:
     """Register a list of one page that has no query of its own. The function gets no rows."""
     return _register(owners, 0, "", options)
 
 
 def _register(owners: Owners, page: int, first_cursor: str | int, options: Options) -> Callable[[B], B]:
     def register(build: B) -> B:
-        readable[build.__name__] = ReadableList(owners, build, page, first_cursor, **options)
+        REGISTERED_LISTS[build.__name__] = ReadableList(owners, build, page, first_cursor, **options)
         return build
 
     return register
@@ -124,10 +124,12 @@ async def _sealed_page(context: AnyContext) -> Mapping[str, JsonValue]:
     return {"sealed": seal(page.model_dump_json(exclude_none=True), key)}
 
 
-@handles(ListRequested, reply=ReplyPolicy.read_only(_sealed_page, is_slow=lambda asked: readable[asked.list].is_slow))
+@handles(
+    ListRequested, reply=ReplyPolicy.read_only(_sealed_page, is_slow=lambda asked: REGISTERED_LISTS[asked.list].is_slow)
+)
 async def list_requested(context: HandlerContext[ListRequested]) -> Done:
     """Return a page of a list to a user, encrypted (rules 60, 108)."""
-    definition = readable[context.message.list]
+    definition = REGISTERED_LISTS[context.message.list]
     if not definition.is_slow:
         return Done(await _sealed_page(context))
     # A slow list is read after the commit, when it is too late to refuse. So run all of its checks now.
@@ -138,7 +140,7 @@ async def list_requested(context: HandlerContext[ListRequested]) -> Done:
 
 
 @handles(DispensationListRequested, reply=ReplyPolicy.read_only())
-async def list_of_sender(context: HandlerContext[DispensationListRequested]) -> Done:
+async def sender_list_requested(context: HandlerContext[DispensationListRequested]) -> Done:
     """Return a page of the sender's own submissions, errors or missing days (rules 42, 47)."""
     page = await _read_page(context)
     return Done(page.model_dump(mode="json", exclude_none=True))
@@ -147,7 +149,7 @@ async def list_of_sender(context: HandlerContext[DispensationListRequested]) -> 
 async def _read_page(context: AnyContext) -> ListPage:
     """Return the requested page, and record who saw which patient (rule 60)."""
     message = context.message
-    definition = readable[message.list]
+    definition = REGISTERED_LISTS[message.list]
     owners = await definition.owners(context)
     values = _build_query_parameters(context, definition)
     rows = await _load_rows(context, definition, owners, values) if definition.page else []
@@ -239,7 +241,7 @@ async def _record_patient_access(context: AnyContext, items: Iterable[Item]) -> 
     patients = (getattr(item, "patient", None) for item in items)
     for patient_id in dict.fromkeys(patient.patient_id for patient in patients if patient):
         patient_key, suffix = split_patient_id(patient_id)
-        await reviews.note_query(
+        await reviews.log_query(
             context.tx,
             patient_key,
             part=suffix,
@@ -251,7 +253,7 @@ async def _record_patient_access(context: AnyContext, items: Iterable[Item]) -> 
         )
 
 
-def shown(model: type[S], row: Row, **more: object) -> S:
+def row_to_model(model: type[S], row: Row, **more: object) -> S:
     """Build a response model from a row. Each field comes from the keyword argument of its name, or else from the column."""
     columns = {name: row[name] for name in model.model_fields if name not in more}
     return model.model_validate(columns | more, strict=False)

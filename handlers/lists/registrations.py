@@ -13,10 +13,17 @@ from typing import get_args
 
 from handlers.context import AnyContext
 from handlers.lists import owners
-from handlers.lists.reading import oldest_first, shown
-from handlers.registration.form import version_of, warnings_about
-from handlers.registration.states import PENDING, STEPS, Pending, Requirement, expires_on, missing
-from handlers.registration.transitions import facts_of, role_of
+from handlers.lists.reading import oldest_first, row_to_model
+from handlers.registration.form import find_form_warnings, hash_form
+from handlers.registration.states import (
+    PENDING_STATES,
+    STEP_VERDICTS,
+    Pending,
+    Requirement,
+    compute_registration_expiry,
+    list_unmet_requirements,
+)
+from handlers.registration.transitions import get_requested_role, load_progress
 from messages.list import AskedSupervisor, ListedDocument, ListedRegistration, ListRequested, Question
 from messages.lists.registrations import Need
 from store.accounts import delegates
@@ -62,33 +69,33 @@ async def _describe_registration(context: AnyContext, row: Row, *, is_for_admini
     registration_id = row["registration_id"]
     application = await stored.get(tx, registration_id)
     assert application is not None, "the query found it"
-    role = role_of(context, application)
+    role = get_requested_role(context, application)
 
     unmet: Sequence[Requirement] = ()
     listing_agencies = None
     warnings = None
-    if application.state in PENDING:
-        progress = await facts_of(tx, application)
-        unmet = missing(progress, role)
+    if application.state in PENDING_STATES:
+        progress = await load_progress(tx, application)
+        unmet = list_unmet_requirements(progress, role)
         if role.agency_list:
             # These agencies list the applicant, although the form names another one.
             listing_agencies = progress.listed_by or None
         if is_for_administrator:
-            warnings = [warning async for warning in warnings_about(context, application)]
-    can_expire = STEPS["time_is_up"][application.state] == "possible"
+            warnings = [warning async for warning in find_form_warnings(context, application)]
+    can_expire = STEP_VERDICTS["time_is_up"][application.state] == "possible"
 
-    return shown(
+    return row_to_model(
         ListedRegistration,
         row,
         form=application.applicant,
-        form_version=version_of(application.applicant),
+        form_version=hash_form(application.applicant),
         missing=[requirement.text for requirement in unmet],
         needs=[Need(field=requirement.field, code=requirement.code, text=requirement.text) for requirement in unmet],
         warnings=warnings,
         listed_by=listing_agencies,
         trained=await agencies.is_trained(tx, registration_id) if role.training else None,
         decided_by=row["decided_by"] if is_for_administrator else None,
-        expires_on=expires_on(application.state_since, context.policy) if can_expire else None,
+        expires_on=compute_registration_expiry(application.state_since, context.policy) if can_expire else None,
         supervisors=await _list_supervisors(tx, registration_id),
         documents=await _list_documents(tx, registration_id, is_for_administrator=is_for_administrator),
         questions=await _list_questions(tx, registration_id),
@@ -96,7 +103,7 @@ async def _describe_registration(context: AnyContext, row: Row, *, is_for_admini
 
 
 async def _list_supervisors(tx: Transaction, registration_id: str) -> list[AskedSupervisor]:
-    links = await delegates.links(tx, registration_id)
+    links = await delegates.list_supervisors(tx, registration_id)
     return [
         AskedSupervisor(id=link.supervisor_id, name=link.name, email=link.email, state=link.state) for link in links
     ]
@@ -105,12 +112,12 @@ async def _list_supervisors(tx: Transaction, registration_id: str) -> list[Asked
 async def _list_documents(tx: Transaction, registration_id: str, *, is_for_administrator: bool) -> list[ListedDocument]:
     blanked_fields = {} if is_for_administrator else {"added_by": None}
     items = []
-    for row in await documents.listed(tx, registration_id):
+    for row in await documents.list_all(tx, registration_id):
         deficiencies = (row["lacks"] or "").split()
-        items.append(shown(ListedDocument, row, lacks=deficiencies, **blanked_fields))
+        items.append(row_to_model(ListedDocument, row, lacks=deficiencies, **blanked_fields))
     return items
 
 
 async def _list_questions(tx: Transaction, registration_id: str) -> list[Question]:
     rows = await stored.questions(tx, registration_id)
-    return [shown(Question, row, is_open=row["answered_at"] is None) for row in rows]
+    return [row_to_model(Question, row, is_open=row["answered_at"] is None) for row in rows]

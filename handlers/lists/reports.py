@@ -19,14 +19,14 @@ from handlers.context import AnyContext
 from handlers.dispensing.deadlines import check_overdue, compute_next_deadline, find_unprocessed_day, next_report
 from handlers.dispensing.reports import list_record_errors, restrict_result
 from handlers.lists import owners
-from handlers.lists.reading import computed, newest_first, oldest_first, shown
+from handlers.lists.reading import computed_list, newest_first, oldest_first, row_to_model
 from messages.list import ListRequested, MissingDays, OpenError, Submission
 from messages.lists.pharmacies import ListedDrug, OwnFill, OwnPharmacy
-from messages.message import normalise_address
+from messages.message import normalize_address
 from store.contract import Row
 from store.dispensing import dispensers, reporting_gaps
 from store.dispensing import submissions as stored
-from store.dispensing.drugs import by_ndc
+from store.dispensing.drugs import load_by_ndc
 
 
 @newest_first(
@@ -43,7 +43,7 @@ async def submissions(context: AnyContext, rows: Sequence[Row]) -> Sequence[Subm
         if visible_numbers is not None:  # hide the other pharmacies in the same file
             report = restrict_result(report, visible_numbers)
             open_error_count = await stored.count_open(context.tx, row["seq"], visible_numbers)
-        item = shown(
+        item = row_to_model(
             Submission,
             row,
             report=report,
@@ -64,7 +64,7 @@ async def _load_entered_fill(context: AnyContext, row: Row, report: Mapping[str,
     if record_counts not in ([1], [2]):
         return None
     fill = await context.tx.row("lists.fill_of_submission", seq=row["seq"])
-    return None if fill is None else shown(OwnFill, fill, is_active=fill["state"] == "active")
+    return None if fill is None else row_to_model(OwnFill, fill, is_active=fill["state"] == "active")
 
 
 async def _load_zero_report_periods(
@@ -89,20 +89,20 @@ async def _pair_with_visible_pharmacies(
         if row["is_alone"] or (row["sender"] in senders and not row["contact"]):
             pairs.append((row, None))
         else:
-            pairs.append((row, await stored.numbers_in(context.tx, row["mark"], pharmacy_keys)))
+            pairs.append((row, await stored.load_pharmacy_numbers(context.tx, row["mark"], pharmacy_keys)))
     return pairs
 
 
 @newest_first(owners.reporter, page=50, other_queries={"pharmacy": "lists.open_errors_of_pharmacy"})
 async def open_errors(context: AnyContext, rows: Sequence[Row]) -> Sequence[OpenError]:
     """One's own records and failed files that are not stored yet, and what is wrong with them."""
-    reports = await stored.reports_on(context.tx, {row["seq"] for row in rows})
+    reports = await stored.load_reports(context.tx, {row["seq"] for row in rows})
     return [await _describe_error(context, row, reports[row["seq"]]) for row in rows]
 
 
 async def _describe_error(context: AnyContext, row: Row, report: Mapping[str, Any]) -> OpenError:
     is_for_person = isinstance(context.message, ListRequested)
-    return shown(
+    return row_to_model(
         OpenError,
         row,
         checks=row["checks"].split(),
@@ -116,7 +116,7 @@ async def _list_stored_fills(context: AnyContext, error: Row) -> list[OwnFill]:
     """Return the active records that a rejected record may have been meant to revise, if the pharmacy is the reader's."""
     (address,) = await owners.contact(context)
     dispenser = await dispensers.get(context.tx, error["dispenser"])
-    if dispenser is None or address not in map(normalise_address, dispenser.contacts):
+    if dispenser is None or address not in map(normalize_address, dispenser.contacts):
         return []
     rows = await context.tx.rows(
         "dismissed_errors.stored_fills",
@@ -126,7 +126,7 @@ async def _list_stored_fills(context: AnyContext, error: Row) -> list[OwnFill]:
         fill_number=error["fill_number"],
         partial_fill=error["partial_fill"],
     )
-    return [shown(OwnFill, row, is_active=True) for row in rows]
+    return [row_to_model(OwnFill, row, is_active=True) for row in rows]
 
 
 def _list_validation_errors(report: Mapping[str, Any], row: Row) -> Sequence[Mapping[str, Any]]:
@@ -141,7 +141,7 @@ async def missing_days(context: AnyContext, rows: Sequence[Row]) -> Sequence[Mis
     # Nobody counts as late for a day whose submissions are still waiting in our own queue.
     processed_before = await find_unprocessed_day(context.tx, context.today, context.policy)
     items = []
-    for dispenser in await dispensers.with_periods(context.tx, rows):
+    for dispenser in await dispensers.read_with_periods(context.tx, rows):
         key = dispenser.dispenser
         # A gap is an unreported period between two submissions. The overdue period is the one since the last submission.
         for gap in await reporting_gaps.load_for_dispenser(context.tx, key):
@@ -164,16 +164,16 @@ async def missing_days(context: AnyContext, rows: Sequence[Row]) -> Sequence[Mis
     return items
 
 
-@computed(owners.contact)
+@computed_list(owners.contact)
 async def pharmacies(context: AnyContext, _: Sequence[Row]) -> Sequence[OwnPharmacy]:
     """One's own pharmacies, their next deadline, and whether the sender may report for them."""
     (address,) = await owners.contact(context)
     policy = context.policy
-    own_pharmacies = await dispensers.of_contact(context.tx, address)
+    own_pharmacies = await dispensers.load_by_contact(context.tx, address)
     rows: list[Row] = []
     for pharmacy in own_pharmacies:
         rows += await context.tx.rows("lists_dispensers.one", number=pharmacy.numbers[0])
-    reporting_statuses = await dispensers.with_periods(context.tx, rows)
+    reporting_statuses = await dispensers.read_with_periods(context.tx, rows)
 
     items = []
     for pharmacy, row, reporting_status in zip(own_pharmacies, rows, reporting_statuses, strict=True):
@@ -193,8 +193,8 @@ async def pharmacies(context: AnyContext, _: Sequence[Row]) -> Sequence[OwnPharm
     return items
 
 
-@computed(owners.contact)
+@computed_list(owners.contact)
 async def drugs(context: AnyContext, _: Sequence[Row]) -> Sequence[ListedDrug]:
     """One monitored drug; `only` takes its NDC, without hyphens."""
-    drugs_by_ndc = await by_ndc(context.tx, [context.message.only or ""]) or {}
+    drugs_by_ndc = await load_by_ndc(context.tx, [context.message.only or ""]) or {}
     return [ListedDrug(ndc=ndc, name=drug.name) for ndc, drug in drugs_by_ndc.items()]

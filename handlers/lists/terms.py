@@ -6,7 +6,7 @@ from collections.abc import Sequence
 
 from handlers.context import AnyContext
 from handlers.lists import owners
-from handlers.lists.reading import newest_first, shown
+from handlers.lists.reading import newest_first, row_to_model
 from messages.lists.terms import ListedTerms
 from store.accounts import terms as stored
 from store.contract import Row
@@ -21,8 +21,8 @@ from store.contract import Row
 )
 async def terms(context: AnyContext, rows: Sequence[Row]) -> Sequence[ListedTerms]:
     """All versions of the terms of use, with their texts."""
-    current_terms = await stored.in_force(context.tx, context.today)
+    current_terms = await stored.get_current(context.tx, context.today)
     return [
-        shown(ListedTerms, row, in_force=current_terms is not None and current_terms.version == row["version"])
+        row_to_model(ListedTerms, row, in_force=current_terms is not None and current_terms.version == row["version"])
         for row in rows
     ]

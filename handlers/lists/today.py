@@ -14,10 +14,19 @@ from functools import partial
 from typing import Final
 
 from handlers.context import Context, HandlerContext
-from handlers.digest import DigestContext, Entry, Rows, Section, first_rows, kept_rows, open_tasks, sections
+from handlers.digest import (
+    DigestContext,
+    DigestEntry,
+    Section,
+    SectionRows,
+    first_rows,
+    load_section_rows,
+    open_tasks,
+    sections,
+)
 from handlers.lists import owners
-from handlers.lists.reading import computed
-from handlers.program.dates import day_text
+from handlers.lists.reading import computed_list
+from handlers.program.dates import format_long_date
 from messages.lists.today import TodayRow, TodaySection, TodayTask
 from store.accounts import accounts, numbers
 from store.contract import Row, Transaction
@@ -28,11 +37,11 @@ from store.registration import registrations
 _PAGES_ABOUT_PEOPLE: Final = frozenset({"admin_account", "admin_change", "admin_registration"})
 
 
-@computed(owners.administrator, is_slow=True)
+@computed_list(owners.administrator, is_slow=True)
 async def today(context: Context, _: Sequence[Row]) -> Sequence[TodaySection]:
     """Sections of the daily e-mail, urgent first; `only` takes a `follow_up`."""
     tx = context.tx
-    last_digest_on = await sweep_runs.last_before(tx, "administrators_digest", context.today)
+    last_digest_on = await sweep_runs.find_previous_run_date(tx, "administrators_digest", context.today)
     reader = only = None
     if isinstance(context, HandlerContext):
         reader = context.message.administrator
@@ -63,11 +72,11 @@ async def today(context: Context, _: Sequence[Row]) -> Sequence[TodaySection]:
     return items
 
 
-async def _load_section(digest: DigestContext, section: Section) -> tuple[Rows, str]:
+async def _load_section(digest: DigestContext, section: Section) -> tuple[SectionRows, str]:
     """Return a section's rows and its instructions. A slow section says when it was checked, even if nothing was found."""
     if section.is_slow is None or not await section.is_slow(digest):
         return await section.find(digest), section.to_do
-    snapshot = await kept_rows(digest, section)
+    snapshot = await load_section_rows(digest, section)
     if snapshot is None:
         return _placeholder("Not checked yet."), "This is checked once a day, for the daily e-mail."
 
@@ -77,7 +86,7 @@ async def _load_section(digest: DigestContext, section: Section) -> tuple[Rows, 
         # Drop the tasks that were done since then. Rows that did not fit into the email are assumed to be still open.
         still_open = await open_tasks(digest, section.follow_up, stored.entries)
         current = replace(still_open, number=still_open.number + stored.left_out, left_out=stored.left_out)
-    checked_text = f"This is checked once a day, last on {day_text(checked_on)}."
+    checked_text = f"This is checked once a day, last on {format_long_date(checked_on)}."
     if current.rows:
         return current, f"{section.to_do} {checked_text}"
     if stored.rows:
@@ -85,12 +94,12 @@ async def _load_section(digest: DigestContext, section: Section) -> tuple[Rows, 
     return _placeholder("Nothing was found then."), checked_text
 
 
-def _placeholder(text: str) -> Rows:
+def _placeholder(text: str) -> SectionRows:
     """Return a single row of text that does not count as a task."""
-    return first_rows([Entry(text)], 0)
+    return first_rows([DigestEntry(text)], 0)
 
 
-async def _describe_entry(tx: Transaction, entry: Entry, section: Section) -> TodayRow:
+async def _describe_entry(tx: Transaction, entry: DigestEntry, section: Section) -> TodayRow:
     """Return a row with names in place of IDs. The email has only the IDs (rule 27)."""
     build_row = partial(TodayRow, task=TodayTask(key=entry.task, newest=entry.newest) if entry.task else None)
     user_name = entry.by
@@ -106,7 +115,7 @@ async def _describe_entry(tx: Transaction, entry: Entry, section: Section) -> To
     if reference and section.about == "Alert":
         return build_row(text=text, reference=reference, name="Alert", about="alert")
     if reference and section.about == "Prescriber":
-        holders = [holder for holder in await numbers.holders(tx, reference) if holder.is_open]
+        holders = [holder for holder in await numbers.find_holders(tx, reference) if holder.is_open]
         if len(holders) == 1:
             name = await _find_person_name(tx, holders[0].registration_id)
             return build_row(text=text, reference=holders[0].registration_id, name=name, about="account")
@@ -116,7 +125,7 @@ async def _describe_entry(tx: Transaction, entry: Entry, section: Section) -> To
 
 async def _find_display_name(tx: Transaction, reference: str, page: str) -> str | None:
     if page == "admin_ticket":
-        return f"{await tickets.subject_of(tx, reference)} ({reference})"
+        return f"{await tickets.get_subject(tx, reference)} ({reference})"
     return await _find_person_name(tx, reference) if page in _PAGES_ABOUT_PEOPLE else None
 
 

@@ -25,7 +25,7 @@ def word_patterns(text: str) -> list[str]:
     return ["".join(f"[{_list_letter_variants(letter)}]" for letter in word) for word in words]
 
 
-def search_words(search: str) -> dict[str, str]:
+def build_search_parameters(search: str) -> dict[str, str]:
     """Return the patterns as the values ``word_1`` to ``word_4`` of a query. Refuse a search with more words, or none."""
     patterns = word_patterns(search)
     if len(patterns) > _WORDS_MAX or (search and not patterns):

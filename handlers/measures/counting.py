@@ -22,11 +22,11 @@ from handlers.measures.readiness import check_no_rebuild, check_ready
 from handlers.measures.results import MEASURES, Cell, Figures, NotMeasurable, Number
 from handlers.measures.small_cells import CellKey, Totals
 from handlers.program.policy import Policy
-from messages.values.sentences import joined
+from messages.values.sentences import join_with_and
 from store.contract import Transaction
 from store.measures import reading
 from store.measures.reading import Account, Window
-from store.reviews.treatments import month_of
+from store.reviews.treatments import to_month_number
 
 _T = TypeVar("_T")
 _ACCOUNTS_PER_PAGE: Final = 500
@@ -156,7 +156,9 @@ class _QuarterTally:
         notes: list[str] = []
         unknown_measures: list[str] = []
         if months := self._find_empty_months(quarter):
-            notes.append(f"The store lacks the fills of {joined(months)}. The figures cover only a part of {quarter}.")
+            notes.append(
+                f"The store lacks the fills of {join_with_and(months)}. The figures cover only a part of {quarter}."
+            )
         if len(self._find_empty_months(quarter.previous)) == _MONTHS_PER_QUARTER:
             notes.append(f"The store lacks the fills of {quarter.previous}. Measures that look back at it are unknown.")
             unknown_measures += _LOOKBACK_MEASURES
@@ -170,7 +172,10 @@ class _QuarterTally:
     def _build_operator_hints(self) -> Iterator[str]:
         months = self._find_empty_months(self._quarter.previous)
         if 0 < len(months) < _MONTHS_PER_QUARTER:
-            yield f"The store lacks the fills of {joined(months)}, at which {joined(_LOOKBACK_MEASURES)} may look back."
+            yield (
+                f"The store lacks the fills of {join_with_and(months)}, "
+                f"at which {join_with_and(_LOOKBACK_MEASURES)} may look back."
+            )
         if self._may_lack_reviews():
             yield (
                 "Imported prescriptions count as not reviewed unless their reviews were imported too. "
@@ -179,7 +184,7 @@ class _QuarterTally:
 
     def _find_empty_months(self, quarter: Quarter) -> list[str]:
         """Return the quarter's months that have almost no records, in the form ``2026-07``."""
-        first_month = month_of(quarter.first_on.isoformat())
+        first_month = to_month_number(quarter.first_on.isoformat())
         highest_count = max(self._records_by_month.values())
         empty_months = []
         for month in range(first_month, first_month + _MONTHS_PER_QUARTER):

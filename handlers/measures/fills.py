@@ -20,9 +20,9 @@ from handlers.patients.originals import Original, read_original
 from handlers.reviews.refills import adjust_for_refills
 from handlers.reviews.supply import Supply, build_supply, daily_mme
 from messages.history_report import UNKNOWN_DAYS_MAX
-from store.dispensing.drugs import Drug, Knowledge
+from store.dispensing.drugs import Drug, DrugLookup
 from store.dispensing.extracts import IMPORTED
-from store.measures.reading import Stored
+from store.measures.reading import QuarterRecord
 from store.reviews.treatments import RecordKey
 
 _MEDICAID_PAYMENT_TYPE: Final = "02"
@@ -77,7 +77,11 @@ class Fill:
 
 
 def build_fills(
-    records: Sequence[Stored], known: Knowledge, duties: Mapping[RecordKey, ReviewDuty], quarter: Quarter, state: str
+    records: Sequence[QuarterRecord],
+    known: DrugLookup,
+    duties: Mapping[RecordKey, ReviewDuty],
+    quarter: Quarter,
+    state: str,
 ) -> list[Fill]:
     """Return the fills in the records of one patient, without those for animals. ``known`` has the records' drugs."""
     human_records = []
@@ -98,7 +102,7 @@ def build_fills(
 
 
 def _build_fill(
-    stored: Stored, original: Original, supply: Supply, duty: ReviewDuty | None, quarter: Quarter, state: str
+    stored: QuarterRecord, original: Original, supply: Supply, duty: ReviewDuty | None, quarter: Quarter, state: str
 ) -> Fill:
     first_day = (supply.filled_on - quarter.first_on).days
     days = max(supply.days, 1)

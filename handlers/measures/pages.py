@@ -24,17 +24,17 @@ from handlers.reviews.supply import LOOKBACK_DAYS
 from handlers.reviews.treatments import DAY, add_days, apply_reviews, build_course
 from store.contract import Transaction
 from store.dispensing import drugs
-from store.dispensing.drugs import Knowledge
+from store.dispensing.drugs import DrugLookup
 from store.measures import reading
-from store.measures.reading import Stored, Window
+from store.measures.reading import QuarterRecord, Window
 from store.patients import patients
 from store.reviews import reviews, treatments
-from store.reviews.treatments import RecordKey, month_of
+from store.reviews.treatments import RecordKey, to_month_number
 
 _MONTH_RECORDS: Final = 300
 """A page has up to about this many records of each month, which makes about 2,000 that count."""
 
-_ByPatient = Mapping[str, Sequence[Stored]]
+_ByPatient = Mapping[str, Sequence[QuarterRecord]]
 
 
 @dataclass(frozen=True, slots=True)
@@ -48,8 +48,8 @@ class Page:
         end: The first patient key of the next page.
     """
 
-    patients: Sequence[Sequence[Stored]]
-    known: Knowledge
+    patients: Sequence[Sequence[QuarterRecord]]
+    known: DrugLookup
     duties: Mapping[RecordKey, ReviewDuty]
     end: str
 
@@ -62,8 +62,8 @@ def compute_earliest_fill_date(quarter: Quarter) -> date:
 async def build_read_window(tx: Transaction, quarter: Quarter) -> Window:
     """Return which fills to read: all of this quarter and the previous one, and older ones that last long enough to count."""
     lookback_start = quarter.first_on - DAY * NEW_AFTER_DAYS
-    first_complete_month = month_of(quarter.previous.first_on.isoformat())
-    earliest_month = month_of(compute_earliest_fill_date(quarter).isoformat())
+    first_complete_month = to_month_number(quarter.previous.first_on.isoformat())
+    earliest_month = to_month_number(compute_earliest_fill_date(quarter).isoformat())
     min_days_supply_by_month = {}
     for month in await treatments.months(tx):
         if month >= first_complete_month:
@@ -84,19 +84,19 @@ async def read_page(tx: Transaction, window: Window, first: str, policy: Policy)
     end_key = await reading.page_end(tx, window, first, limit=_MONTH_RECORDS)
     records = await _read_records(tx, window, {first: end_key})
     keys = {stored.record.patient_key for stored in records}
-    merged_or_split_keys = await patients.merged_or_told_apart(tx, keys)
+    merged_or_split_keys = await patients.select_merged_or_split(tx, keys)
     simple_lookup = PatientLookup.each_alone(keys - merged_or_split_keys)  # each of these keys is one patient
     groups = [(simple_lookup, _group_by_patient(simple_lookup, records))]
     if merged_or_split_keys:
         groups.append(await _read_merged_or_split_patients(tx, window, merged_or_split_keys))
 
     duties: dict[RecordKey, ReviewDuty] = {}
-    record_lists: list[Sequence[Stored]] = []
+    record_lists: list[Sequence[QuarterRecord]] = []
     for lookup, records_by_patient in groups:
         duties |= await _determine_review_duties(tx, lookup, records_by_patient, window, policy)
         record_lists += records_by_patient.values()
     ndcs = {ndc for patient_records in record_lists for stored in patient_records for ndc in stored.record.products}
-    known_drugs = await drugs.knowledge_of(tx, ndcs)
+    known_drugs = await drugs.look_up_drugs(tx, ndcs)
     return Page(patients=record_lists, known=known_drugs, duties=duties, end=end_key)
 
 
@@ -118,7 +118,7 @@ async def _read_merged_or_split_patients(
     return lookup, records_by_patient
 
 
-async def _read_records(tx: Transaction, window: Window, ranges: Mapping[str, str]) -> list[Stored]:
+async def _read_records(tx: Transaction, window: Window, ranges: Mapping[str, str]) -> list[QuarterRecord]:
     """Return the records in ranges of patient keys, which map each first key to its end.
 
     A record that belongs to an account by the prescriber's National Provider Identifier gets that account's number (rule 21).
@@ -128,7 +128,7 @@ async def _read_records(tx: Transaction, window: Window, ranges: Mapping[str, st
     return [stored._replace(record=record) for stored, record in zip(stored_records, records, strict=True)]
 
 
-def _group_by_patient(lookup: PatientLookup, records: Iterable[Stored]) -> _ByPatient:
+def _group_by_patient(lookup: PatientLookup, records: Iterable[QuarterRecord]) -> _ByPatient:
     records_by_patient = defaultdict(list)
     for stored in records:
         if patient := lookup.owner_of(stored.record):
@@ -157,7 +157,7 @@ async def _determine_review_duties(
         patient: add_days(first_on, -policy.review_window_days) for patient, _, _ in scheduled_records
     }
     review_dates = defaultdict(set)
-    for review in await reviews.since(tx, lookup.by_key(earliest_review_on)):
+    for review in await reviews.load_reviews_by_start_day(tx, lookup.by_key(earliest_review_on)):
         for patient in lookup.reviewed_patients(review):
             for prescriber in review.numbers:
                 review_dates[patient, prescriber].add(review.reviewed_on)

@@ -23,7 +23,7 @@ async def check_ready(tx: Transaction, quarter: Quarter, policy: Policy, now: da
     """Raise ``NotMeasurable`` unless the quarter has ended and everything received for it can be read."""
     if policy.local_date(now) <= quarter.last_on:
         raise NotMeasurable(f"{quarter} is not over. Its last day is {quarter.last_on}.", code="not_over")
-    is_drug_table_empty = await drugs.by_ndc(tx, ()) is None
+    is_drug_table_empty = await drugs.load_by_ndc(tx, ()) is None
     if is_drug_table_empty:
         raise NotMeasurable("The drug table is empty. Load it with `pmp drugs update`.", code="no_drugs")
     # Submissions are processed up to ``processed_until``. ``has_backlog`` means that some are held or unusually late.
@@ -32,7 +32,7 @@ async def check_ready(tx: Transaction, quarter: Quarter, policy: Policy, now: da
         raise _build_not_ready_error("Reports that may belong to the quarter wait for the workers.")
     await check_no_rebuild(tx)
     progress = await projection_progress.progress(tx)  # ``passed_seq`` is the projection's cursor
-    has_unprojected_fills = await reading.has_unread(
+    has_unprojected_fills = await reading.has_unprojected(
         tx, passed_seq=progress.passed_seq, from_on=compute_earliest_fill_date(quarter), last_on=quarter.last_on
     )
     if has_unprojected_fills:

@@ -40,14 +40,14 @@ async def quarter_figures(context: Context) -> AsyncIterator[None]:
         if error.code == "not_ready":  # this is temporary, and the earlier statistics stay in the meantime
             return
         published = ListedQuarter(quarter=str(quarter), computed_at=context.now, notes=(str(error),))
-    await change(context, lambda write_context: figures.keep(write_context.tx, published))
+    await change(context, lambda write_context: figures.store_quarter(write_context.tx, published))
     yield
 
 
 async def _find_due_quarter(context: Context) -> Quarter | None:
     """Return the newest quarter whose statistics are missing or stale. A date in the future came from a wrong clock."""
     for index, quarter in enumerate(shown_quarters(context.today)):
-        stored = await figures.kept(context.tx, str(quarter))
+        stored = await figures.load_quarter(context.tx, str(quarter))
         if stored.computed_at is None:
             return quarter
         was_unmeasurable = stored.all is None  # ``all`` has the values for all patients

@@ -13,7 +13,7 @@ from decimal import Decimal
 from typing import Final, get_args
 
 from handlers.measures.results import MEASURES, Cell, Column, Figures, Number
-from messages.files.formulas import escaped
+from messages.files.formulas import escape_formula
 
 HIDDEN: Final = "hidden"
 UNKNOWN: Final = "unknown"
@@ -51,7 +51,7 @@ def prescribers_csv(figures: Figures) -> str:
     rows = []
     for prescriber in figures.prescribers:
         identifiers = " ".join(prescriber.numbers)  # those under which the prescriber's fills were reported
-        labels = [escaped(text) for text in (identifiers, prescriber.name, prescriber.account_id)]
+        labels = [escape_formula(text) for text in (identifiers, prescriber.name, prescriber.account_id)]
         values = [_format_number(getattr(prescriber, column)) for column in _PRESCRIBER_COLUMNS]
         rows.append([*labels, *values])
     return _write_csv(["prescriber", "name", "account_id", *_PRESCRIBER_COLUMNS], rows, figures.notes)

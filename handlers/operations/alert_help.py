@@ -17,7 +17,7 @@ Urgency = Literal["now", "today"]
 
 
 @dataclass(frozen=True, slots=True)
-class Help:
+class AlertHelp:
     """The help text of one operator alert."""
 
     urgency: Urgency
@@ -31,13 +31,13 @@ class Help:
     """The command that shows more about the problem."""
 
 
-def _load_help() -> Mapping[str, Help]:
+def _load_help() -> Mapping[str, AlertHelp]:
     folder = resources.files("handlers.operations").joinpath("help")
     help_by_alert = {}
     for file in sorted(folder.iterdir(), key=lambda file: file.name):
         for alert, fields in tomllib.loads(file.read_text("utf-8")).items():
             fields["steps"] = tuple(fields["steps"])
-            help_by_alert[alert] = Help(**fields)
+            help_by_alert[alert] = AlertHelp(**fields)
     return MappingProxyType(help_by_alert)
 
 

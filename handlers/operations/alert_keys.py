@@ -11,7 +11,7 @@ from typing import Final
 
 from handlers.operations.alert_help import HELP
 from store.operations.failures import SERVER_ENDED
-from store.operations.intake import check_of
+from store.operations.intake import parse_intake_check
 
 COMPONENT_FAILS: Final = "part_fails"
 """The alert for a failing service, consumer, scheduled job or bulk process. Its name is not part of the stored text."""
@@ -63,7 +63,7 @@ def parse_alert_key(text: str) -> AlertKey:
     if not separator:
         description = text
         machine = ""
-    if intake_check := check_of(text):
+    if intake_check := parse_intake_check(text):
         return AlertKey("queues_unchecked" if intake_check == "unchecked" else "intake_blocked", intake_check, machine)
     alert, _, subject = description.partition(" ")
     if alert not in HELP:

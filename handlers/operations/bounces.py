@@ -35,7 +35,7 @@ _DISABLED_OR_FULL = ("2.1", "2.2")  # RFC 3463 §3.3
 
 
 @handles(MailBounced)
-async def bounced(context: HandlerContext[MailBounced]) -> Done:
+async def record_bounce(context: HandlerContext[MailBounced]) -> Done:
     """Store a bounce. Suppress the address if its mailbox is gone, or if it has reached the limit of strikes."""
     message = context.message
     status = message.status
@@ -44,14 +44,14 @@ async def bounced(context: HandlerContext[MailBounced]) -> Done:
     bounce = Bounce(message.address, "permanent" if is_gone else "transient", bounced_at, context.seq, status)
     await bounces.record(context.tx, bounce)
     if wave := await _find_wave(context.tx, status, bounced_at):
-        await bounces.charge_to_site(context.tx, bounce, wave, context.now)
+        await bounces.record_wave(context.tx, bounce, wave, context.now)
     elif is_gone or (_is_about_mailbox(status) and await _has_too_many_strikes(context, bounce)):
-        await bounces.mark(context.tx, bounce)
+        await bounces.suppress(context.tx, bounce)
     return DONE
 
 
 @handles(MailAddressRestored)
-async def address_restored(context: HandlerContext[MailAddressRestored]) -> Done:
+async def restore_address(context: HandlerContext[MailAddressRestored]) -> Done:
     """Allow email to an address again. Store who decided it and why."""
     message = context.message
     if not await bounces.restore(context.tx, message.address, context.now):
@@ -61,12 +61,12 @@ async def address_restored(context: HandlerContext[MailAddressRestored]) -> Done
     return DONE
 
 
-async def statuses_of_site(tx: Transaction, site: Status) -> dict[str, int]:
+async def count_wave_recipients(tx: Transaction, state: Status) -> dict[str, int]:
     """Return the number of affected recipients for each status that has caused a wave in the last day."""
-    last_day_counts = site.passed
+    last_day_counts = state.passed
     sent_emails = sum(row.number for row in last_day_counts if row.kind == "mail" and row.outcome == "sent")
     everyday_limit = min(sent_emails * _EVERYDAY_SHARE, COUNTED_MAX)
-    newest_bounce_by_status = await bounces.charged_to_site(tx, site.seen_at - _WAVE_WINDOW)
+    newest_bounce_by_status = await bounces.list_wave_statuses(tx, state.seen_at - _WAVE_WINDOW)
     recipients_by_status = {}
     for status, bounced_at in sorted(newest_bounce_by_status.items()):
         recipients = await bounces.count_recipients(tx, _build_wave(status, bounced_at), limit=COUNTED_MAX)
@@ -105,7 +105,7 @@ async def _find_wave(tx: Transaction, status: str | None, bounced_at: datetime) 
 async def _has_too_many_strikes(context: HandlerContext[MailBounced], bounce: Bounce) -> bool:
     since = bounce.at - timedelta(days=context.policy.transient_bounce_days)
     strikes = 0
-    for status, bounced_at in await bounces.transient_since(context.tx, bounce.address, since):
+    for status, bounced_at in await bounces.list_transient(context.tx, bounce.address, since):
         if _is_about_mailbox(status) and await _find_wave(context.tx, status, bounced_at) is None:
             strikes += 1
     return strikes >= context.policy.transient_bounces_max

@@ -1,6 +1,6 @@
 """The sections of the administrators' daily digest that cover failures and the audit trail.
 
-Each section returns one ``Entry`` per row. In a follow-up section, administrators can mark a row as done: ``task``
+Each section returns one ``DigestEntry`` per row. In a follow-up section, administrators can mark a row as done: ``task``
 identifies the row, and ``newest`` is the time of its latest event, so that a later event brings the row back. The
 number in each decorator is the section's position in the digest. A dead letter is a message that has failed
 permanently.
@@ -8,30 +8,30 @@ permanently.
 
 from __future__ import annotations
 
-from handlers.digest import DigestContext, Entry, Rows, digest_section, first_rows, follow_up_section
+from handlers.digest import DigestContext, DigestEntry, SectionRows, digest_section, first_rows, follow_up_section
 from handlers.operations.component_failures import select_current
-from store.contract import as_text
+from store.contract import format_db_timestamp
 from store.messaging import bounces
 from store.operations import audit, failures, flow, overview
 from store.operations.failures import Failure
-from store.operations.overview import Cause, OutboxCount
+from store.operations.overview import FailureGroup, OutboxCount
 
 _FORWARD = "Forward this list to your system operator."
 
 
 @follow_up_section(80, "Messages that failed", _FORWARD)
-async def dead_letters(context: DigestContext) -> list[Entry]:
+async def dead_letters(context: DigestContext) -> list[DigestEntry]:
     """Return the open dead letters by cause."""
     _, period_end = context.since_last
-    causes = await overview.causes(context.tx, period_end)
+    causes = await overview.group_dead_letters(context.tx, period_end)
     return [_describe_cause(cause, context) for cause in causes]
 
 
 @follow_up_section(81, "E-mails that were not sent", _FORWARD)
-async def mails_not_left(context: DigestContext) -> list[Entry]:
+async def mails_not_left(context: DigestContext) -> list[DigestEntry]:
     """Return how many emails are held, and how many were refused since the last digest."""
     period_start, _ = context.since_last
-    counts = await overview.mails_not_left(context.tx, refused_since=period_start)
+    counts = await overview.count_unsent_emails(context.tx, refused_since=period_start)
     return [_describe_unsent_emails(emails, context) for emails in counts]
 
 
@@ -41,52 +41,52 @@ async def mails_not_left(context: DigestContext) -> list[Entry]:
     "Call these people, and correct their addresses. Your system operator has the whole list, and can restore an address.",
     page="admin_account",
 )
-async def addresses_marked(context: DigestContext) -> list[Entry]:
+async def addresses_marked(context: DigestContext) -> list[DigestEntry]:
     """List the accounts whose address is suppressed, and count the other suppressed addresses.
 
     The addresses themselves are not listed (rule 27).
     """
     entries = []
     other_bounce_times = []
-    for account_id, bounced_at in await bounces.stopped_with_accounts(context.tx):
+    for account_id, bounced_at in await bounces.list_suppressed_with_accounts(context.tx):
         if account_id:
-            entries.append(Entry("gets no e-mail", reference=account_id, task=account_id, newest=bounced_at))
+            entries.append(DigestEntry("gets no e-mail", reference=account_id, task=account_id, newest=bounced_at))
         else:
             other_bounce_times.append(bounced_at)
     if other_bounce_times:
         count = len(other_bounce_times)
         text = f"pharmacies, applicants or former users: {count}"
-        entries.append(Entry(text, task="(others)", newest=max(other_bounce_times), number=count))
+        entries.append(DigestEntry(text, task="(others)", newest=max(other_bounce_times), number=count))
     return entries
 
 
-def _describe_cause(cause: Cause, context: DigestContext) -> Entry:
+def _describe_cause(cause: FailureGroup, context: DigestContext) -> DigestEntry:
     text = f"{cause.count} of {cause.kind}: {cause.code}, the oldest {_format_age(cause, context)}"
-    return Entry(text, task=cause.cause, newest=as_text(cause.newest_at), number=cause.count)
+    return DigestEntry(text, task=cause.cause, newest=format_db_timestamp(cause.newest_at), number=cause.count)
 
 
-def _describe_unsent_emails(emails: OutboxCount, context: DigestContext) -> Entry:
+def _describe_unsent_emails(emails: OutboxCount, context: DigestContext) -> DigestEntry:
     text = f"{emails.count} {emails.state}, the oldest {_format_age(emails, context)}"
-    return Entry(text, task=emails.state, newest=emails.newest_at, number=emails.count)
+    return DigestEntry(text, task=emails.state, newest=emails.newest_at, number=emails.count)
 
 
-def _format_age(group: Cause | OutboxCount, context: DigestContext) -> str:
+def _format_age(group: FailureGroup | OutboxCount, context: DigestContext) -> str:
     return context.ago(group.oldest_at) if group.oldest_at else "today"
 
 
 @follow_up_section(79, "Parts of the system that fail", _FORWARD)
-async def failing(context: DigestContext) -> list[Entry]:
+async def failing(context: DigestContext) -> list[DigestEntry]:
     """Return the components that are failing now."""
     since, _ = context.since_last
-    stored = await failures.current(context.tx, after=since)
-    processes = await flow.processes(context.tx, since=since)
+    stored = await failures.list_current(context.tx, after=since)
+    processes = await flow.list_processes(context.tx, since=since)
     return [_describe_failure(failure, context) for failure in select_current(stored, processes, context.now)]
 
 
-def _describe_failure(failure: Failure, context: DigestContext) -> Entry:
+def _describe_failure(failure: Failure, context: DigestContext) -> DigestEntry:
     since = context.policy.local_date(failure.since_at).isoformat()
     text = f"{failure.part}: {failure.error}, {failure.failures} times since {since}"
-    return Entry(text, task=failure.part, newest=as_text(failure.since_at))
+    return DigestEntry(text, task=failure.part, newest=format_db_timestamp(failure.since_at))
 
 
 @digest_section(
@@ -96,11 +96,11 @@ def _describe_failure(failure: Failure, context: DigestContext) -> Entry:
     needs_you=False,
     is_listed=False,
 )
-async def audit_heads(context: DigestContext) -> Rows:
+async def audit_heads(context: DigestContext) -> SectionRows:
     """Return the last hash of each chain of the audit trail. On Mondays they are sent even if no task is pending."""
     heads = await audit.heads(context.tx)
     if not heads:
-        return Rows()
+        return SectionRows()
     is_monday = context.today.isoweekday() == 1
     pending_count = len(heads) if is_monday else 0  # The digest is sent only if some section has a count.
-    return first_rows([Entry(audit.as_short_text(heads))], pending_count)
+    return first_rows([DigestEntry(audit.format_heads(heads))], pending_count)

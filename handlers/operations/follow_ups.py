@@ -16,12 +16,12 @@ from store.operations import follow_ups
 
 
 @handles(ApprovalFollowedUp)
-async def followed_up(context: HandlerContext[ApprovalFollowedUp]) -> Done:
+async def complete_follow_ups(context: HandlerContext[ApprovalFollowedUp]) -> Done:
     """Mark the tasks as done. Administrators cannot do that with a task about their own account."""
     message = context.message
     if not any(section.follow_up == message.section for section in sections()):
         raise Refuse("section_unknown", "No section of the list has tasks under this name.", field="section")
-    own_accounts = await addresses.accounts_of(context.tx, message.administrator)
+    own_accounts = await addresses.list_accounts(context.tx, message.administrator)
     task_subjects = {task.key.partition(" ")[0] for task in message.tasks}
     if any(account.account_id in task_subjects for account in own_accounts):
         raise Refuse("own_account", "Nobody decides on their own account.", field="tasks")

@@ -19,23 +19,23 @@ from typing import Final
 from handlers.operations import bounces, component_failures, recoverability
 from handlers.operations.alert_help import HELP, Urgency
 from handlers.operations.alert_keys import COMPONENT_FAILS, parse_alert_key
-from handlers.program.dates import age, counted
+from handlers.program.dates import format_age, format_count
 from handlers.program.policy import Policy
 from handlers.sweeps import AnySweep, IntervalSweep, sweeps
 from messages.message import kinds
 from store.contract import Transaction
 from store.dispensing import drugs
-from store.messaging.outbox import FOR_THE_SITE
+from store.messaging.outbox import ALL_RECIPIENTS_SUFFIX
 from store.operations import clocks, failures, overview, paused
 from store.operations.failures import Failure
 from store.operations.flow import Process
-from store.operations.overview import COUNTED_MAX, Cause, LastRun, OutboxCount, Status
+from store.operations.overview import COUNTED_MAX, FailureGroup, LastRun, OutboxCount, Status
 from store.operations.paused import Pause
 from store.recovery import coverage, journal
 
 
 @dataclass(frozen=True, slots=True)
-class Need:
+class OperatorAlert:
     """An operator alert."""
 
     name: str
@@ -57,10 +57,10 @@ class Snapshot:
 
     status: Status
     pauses: Sequence[Pause]
-    needs: Sequence[Need]
+    needs: Sequence[OperatorAlert]
 
 
-SILENT: Final = component_failures.HEARTBEAT_TIMEOUT
+PROCESS_GONE_AFTER: Final = component_failures.HEARTBEAT_TIMEOUT
 """A process counts as gone if it has written no heartbeat for this long."""
 _NOT_SENT_MAX = timedelta(minutes=10)
 _RETRY_LATE = timedelta(minutes=5)
@@ -95,7 +95,7 @@ _HELD_STATES: Final = {
 """The outbox states that require an operator's decision, each with its label and explanation."""
 
 
-async def look(tx: Transaction, policy: Policy, now: datetime) -> Snapshot:
+async def take_snapshot(tx: Transaction, policy: Policy, now: datetime) -> Snapshot:
     """Return the state of the database with all operator alerts, the urgent ones first."""
     status = await overview.status(tx, now)
     pauses = await paused.pauses(tx)
@@ -103,13 +103,15 @@ async def look(tx: Transaction, policy: Policy, now: datetime) -> Snapshot:
     alerts += _check_drug_table(await drugs.last_loads(tx), now, policy)
     alerts += _check_future_runs(await clocks.last_future_run(tx, policy.local_date(now), now))
     alerts += _check_recovery(await journal.open_findings(tx))
-    alerts += _check_bounces(await bounces.statuses_of_site(tx, status))
-    if risk := recoverability.risk(await coverage.read(tx), now):
-        alerts.append(Need(risk.name, HELP[risk.name].urgency, risk.text, risk.detail, HELP[risk.name].command))
+    alerts += _check_bounces(await bounces.count_wave_recipients(tx, status))
+    if risk := recoverability.find_worst_risk(await coverage.read(tx), now):
+        alerts.append(
+            OperatorAlert(risk.name, HELP[risk.name].urgency, risk.text, risk.detail, HELP[risk.name].command)
+        )
     return Snapshot(status, pauses, sorted(alerts, key=lambda alert: alert.urgency != "now"))
 
 
-def explained_by(cause: Need, snapshot: Snapshot) -> Snapshot:
+def put_root_cause_first(cause: OperatorAlert, snapshot: Snapshot) -> Snapshot:
     """Put the alert that explains why the database accepts no writes first, and drop the alerts that follow from it."""
     unrelated = [
         alert for alert in snapshot.needs if alert.name not in _EFFECTS_OF_NO_WRITES and alert.text != cause.text
@@ -117,54 +119,56 @@ def explained_by(cause: Need, snapshot: Snapshot) -> Snapshot:
     return replace(snapshot, needs=[cause, *unrelated])
 
 
-async def why_database_is_full(tx: Transaction, now: datetime) -> str | None:
+async def find_disk_full_error(tx: Transaction, now: datetime) -> str | None:
     """Return the error of a running worker that found the database's disk full, or None."""
-    for failure in await failures.current(tx, after=now - SILENT):
+    for failure in await failures.list_current(tx, after=now - PROCESS_GONE_AFTER):
         key = parse_alert_key(failure.part)
         if key.alert == "disk_full" and key.subject == "database":
             return failure.error
     return None
 
 
-def shown_kind(kind: str) -> str:
+def sanitize_kind(kind: str) -> str:
     """Return the kind of a message, or ``unknown`` if we have no such kind. Senders can put any text there."""
     return kind if kind in kinds() else "unknown"
 
 
-def at_most(number: int) -> str:
+def format_capped_count(number: int) -> str:
     """Return a number, or ``1,000+`` where counting stopped."""
     return f"{number:,}" if number < COUNTED_MAX else f"{COUNTED_MAX:,}+"
 
 
-def running(status: Status) -> list[Process]:
+def list_running_processes(status: Status) -> list[Process]:
     """Return the processes that have not stopped and have a recent heartbeat."""
     return [
-        process for process in status.processes if not process.is_stopped and status.seen_at - process.seen_at <= SILENT
+        process
+        for process in status.processes
+        if not process.is_stopped and status.seen_at - process.seen_at <= PROCESS_GONE_AFTER
     ]
 
 
-def _check_consumers(status: Status, pauses: Sequence[Pause], _: Policy) -> Iterator[Need]:
+def _check_consumers(status: Status, pauses: Sequence[Pause], _: Policy) -> Iterator[OperatorAlert]:
     """Alert if no worker runs, or if a queue has no consumer for a reason that no pause or other alert explains."""
     if _list_failing_subjects(status, "clock_wrong"):
         return  # The times of heartbeats cannot be trusted then.
     workers = [process for process in status.processes if "worker" in process.roles]
     advice = "Start a worker. If it ends at once, its last line names the wrong setting."
     if not workers:
-        yield Need("nobody_consumes", "now", "No worker runs, so no message is handled", advice, "pmp worker")
+        yield OperatorAlert("nobody_consumes", "now", "No worker runs, so no message is handled", advice, "pmp worker")
         return
     explained_queues = _list_paused_components(pauses) | _list_failing_subjects(status, "queue_stalled")
     queues = workers[0].queues  # The newest worker comes first, and it knows the queues of the current release.
     idle_since = {}
     for queue in queues:
         consumed_at = max(worker.queues[queue] for worker in workers if queue in worker.queues)
-        if status.seen_at - consumed_at > SILENT and queue not in explained_queues:
+        if status.seen_at - consumed_at > PROCESS_GONE_AFTER and queue not in explained_queues:
             idle_since[queue] = consumed_at
     if not idle_since:
         return
     longest_idle_first = sorted(idle_since, key=lambda queue: (idle_since[queue], queue))
     names = "any queue" if len(idle_since) == len(queues) else ", ".join(longest_idle_first)
-    text = f"No worker reads {names} for {age(min(idle_since.values()), status.seen_at)}"
-    yield Need("nobody_consumes", "now", text, advice, "pmp doctor")
+    text = f"No worker reads {names} for {format_age(min(idle_since.values()), status.seen_at)}"
+    yield OperatorAlert("nobody_consumes", "now", text, advice, "pmp doctor")
 
 
 def _list_paused_components(pauses: Sequence[Pause]) -> set[str]:
@@ -175,7 +179,7 @@ def _list_confirmed_failures(status: Status) -> list[Failure]:
     """Return the health checks that failed twice in a row and recently, and the reasons why servers have exited."""
     confirmed = []
     for failure in status.troubles:
-        is_repeating = failure.failures > 1 and status.seen_at - failure.last_at <= SILENT
+        is_repeating = failure.failures > 1 and status.seen_at - failure.last_at <= PROCESS_GONE_AFTER
         if is_repeating or parse_alert_key(failure.part).is_server_exit:
             confirmed.append(failure)
     return confirmed
@@ -187,7 +191,7 @@ def _list_failing_subjects(status: Status, name: str) -> set[str]:
     return {key.subject for key in keys if key.alert == name}
 
 
-def _check_reported_failures(status: Status, _: Sequence[Pause], __: Policy) -> Iterator[Need]:
+def _check_reported_failures(status: Status, _: Sequence[Pause], __: Policy) -> Iterator[OperatorAlert]:
     """Alert on failed health checks. If several processes report the same error, the earliest report counts."""
     covered_elsewhere = {COMPONENT_FAILS, *_UPLOAD_ALERTS, *_INTAKE_ALERTS}
     if _list_failing_subjects(status, "journal_unconfirmed"):
@@ -197,34 +201,36 @@ def _check_reported_failures(status: Status, _: Sequence[Pause], __: Policy) -> 
         earliest[parse_alert_key(failure.part).alert, failure.error] = failure
     for (name, text), failure in earliest.items():
         if name not in covered_elsewhere:
-            detail = f"This began {age(failure.since_at, status.seen_at)} ago."
-            yield Need(name, HELP[name].urgency, text, detail, HELP[name].command)
+            detail = f"This began {format_age(failure.since_at, status.seen_at)} ago."
+            yield OperatorAlert(name, HELP[name].urgency, text, detail, HELP[name].command)
 
 
-def _check_intake(status: Status, _: Sequence[Pause], __: Policy) -> Iterator[Need]:
+def _check_intake(status: Status, _: Sequence[Pause], __: Policy) -> Iterator[OperatorAlert]:
     """Yield the results of the health checks of message intake, once for each check."""
     earliest: dict[tuple[str, str], Failure] = {}
     for failure in reversed(_list_confirmed_failures(status)):
         key = parse_alert_key(failure.part)
         earliest[key.alert, key.subject] = failure
     for (name, _check), failure in earliest.items():
-        since = f"This began {age(failure.since_at, status.seen_at)} ago."
+        since = f"This began {format_age(failure.since_at, status.seen_at)} ago."
         if name == "queues_unchecked":
             detail = f"{since} Only RabbitMQ's management API can tell, and it is not set or does not say."
-            yield Need(name, "today", failure.error, detail, "pmp doctor")
+            yield OperatorAlert(name, "today", failure.error, detail, "pmp doctor")
         elif name == "intake_blocked":
-            yield Need(name, "now", failure.error, f"{since} Senders may be turned away.", "pmp doctor")
+            yield OperatorAlert(name, "now", failure.error, f"{since} Senders may be turned away.", "pmp doctor")
 
 
-def _check_outbox(status: Status, pauses: Sequence[Pause], _: Policy) -> Iterator[Need]:
+def _check_outbox(status: Status, pauses: Sequence[Pause], _: Policy) -> Iterator[OperatorAlert]:
     """Alert if emails, events or replies are due but are not being sent."""
     # The relay services whose standstill is intended or has its own alert.
     explained_services = _list_paused_components(pauses)
-    is_all_mail_refused = status.last_reply.endswith(FOR_THE_SITE)
+    is_all_mail_refused = status.last_reply.endswith(ALL_RECIPIENTS_SUFFIX)
     if is_all_mail_refused and "mail" not in explained_services:
         smtp_code = status.last_reply[:3]
         detail = f"It answers {smtp_code} for every recipient. The e-mails stay due."
-        yield Need("mail_stands_still", "now", "The mail server refuses all e-mails", detail, "pmp outbox list")
+        yield OperatorAlert(
+            "mail_stands_still", "now", "The mail server refuses all e-mails", detail, "pmp outbox list"
+        )
         explained_services.add("mail")
     if "mail" in _list_failing_subjects(status, "disk_full"):
         explained_services.add("mail")
@@ -236,9 +242,10 @@ def _check_outbox(status: Status, pauses: Sequence[Pause], _: Policy) -> Iterato
         name = "mail_stands_still" if is_mail else "events_stand_still"
         label = _CHANNEL_LABELS[group.channel].capitalize()
         text = (
-            f"{label}s are not sent: {at_most(group.count)} due, the oldest for {age(group.oldest_at, status.seen_at)}"
+            f"{label}s are not sent: {format_capped_count(group.count)} due, "
+            f"the oldest for {format_age(group.oldest_at, status.seen_at)}"
         )
-        yield Need(name, "now", text, _explain_stalled_outbox(status, group.channel), "pmp outbox list")
+        yield OperatorAlert(name, "now", text, _explain_stalled_outbox(status, group.channel), "pmp outbox list")
 
 
 def _is_stalled(group: OutboxCount, status: Status) -> bool:
@@ -255,7 +262,7 @@ def _is_stalled(group: OutboxCount, status: Status) -> bool:
 
 def _explain_stalled_outbox(status: Status, channel: str) -> str:
     """Return the likely reason. Only the code of an SMTP reply is shown, because its text may contain an address."""
-    relays = [process for process in running(status) if "relay" in process.roles]
+    relays = [process for process in list_running_processes(status) if "relay" in process.roles]
     if not relays:
         return "No relay runs. Start one."
     if channel == "mail" and (code := re.match(r"[2-5]\d\d\b", status.last_reply)):
@@ -263,27 +270,31 @@ def _explain_stalled_outbox(status: Status, channel: str) -> str:
     return "A relay runs, but nothing leaves. See its log."
 
 
-def _check_retries(status: Status, pauses: Sequence[Pause], _: Policy) -> Iterator[Need]:
+def _check_retries(status: Status, pauses: Sequence[Pause], _: Policy) -> Iterator[OperatorAlert]:
     since = status.overdue_since
     are_retries_paused = "waiting" in _list_paused_components(pauses)
     if since is not None and status.seen_at - since > _RETRY_LATE and not are_retries_paused:
-        text = f"Waiting messages are {age(since, status.seen_at)} late"
-        yield Need("retries_overdue", "now", text, "Relays run retries and replays. Does one run?", "pmp relay")
+        text = f"Waiting messages are {format_age(since, status.seen_at)} late"
+        yield OperatorAlert(
+            "retries_overdue", "now", text, "Relays run retries and replays. Does one run?", "pmp relay"
+        )
 
 
-def _check_backlog(status: Status, pauses: Sequence[Pause], _: Policy) -> Iterator[Need]:
+def _check_backlog(status: Status, pauses: Sequence[Pause], _: Policy) -> Iterator[OperatorAlert]:
     paused_queues = _list_paused_components(pauses)
     backlogs = [backlog for backlog in status.backlog if backlog.queue not in paused_queues]
     if not backlogs:
         return
     oldest_at = backlogs[0].oldest_at  # The sender with the oldest submission comes first.
     if status.seen_at - oldest_at > _BACKLOG_LATE:
-        submissions = counted(sum(backlog.count for backlog in backlogs), "report")
-        text = f"Received, but not processed: {submissions}, the oldest for {age(oldest_at, status.seen_at)}"
-        yield Need("backlog_late", "today", text, "Histories lack their records. Is the number falling?", "pmp status")
+        submissions = format_count(sum(backlog.count for backlog in backlogs), "report")
+        text = f"Received, but not processed: {submissions}, the oldest for {format_age(oldest_at, status.seen_at)}"
+        yield OperatorAlert(
+            "backlog_late", "today", text, "Histories lack their records. Is the number falling?", "pmp status"
+        )
 
 
-def late_sweeps(status: Status, pauses: Sequence[Pause], policy: Policy) -> Sequence[str]:
+def list_late_sweeps(status: Status, pauses: Sequence[Pause], policy: Policy) -> Sequence[str]:
     """Return the names of the scheduled jobs that should have run by now and are not paused."""
     last_runs = {run.sweep: run for run in status.sweeps}
     paused_components = _list_paused_components(pauses)
@@ -304,49 +315,51 @@ def _is_sweep_late(sweep: AnySweep, last_run: LastRun | None, now: datetime, pol
     return now - due_at > _DAILY_LATE and not has_run_today
 
 
-def _check_sweeps(status: Status, pauses: Sequence[Pause], policy: Policy) -> Iterator[Need]:
-    late = late_sweeps(status, pauses, policy)
+def _check_sweeps(status: Status, pauses: Sequence[Pause], policy: Policy) -> Iterator[OperatorAlert]:
+    late = list_late_sweeps(status, pauses, policy)
     if not late:
         return
     text = f"{late[0]} is late" if len(late) == 1 else f"{len(late)} sweeps are late"
-    if any("scheduler" in process.roles for process in running(status)):
+    if any("scheduler" in process.roles for process in list_running_processes(status)):
         detail = f"A scheduler runs. See its log for {', '.join(late[:3])}."
-        yield Need("sweep_missed", "now", text, detail, f"pmp sweep {late[0]}")
+        yield OperatorAlert("sweep_missed", "now", text, detail, f"pmp sweep {late[0]}")
     else:
-        yield Need("sweep_missed", "now", text, "No scheduler runs. Start one.", "pmp scheduler")
+        yield OperatorAlert("sweep_missed", "now", text, "No scheduler runs. Start one.", "pmp scheduler")
 
 
-def _check_components(status: Status, _: Sequence[Pause], __: Policy) -> Iterator[Need]:
+def _check_components(status: Status, _: Sequence[Pause], __: Policy) -> Iterator[OperatorAlert]:
     for failure in component_failures.select_current(status.troubles, status.processes, status.seen_at):
         is_lasting = status.seen_at - failure.since_at >= _RETRY_LATE
         if is_lasting and parse_alert_key(failure.part).alert == COMPONENT_FAILS:
-            frequency = f"{counted(failure.failures, 'time')} in {age(failure.since_at, status.seen_at)}"
+            frequency = f"{format_count(failure.failures, 'time')} in {format_age(failure.since_at, status.seen_at)}"
             detail = f"{failure.error}, {frequency}. It is tried again. The log has more."
-            yield Need(COMPONENT_FAILS, "now", f"This part fails: {failure.part}", detail, "pmp status")
+            yield OperatorAlert(COMPONENT_FAILS, "now", f"This part fails: {failure.part}", detail, "pmp status")
 
 
-def _check_uploads(status: Status, _: Sequence[Pause], __: Policy) -> Iterator[Need]:
+def _check_uploads(status: Status, _: Sequence[Pause], __: Policy) -> Iterator[OperatorAlert]:
     for failure in status.troubles:
         key = parse_alert_key(failure.part)
         if key.alert in _UPLOAD_ALERTS:
             detail = f"They are on the SFTP server {key.subject}. Their senders may believe that they have reported."
-            yield Need(key.alert, _UPLOAD_ALERTS[key.alert], failure.error, detail, "pmp sftp --waiting")
+            yield OperatorAlert(key.alert, _UPLOAD_ALERTS[key.alert], failure.error, detail, "pmp sftp --waiting")
 
 
-def _check_integrity(status: Status, _: Sequence[Pause], __: Policy) -> Iterator[Need]:
+def _check_integrity(status: Status, _: Sequence[Pause], __: Policy) -> Iterator[OperatorAlert]:
     """Alert if the nightly integrity check (`pmp prove`) has found errors or has not run."""
     if status.proof is None:
         return
-    since = age(status.proof.ended_at, status.seen_at)
+    since = format_age(status.proof.ended_at, status.seen_at)
     if status.proof.faults:
-        text = f"The last proof found {counted(status.proof.faults, 'fault')}, {since} ago"
-        yield Need("proof_failed", "now", text, "Change nothing. First copy the database.", "pmp prove")
+        text = f"The last proof found {format_count(status.proof.faults, 'fault')}, {since} ago"
+        yield OperatorAlert("proof_failed", "now", text, "Change nothing. First copy the database.", "pmp prove")
     elif status.seen_at - status.proof.ended_at > _INTEGRITY_CHECK_LATE:
         text = f"Nothing was proved for {since}"
-        yield Need("proof_failed", "now", text, "The scheduler does this every night at 2:00. Do it now.", "pmp prove")
+        yield OperatorAlert(
+            "proof_failed", "now", text, "The scheduler does this every night at 2:00. Do it now.", "pmp prove"
+        )
 
 
-def _check_failed_messages(status: Status, _: Sequence[Pause], __: Policy) -> Iterator[Need]:
+def _check_failed_messages(status: Status, _: Sequence[Pause], __: Policy) -> Iterator[OperatorAlert]:
     """Yield an urgent alert for each cause with many recent failures, and one alert for all other dead letters.
 
     Messages that failed for the same reason form a group, whose field ``cause`` is the ID of that reason.
@@ -366,45 +379,51 @@ def _check_failed_messages(status: Status, _: Sequence[Pause], __: Policy) -> It
         yield _describe_dead_letters(other_dead, status.seen_at)
 
 
-def _describe_dead_letters(groups: Sequence[Cause], now: datetime) -> Need:
+def _describe_dead_letters(groups: Sequence[FailureGroup], now: datetime) -> OperatorAlert:
     count = sum(group.count for group in groups)
     oldest_at = min(group.oldest_at for group in groups)
-    text = f"{counted(count, 'message')} failed, the oldest {age(oldest_at, now)} ago"
+    text = f"{format_count(count, 'message')} failed, the oldest {format_age(oldest_at, now)} ago"
     detail = "Find the cause. Then replay or discard them."
     cause_id = groups[0].cause if len(groups) == 1 else ""
-    return Need("failures", "today", text, detail, "pmp dead-letters list", about=cause_id)
+    return OperatorAlert("failures", "today", text, detail, "pmp dead-letters list", about=cause_id)
 
 
-def _describe_many_failures(cause_id: str, dead: Cause | None, retried: Cause | None, now: datetime) -> Need:
+def _describe_many_failures(
+    cause_id: str, dead: FailureGroup | None, retried: FailureGroup | None, now: datetime
+) -> OperatorAlert:
     example = dead or retried
     assert example is not None
     clauses = []
     if dead:
-        clauses.append(f"{dead.count:,} {shown_kind(dead.kind)} messages failed")
+        clauses.append(f"{dead.count:,} {sanitize_kind(dead.kind)} messages failed")
     if retried:
-        noun = "more" if dead else f"{shown_kind(retried.kind)} messages"
+        noun = "more" if dead else f"{sanitize_kind(retried.kind)} messages"
         clauses.append(f"{retried.count:,} {noun} fail and are tried again")
     code_location = f"{example.place}. " if example.place else ""
     first_at = min(group.first_at for group in (dead, retried) if group)
-    detail = f"{example.text} {code_location}The first one {age(first_at, now)} ago."
-    return Need("many_failures", "now", ", and ".join(clauses), detail, "pmp dead-letters list", about=cause_id)
+    detail = f"{example.text} {code_location}The first one {format_age(first_at, now)} ago."
+    return OperatorAlert(
+        "many_failures", "now", ", and ".join(clauses), detail, "pmp dead-letters list", about=cause_id
+    )
 
 
-def _check_held_messages(status: Status, _: Sequence[Pause], __: Policy) -> Iterator[Need]:
+def _check_held_messages(status: Status, _: Sequence[Pause], __: Policy) -> Iterator[OperatorAlert]:
     for group in status.outbox:
         if group.state in _HELD_STATES:
             state_label, detail = _HELD_STATES[group.state]
             noun = _CHANNEL_LABELS[group.channel]
             noun_and_verb = f"{noun}s are" if group.count > 1 else f"{noun} is"
-            text = f"{at_most(group.count)} {noun_and_verb} {state_label}"
-            yield Need("mail_held", "today", text, detail, f"pmp outbox list --state {group.state}", about=group.state)
+            text = f"{format_capped_count(group.count)} {noun_and_verb} {state_label}"
+            yield OperatorAlert(
+                "mail_held", "today", text, detail, f"pmp outbox list --state {group.state}", about=group.state
+            )
 
 
-def _check_pauses(status: Status, pauses: Sequence[Pause], _: Policy) -> Iterator[Need]:
+def _check_pauses(status: Status, pauses: Sequence[Pause], _: Policy) -> Iterator[OperatorAlert]:
     for pause in pauses:
         if status.seen_at - pause.since_at > _LONG_PAUSE:
-            text = f"{pause.part} is paused for {age(pause.since_at, status.seen_at)}"
-            yield Need(
+            text = f"{pause.part} is paused for {format_age(pause.since_at, status.seen_at)}"
+            yield OperatorAlert(
                 "paused",
                 "today",
                 text,
@@ -414,7 +433,9 @@ def _check_pauses(status: Status, pauses: Sequence[Pause], _: Policy) -> Iterato
             )
 
 
-def _check_drug_table(loaded: Mapping[drugs.Source, datetime], now: datetime, policy: Policy) -> Iterator[Need]:
+def _check_drug_table(
+    loaded: Mapping[drugs.Source, datetime], now: datetime, policy: Policy
+) -> Iterator[OperatorAlert]:
     """Alert if the drug table is missing or old. ``loaded`` has the time of the last load from each source.
 
     The sources include ``directory`` (the FDA's), ``operator`` (corrections) and ``earlier`` (loaded by an earlier
@@ -425,36 +446,38 @@ def _check_drug_table(loaded: Mapping[drugs.Source, datetime], now: datetime, po
     newest = loaded.get("directory") or loaded.get("operator")
     if "earlier" in loaded and "directory" not in loaded:
         detail = "That release left out products whose schedule the FDA had not filled in. Load the directory again."
-        yield Need("drugs_stale", "today", "The table of drugs is from an earlier release", detail, command)
+        yield OperatorAlert("drugs_stale", "today", "The table of drugs is from an earlier release", detail, command)
     elif newest is None:
         text = "The table of drugs has only examples" if loaded else "The table of drugs is empty"
         detail = "Histories cannot assess other drugs, and their fills make no review due. Load the FDA's directory."
-        yield Need("drugs_missing", "today", text, detail, command)
+        yield OperatorAlert("drugs_missing", "today", text, detail, command)
     elif now - newest > timedelta(days=policy.drug_table_days_max):
-        text = f"The table of drugs is {age(newest, now)} old"
-        yield Need("drugs_stale", "today", text, "Newer products are unknown drugs in histories.", command)
+        text = f"The table of drugs is {format_age(newest, now)} old"
+        yield OperatorAlert("drugs_stale", "today", text, "Newer products are unknown drugs in histories.", command)
 
 
-def _check_bounces(recipients_by_status: Mapping[str, int]) -> Iterator[Need]:
+def _check_bounces(recipients_by_status: Mapping[str, int]) -> Iterator[OperatorAlert]:
     for code, number in recipients_by_status.items():
-        text = f"E-mails to {at_most(number)} recipients came back with the status {code}"
+        text = f"E-mails to {format_capped_count(number)} recipients came back with the status {code}"
         detail = "They did not arrive. So many point to our sender or a mail server, so no address was stopped."
-        yield Need("bounces_for_site", "today", text, detail, "pmp mail test ADDRESS", code)
+        yield OperatorAlert("bounces_for_site", "today", text, detail, "pmp mail test ADDRESS", code)
 
 
-def _check_future_runs(last_on: date | None) -> Iterator[Need]:
+def _check_future_runs(last_on: date | None) -> Iterator[OperatorAlert]:
     if last_on is not None:
         detail = "Either the clock is behind, or it was ahead and sweeps have acted early."
-        yield Need("clock_wrong", "now", f"Sweeps have run for {last_on}, which has not come", detail, "timedatectl")
+        yield OperatorAlert(
+            "clock_wrong", "now", f"Sweeps have run for {last_on}, which has not come", detail, "timedatectl"
+        )
 
 
-def _check_recovery(findings: Sequence[journal.Finding]) -> Iterator[Need]:
+def _check_recovery(findings: Sequence[journal.RecoveryFinding]) -> Iterator[OperatorAlert]:
     if findings:
         detail = " ".join(finding.text for finding in findings)
-        yield Need("recovery_incomplete", "now", "The recovery is incomplete", detail, "pmp status")
+        yield OperatorAlert("recovery_incomplete", "now", "The recovery is incomplete", detail, "pmp status")
 
 
-CHECKS: tuple[Callable[[Status, Sequence[Pause], Policy], Iterator[Need]], ...] = (
+CHECKS: tuple[Callable[[Status, Sequence[Pause], Policy], Iterator[OperatorAlert]], ...] = (
     _check_reported_failures,
     _check_intake,
     _check_consumers,

@@ -9,7 +9,7 @@ from __future__ import annotations
 from datetime import datetime, timedelta
 from typing import Final, NamedTuple
 
-from handlers.program.dates import age
+from handlers.program.dates import format_age
 from store.recovery.coverage import Coverage
 
 _JOURNAL_RETENTION = timedelta(days=7)
@@ -33,17 +33,17 @@ DELETED: Final = Risk(
 )
 
 
-def risk(found: Coverage, now: datetime) -> Risk | None:
+def find_worst_risk(coverage: Coverage, now: datetime) -> Risk | None:
     """Return the worst risk. One is enough, because each ends with a new backup."""
-    if found.is_given_up:  # The operator has chosen to run without a journal.
+    if coverage.is_given_up:  # The operator has chosen to run without a journal.
         return None
-    is_capturing_changes = bool(found.head.format)
-    if found.has_gap and not is_capturing_changes:
+    is_capturing_changes = bool(coverage.head.format)
+    if coverage.has_gap and not is_capturing_changes:
         return DELETED
-    if found.has_gap:
+    if coverage.has_gap:
         detail = f"RabbitMQ lost power, or the journal was deleted and declared again. {_BACK_UP}"
         return Risk("journal_incomplete", "The journal lacks change records that came after the last backup", detail)
-    text = _explain_old_backup(found, now)
+    text = _explain_old_backup(coverage, now)
     return Risk("backup_too_old", text, f"A recovery would be incomplete. {_BACK_UP}") if text else None
 
 
@@ -61,7 +61,5 @@ def _explain_old_backup(coverage: Coverage, now: datetime) -> str | None:
     if backup.made_at - now > _JOURNAL_RETENTION:
         return "The last backup has a date in the future, so its age is unknown"
     if now - backup.made_at > _JOURNAL_RETENTION:
-        return (
-            f"The last backup is {age(backup.made_at, now)} old, and the journal keeps {_JOURNAL_RETENTION.days} days"
-        )
+        return f"The last backup is {format_age(backup.made_at, now)} old, and the journal keeps {_JOURNAL_RETENTION.days} days"
     return None

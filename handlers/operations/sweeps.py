@@ -15,10 +15,10 @@ from math import ceil
 from pydantic import JsonValue
 
 from handlers.context import Context
-from handlers.digest import DigestContext, Rows, Section, keep_rows, sections
+from handlers.digest import DigestContext, Section, SectionRows, sections, store_section_rows
 from handlers.operations import operator_alerts
 from handlers.operations.alert_help import HELP
-from handlers.rights.administrators import administrators_to_tell
+from handlers.rights.administrators import list_administrator_addresses
 from handlers.sweeps import ChoreSweep, change, daily, every
 from store.messaging import sealings
 from store.operations import alarms, retention, sweep_runs
@@ -28,7 +28,7 @@ from store.operations.flow import Process
 @daily("07:00", is_for_staff=True)
 async def administrators_digest(context: Context) -> AsyncIterator[None]:
     """E-mail the administrators what waits for them, what is late and what failed (rule 11)."""
-    last_digest_on = await sweep_runs.last_before(context.tx, "administrators_digest", context.today)
+    last_digest_on = await sweep_runs.find_previous_run_date(context.tx, "administrators_digest", context.today)
     digest = DigestContext(tx=context.tx, programme=context.programme, now=context.now, last_on=last_digest_on)
     email_sections: list[JsonValue] = []
     item_count = 0
@@ -36,7 +36,7 @@ async def administrators_digest(context: Context) -> AsyncIterator[None]:
     for section in sections():
         result = await section.find(digest)
         if section.is_slow:  # The portal shows the stored rows instead of repeating a slow query.
-            await change(context, partial(keep_rows, section=section, found=result))
+            await change(context, partial(store_section_rows, section=section, section_rows=result))
         item_count += result.number
         if result.rows:
             email_sections.append(_build_email_section(section, result))
@@ -48,12 +48,12 @@ async def administrators_digest(context: Context) -> AsyncIterator[None]:
             "to_do": task_count,
             "sections": email_sections,
         }
-        for administrator in await administrators_to_tell(context):
+        for administrator in await list_administrator_addresses(context):
             context.notify("administrators.digest", administrator, payload)
     yield
 
 
-def _build_email_section(section: Section, result: Rows) -> dict[str, JsonValue]:
+def _build_email_section(section: Section, result: SectionRows) -> dict[str, JsonValue]:
     """Return the template variables for one section of the digest."""
     rows: list[JsonValue] = [*result.rows]
     if result.left_out:
@@ -75,28 +75,28 @@ _ROWS_PER_STEP = 500
 
 async def _delete_sent(context: Context) -> int:
     """Delete the texts of old e-mails, events and answers."""
-    return await retention.forget_sent(
+    return await retention.delete_sent(
         context.tx, _start_of_day(context, context.policy.outbox_days), page=_ROWS_PER_STEP
     )
 
 
 async def _delete_messages(context: Context) -> int:
     """Delete old messages from the inbox, except their sender and time (rule 50)."""
-    return await retention.forget_messages(
+    return await retention.delete_messages(
         context.tx, _start_of_day(context, context.policy.inbox_days), page=_ROWS_PER_STEP
     )
 
 
 async def _delete_refused(context: Context) -> int:
     """Delete old refused messages."""
-    return await retention.forget_refused(
+    return await retention.delete_refused(
         context.tx, _start_of_day(context, context.policy.refused_days), page=_ROWS_PER_STEP
     )
 
 
 async def _delete_sealings(context: Context) -> int:
     """Delete how old HTTP requests were sealed. The inbox no longer recognizes their messages."""
-    return await sealings.forget(context.tx, _start_of_day(context, context.policy.inbox_days), page=_ROWS_PER_STEP)
+    return await sealings.delete_old(context.tx, _start_of_day(context, context.policy.inbox_days), page=_ROWS_PER_STEP)
 
 
 async def _erase_reports(context: Context) -> int:
@@ -128,10 +128,10 @@ _SOLVED_BY_STARTING = frozenset(
 async def operators_on_call(context: Context) -> AsyncIterator[None]:
     """E-mail the operators on call what needs them at once."""
     if context.programme.operators_on_call:
-        snapshot = await operator_alerts.look(context.tx, context.policy, context.now)
+        snapshot = await operator_alerts.take_snapshot(context.tx, context.policy, context.now)
         urgent_alerts = [alert for alert in snapshot.needs if alert.urgency == "now"]
         firing = {alert.name for alert in urgent_alerts}
-        already_emailed = await alarms.told(context.tx)
+        already_emailed = await alarms.list_emailed(context.tx)
         is_starting = not any(_is_settled_scheduler(process, context.now) for process in snapshot.status.processes)
         for name in sorted(firing - already_emailed):
             reasons: list[JsonValue] = [
@@ -149,7 +149,7 @@ def _is_settled_scheduler(process: Process, now: datetime) -> bool:
     """Return whether this is a scheduler that is past its startup and has a recent heartbeat."""
     if "scheduler" not in process.roles:
         return False
-    return process.started_at + _STARTUP_GRACE <= now <= process.seen_at + operator_alerts.SILENT
+    return process.started_at + _STARTUP_GRACE <= now <= process.seen_at + operator_alerts.PROCESS_GONE_AFTER
 
 
 async def _begin_alarm(context: Context, name: str, reasons: list[JsonValue], due_at: datetime | None) -> None:

@@ -8,14 +8,14 @@ from __future__ import annotations
 from handlers.context import HandlerContext
 from handlers.operations.alert_keys import AlertKey, build_server_exit_key
 from handlers.outcomes import DONE, Done
-from handlers.program.dates import counted
+from handlers.program.dates import format_count
 from handlers.registry import handles
 from messages.dispensation import DispensationUploadsDelayed
 from store.operations import failures
 
 
 @handles(DispensationUploadsDelayed)
-async def note_late_uploads(context: HandlerContext[DispensationUploadsDelayed]) -> Done:
+async def record_server_failures(context: HandlerContext[DispensationUploadsDelayed]) -> Done:
     """Store or clear each possible failure of one server.
 
     The server's name includes its broker user, so no other sender can clear its failures.
@@ -24,7 +24,7 @@ async def note_late_uploads(context: HandlerContext[DispensationUploadsDelayed])
     server = f"{message.server} (broker user {context.envelope.sender})"
 
     def describe_uploads(count: int, state: str) -> str | None:
-        return f"{counted(count, 'SFTP upload')} {state}" if count else None
+        return f"{format_count(count, 'SFTP upload')} {state}" if count else None
 
     def describe_failure(error: str | None) -> str | None:
         return f"On {server}: {error}" if error else None

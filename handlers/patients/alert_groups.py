@@ -43,7 +43,7 @@ async def load_alert_groups(
     ``uniform`` lists the IDs whose records all describe one person alike, as far as the caller needs them. Unless such a patient
     has a proposed match, nothing is loaded and no group is returned: the patient counts alone.
     """
-    proposed_pairs = await proposals.open_pairs(tx, patient_ids)
+    proposed_pairs = await proposals.load_open_pairs(tx, patient_ids)
     ids_to_load = set(patient_ids).difference(uniform).union(*proposed_pairs)
     if not ids_to_load:
         return []
@@ -54,7 +54,7 @@ async def load_alert_groups(
     loaded_ids = {patient.decided_id for patient in patients}
     additional_ids = loaded_ids.difference(patient_ids)
     if additional_ids:
-        proposed_pairs |= await proposals.open_pairs(tx, additional_ids)
+        proposed_pairs |= await proposals.load_open_pairs(tx, additional_ids)
         proposed_keys = {patient_id[:KEY_DIGITS] for pair in proposed_pairs for patient_id in pair}
         loaded_keys = {patient_id[:KEY_DIGITS] for patient_id in loaded_ids}
         if proposed_keys - loaded_keys:

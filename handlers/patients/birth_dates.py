@@ -37,7 +37,7 @@ async def keys_to_compare(tx: Transaction, own: Sequence[ParsedRecord], unread: 
     same_name: set[Identity] = set()
     for identity in own_identities:
         sounds = encode_name_sounds(identity.last_name, identity.first_name)
-        same_name.update(await identities.same_name(tx, identity, sounds=sounds, most=_SAME_NAME_MAX))
+        same_name.update(await identities.load_namesakes(tx, identity, sounds=sounds, limit=_SAME_NAME_MAX))
     same_name.update(unread)
 
     own_zips = {identity.zip for identity in own_identities}
@@ -60,9 +60,9 @@ async def _find_number_holders(
     hashes = {hashed for born_on in birth_dates for entry in entries for hashed in hash_blocking_keys(entry, born_on)}
     if not hashes:
         return set()
-    return {blocking_key.holder for blocking_key in await blocking_keys.holders(tx, hashes)}
+    return {blocking_key.holder for blocking_key in await blocking_keys.load_holders(tx, hashes)}
 
 
 def has_same_name(one: Identity, form: Identity) -> bool:
     """Return whether the index lookup by name would find ``one`` for the patient's entry ``form``, once it is indexed."""
-    return identities.is_namesake(one, form)
+    return identities.is_namesake_variant(one, form)

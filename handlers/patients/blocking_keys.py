@@ -1,8 +1,8 @@
 """Find one person's records under different names, and different people's records under one name (rules 82, 85, 117).
 
-A blocking key (``Clue``) is a keyed hash of a birth date together with an identity number or a phone number. It is stored with
-its holder, which is the patient key (the hash of names, birth date and sex) of a record that had it. Two holders of one blocking
-key are worth comparing: for example, a woman who changed her last name but kept her phone number.
+A blocking key (``BlockingKey``) is a keyed hash of a birth date together with an identity number or a phone number. It is stored
+with its holder, which is the patient key (the hash of names, birth date and sex) of a record that had it. Two holders of one
+blocking key are worth comparing: for example, a woman who changed her last name but kept her phone number.
 
 The same table also detects namesakes. There the patient key serves as the blocking key, and its holders are the IDs made from
 each set of traits (middle name, suffix and identity numbers) under that key.
@@ -22,7 +22,7 @@ from handlers.patients.persons import load_patients
 from handlers.patients.value_frequencies import find_uncounted_values
 from store.contract import Transaction
 from store.patients import blocking_keys
-from store.patients.blocking_keys import Clue
+from store.patients.blocking_keys import BlockingKey
 from store.patients.value_counts import Uncounted
 from store.reviews.spans import Span
 
@@ -38,7 +38,7 @@ KeyAndZip = tuple[str, str]
 class BlockingKeyScan:
     """The result of scanning some records for blocking keys."""
 
-    clues: Set[Clue] = frozenset()
+    clues: Set[BlockingKey] = frozenset()
     """The blocking keys that are not stored yet."""
     pairs: Set[tuple[KeyAndZip, KeyAndZip]] = frozenset()
     """The pairs of people who share one of these new blocking keys."""
@@ -78,11 +78,11 @@ def _hash_with_birth_date(entry: ParsedRecord, born_on: str, *values: str) -> st
 
 async def scan_for_blocking_keys(tx: Transaction, span: Span) -> BlockingKeyScan:
     """Compare the blocking keys of a range of records with all those that are stored."""
-    rows = await blocking_keys.records_in(tx, span)
+    rows = await blocking_keys.load_span_records(tx, span)
     human_entries = [entry for entry in parse_distinct_records(rows) if entry.traits.animal is None]
     seen = _collect_blocking_keys(human_entries)
     hashes = {blocking_key.clue for blocking_key in seen}
-    stored = set(await blocking_keys.holders(tx, hashes)) if hashes else set()
+    stored = set(await blocking_keys.load_holders(tx, hashes)) if hashes else set()
     new = seen - stored
     holders_by_hash = _group_by_hash(seen | stored)
 
@@ -98,23 +98,23 @@ async def scan_for_blocking_keys(tx: Transaction, span: Span) -> BlockingKeyScan
     )
 
 
-def _collect_blocking_keys(entries: Iterable[ParsedRecord]) -> set[Clue]:
+def _collect_blocking_keys(entries: Iterable[ParsedRecord]) -> set[BlockingKey]:
     collected = set()
     no_traits = Traits()
     for entry in entries:
         for hashed in hash_blocking_keys(entry):
-            collected.add(Clue(hashed, entry.key, entry.zip))
+            collected.add(BlockingKey(hashed, entry.key, entry.zip))
         if entry.traits != no_traits:
-            collected.add(Clue(entry.key, entry.traits.build_patient_id(entry.key), ""))
+            collected.add(BlockingKey(entry.key, entry.traits.build_patient_id(entry.key), ""))
     return collected
 
 
-def _is_patient_key(blocking_key: Clue) -> bool:
+def _is_patient_key(blocking_key: BlockingKey) -> bool:
     """Return whether the hash is a patient key. Its holder is then a patient ID, which begins with that key."""
     return blocking_key.holder.startswith(blocking_key.clue)
 
 
-def _group_by_hash(all_keys: Iterable[Clue]) -> Mapping[str, list[Clue]]:
+def _group_by_hash(all_keys: Iterable[BlockingKey]) -> Mapping[str, list[BlockingKey]]:
     holders_by_hash = defaultdict(list)
     for blocking_key in all_keys:
         holders_by_hash[blocking_key.clue].append(blocking_key)
@@ -122,7 +122,7 @@ def _group_by_hash(all_keys: Iterable[Clue]) -> Mapping[str, list[Clue]]:
 
 
 def _pair_holders(
-    selected: Iterable[Clue], holders_by_hash: Mapping[str, list[Clue]]
+    selected: Iterable[BlockingKey], holders_by_hash: Mapping[str, list[BlockingKey]]
 ) -> set[tuple[KeyAndZip, KeyAndZip]]:
     """Pair the holder of each selected blocking key with every other holder of the same hash."""
     pairs = set()

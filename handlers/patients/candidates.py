@@ -52,7 +52,7 @@ class Candidates:
         """Return the candidates with this birth date, or with similar-sounding names and a related date or ZIP code."""
         await self.unread.read([born_on])  # This comes before the index, because the projection may advance meanwhile.
         similar_sounding = await self.find_unprojected_by_sound(last_name, first_name)
-        indexed = await identities.candidates(
+        indexed = await identities.load_candidates(
             self.tx,
             born_on=born_on,
             sounds=encode_name_sounds(last_name, first_name),
@@ -61,7 +61,7 @@ class Candidates:
         )
         unindexed = [read_identity(row) for row in self.unread.of_day(born_on)]
         for identity in similar_sounding:
-            if identities.is_near(identity, born_on=born_on, zip_code=zip_code):
+            if identities.has_similar_birth_or_zip(identity, born_on=born_on, zip_code=zip_code):
                 unindexed.append(identity)
         candidates = {*indexed, *(identity for identity in unindexed if identity.is_animal == animals)}
         self._forms[born_on, animals] = candidates

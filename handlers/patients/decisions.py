@@ -43,9 +43,11 @@ async def merged(context: HandlerContext[PatientMerged]) -> Done:
     message = context.message
     await patients.lock_decisions(context.tx)
     await _check_ids_are_unambiguous(context, {message.patient_id, *message.same_as})
-    target_id = await patients.patient_of(context.tx, message.patient_id)
-    source_ids = {await patients.patient_of(context.tx, patient_id) for patient_id in message.same_as} - {target_id}
-    keys_by_source = await patients.keys_of(context.tx, source_ids)
+    target_id = await patients.find_patient_id(context.tx, message.patient_id)
+    source_ids = {await patients.find_patient_id(context.tx, patient_id) for patient_id in message.same_as} - {
+        target_id
+    }
+    keys_by_source = await patients.load_keys(context.tx, source_ids)
     moves = [(key, source_id) for source_id, keys in keys_by_source.items() for key in keys]
     if not moves:
         return Done({"patient_id": target_id, "merged": 0})
@@ -53,8 +55,8 @@ async def merged(context: HandlerContext[PatientMerged]) -> Done:
     for key, source_id in sorted(moves):
         await patients.merge(context.tx, key, was=source_id, becomes=target_id, decision=decision)
     moved_keys = {key for key, _ in moves}
-    proposal_number = await proposals.note_merge(context.tx, source_ids, target_id, moved_keys, decision)
-    await treatments.mark(context.tx, {target_id, *moved_keys})
+    proposal_number = await proposals.record_merge(context.tx, source_ids, target_id, moved_keys, decision)
+    await treatments.mark_for_recount(context.tx, {target_id, *moved_keys})
     return Done({"patient_id": target_id, "merged": len(moves), "proposal": proposal_number})
 
 
@@ -66,7 +68,9 @@ async def merge_undone(context: HandlerContext[PatientMergeUndone]) -> Done:
         raise Refuse(
             "not_merged", f"These patients are not merged. The proposal is {proposal.state}.", field="proposal"
         )
-    affected_ids = await patients.part(context.tx, "undone", _build_decision(context), merge_seq=proposal.merge_seq)
+    affected_ids = await patients.undo_merges(
+        context.tx, "undone", _build_decision(context), merge_seq=proposal.merge_seq
+    )
     return await _finish_split(context, affected_ids)
 
 
@@ -75,19 +79,19 @@ async def split(context: HandlerContext[PatientSplit]) -> Done:
     """Take one patient out of a merge, with all ids that it had before (rule 119)."""
     message = context.message
     await patients.lock_decisions(context.tx)
-    current_id = await patients.patient_of(context.tx, message.patient_id)
-    if message.split_off == current_id or await patients.patient_of(context.tx, message.split_off) != current_id:
+    current_id = await patients.find_patient_id(context.tx, message.patient_id)
+    if message.split_off == current_id or await patients.find_patient_id(context.tx, message.split_off) != current_id:
         raise Refuse("not_merged", "No key of this name was merged into the patient.", field="split_off")
-    affected_ids = await patients.part(context.tx, "split", _build_decision(context), patient=message.split_off)
+    affected_ids = await patients.undo_merges(context.tx, "split", _build_decision(context), patient=message.split_off)
     await _finish_split(context, affected_ids)
     return Done({"patient_id": message.split_off})
 
 
 async def _finish_split(context: HandlerContext[Any], affected_ids: Set[str]) -> Done:
     """Count the patients again, and return those who are separate now."""
-    await proposals.note_parting(context.tx, sorted(affected_ids), _build_decision(context))
-    await treatments.mark(context.tx, affected_ids)
-    current_ids = {await patients.patient_of(context.tx, patient_id) for patient_id in affected_ids}
+    await proposals.record_unmerge(context.tx, sorted(affected_ids), _build_decision(context))
+    await treatments.mark_for_recount(context.tx, affected_ids)
+    current_ids = {await patients.find_patient_id(context.tx, patient_id) for patient_id in affected_ids}
     sorted_ids: list[JsonValue] = [*sorted(current_ids)]
     return Done({"patient_ids": sorted_ids})
 
@@ -99,17 +103,17 @@ async def merge_declined(context: HandlerContext[PatientMergeDeclined]) -> Done:
     if proposal.state != "open":
         raise Refuse("not_open", f"The proposal is {proposal.state.replace('_', ' ')} already.", field="proposal")
     proposed_ids = [patient_id for patient_id in (proposal.patient_id, proposal.other_id) if patient_id]
-    persons = [await patients.patient_of(context.tx, patient_id) for patient_id in proposed_ids]
-    keys = await patients.keys_of(context.tx, persons)
+    persons = [await patients.find_patient_id(context.tx, patient_id) for patient_id in proposed_ids]
+    keys = await patients.load_keys(context.tx, persons)
     proposal_numbers = {proposal.no}
     if not proposal.is_mix:  # A possible mix-up has only one patient ID.
         person, other_person = persons
-        related = await proposals.between(context.tx, keys[person], keys[other_person])
+        related = await proposals.load_by_key_pairs(context.tx, keys[person], keys[other_person])
         proposal_numbers.update(other.no for other in related)
     for number in proposal_numbers:
         await proposals.decide(context.tx, number, "declined", _build_decision(context))
     # For alerts, the records of namesakes now count together, and those of two patients no longer do.
-    await treatments.mark(context.tx, [key for person in persons for key in keys[person]])
+    await treatments.mark_for_recount(context.tx, [key for person in persons for key in keys[person]])
     return DONE
 
 
@@ -119,8 +123,8 @@ async def mix_reopened(context: HandlerContext[PatientMixReopened]) -> Done:
     proposal = await _lock_and_load_proposal(context)
     if not proposal.is_mix or proposal.state != "declined":
         raise Refuse("not_closed", "This is not a closed report of two people.", field="proposal")
-    await proposals.reopen_mix(context.tx, proposal.patient_id, _build_decision(context))
-    await treatments.mark(context.tx, [proposal.patient_id])
+    await proposals.reopen_mix_up(context.tx, proposal.patient_id, _build_decision(context))
+    await treatments.mark_for_recount(context.tx, [proposal.patient_id])
     return DONE
 
 
@@ -145,11 +149,11 @@ async def told_apart(context: HandlerContext[PatientToldApart]) -> Done:
     """
     key = context.message.patient_id
     await _check_not_merged(context, context.message)
-    if not await patients.tell_apart(context.tx, key, _build_decision(context)):
+    if not await patients.split_key(context.tx, key, _build_decision(context)):
         raise Refuse("told_apart", "The persons of this key are told apart already.", field="patient_id")
     await _queue_recount(context, key, "told_apart")
     lookup = await load_patient_lookup(context.tx, [key])
-    records = await treatments.records_since(context.tx, {key: 0})  # Starting from 0 selects all of them.
+    records = await treatments.load_patient_records(context.tx, {key: 0})  # Starting from 0 selects all of them.
     owners = {lookup.owner_of(record) for record in records}
     patient_ids: list[JsonValue] = [*sorted(owner for owner in owners if owner)]
     return Done({"patient_ids": patient_ids})
@@ -168,8 +172,8 @@ async def rejoined(context: HandlerContext[PatientRejoined]) -> Done:
 
 async def _queue_recount(context: HandlerContext[Any], key: str, state: State) -> None:
     """Count the records of a key again, and compare its persons with others again."""
-    await treatments.mark(context.tx, [key])
-    await proposals.end_for(context.tx, key, state, _build_decision(context))
+    await treatments.mark_for_recount(context.tx, [key])
+    await proposals.end_key_proposals(context.tx, key, state, _build_decision(context))
     await identities.compare_again(context.tx, key)
 
 
@@ -184,7 +188,7 @@ async def _check_not_merged(context: HandlerContext[Any], message: PatientToldAp
 async def _check_ids_are_unambiguous(context: HandlerContext[PatientMerged], ids: Set[str]) -> None:
     """Refuse ids that do not name exactly one person."""
     key_and_suffix_by_id = {patient_id: split_patient_id(patient_id) for patient_id in sorted(ids)}
-    separations = await patients.told_apart(context.tx, (key for key, _ in key_and_suffix_by_id.values()))
+    separations = await patients.load_split_keys(context.tx, (key for key, _ in key_and_suffix_by_id.values()))
     for patient_id, (key, suffix) in key_and_suffix_by_id.items():
         field = "patient_id" if patient_id == context.message.patient_id else "same_as"
         is_separated = separations.get(key, False)

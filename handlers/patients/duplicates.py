@@ -76,7 +76,7 @@ class Comparison:
 async def compare_new(tx: Transaction) -> Comparison:
     """Search the next batch of new index entries and records for duplicates. This writes nothing."""
     counts = ValueFrequencies()
-    new_identities = await identities.not_compared(tx, most=_IDENTITIES_MAX)
+    new_identities = await identities.load_uncompared(tx, limit=_IDENTITIES_MAX)
     compared, new_pairs = await _pair_new_identities(tx, new_identities, counts)
 
     start = await spans.position(tx, "proposals")
@@ -140,7 +140,7 @@ async def _collect_evidence(
         other_id = patient_ids[other]
         if patient_id == other_id:
             continue
-        if (person, other) in new_pairs or not await proposals.about(tx, patient_id, other_id):
+        if (person, other) in new_pairs or not await proposals.load_by_patients(tx, patient_id, other_id):
             id_pair = (patient_id, other_id)
             evidence[id_pair] |= _describe_evidence(verdict)
             scores[id_pair] = max(scores.get(id_pair, 0), int(verdict.bits))
@@ -168,15 +168,15 @@ async def _store_proposals(
     now: datetime,
 ) -> None:
     for id_pair, evidence in batch:
-        await proposals.propose(tx, *id_pair, evidence, now=now, bits=scores.get(id_pair))
+        await proposals.propose_match(tx, *id_pair, evidence, now=now, bits=scores.get(id_pair))
         if id_pair in scores:  # Their records may now count together for alerts, so flag both for a recount (rule 29).
-            await treatments.mark(tx, id_pair)
+            await treatments.mark_for_recount(tx, id_pair)
 
 
 async def _store_progress(tx: Transaction, result: Comparison) -> None:
-    await blocking_keys.add(tx, result.noticed.clues)
-    await identities.note_compared(tx, result.sounds)
-    await spans.move_to(tx, "proposals", result.end or Position(result.upto + 1))
+    await blocking_keys.add_blocking_keys(tx, result.noticed.clues)
+    await identities.mark_compared(tx, result.sounds)
+    await spans.save_position(tx, "proposals", result.end or Position(result.upto + 1))
 
 
 async def _find_similar_identities(
@@ -188,10 +188,10 @@ async def _find_similar_identities(
     """
     name_sounds = encode_name_sounds(identity.last_name, identity.first_name)
     last_sound = batch_sounds[identity]
-    by_date_or_sound = await identities.candidates(
+    by_date_or_sound = await identities.load_candidates(
         tx, born_on=identity.born_on, sounds=name_sounds, zip_code=identity.zip, is_animal=False
     )
-    by_zip = await identities.same_home(tx, last_sound=last_sound, zip_code=identity.zip)
+    by_zip = await identities.load_by_zip_and_sound(tx, last_sound=last_sound, zip_code=identity.zip)
     in_batch = [other for other, sound in batch_sounds.items() if sound == last_sound and other.zip == identity.zip]
     variant = build_index_variant(identity)
     similar = []
@@ -210,7 +210,7 @@ async def _select_probable_pairs(
     """Return the pairs that are probably one person, judged by their full records."""
     variants_by_person: dict[KeyAndZip, set[model.NameVariant]] = defaultdict(set)
     for key in sorted({key for pair in pairs for key, _zip in pair}):
-        rows = await fills.of_keys(tx, [key], from_on=date.min, to_on=date.max, most=_FILLS_MAX)
+        rows = await fills.load_by_patient_keys(tx, [key], from_on=date.min, to_on=date.max, limit=_FILLS_MAX)
         for entry in parse_distinct_records(rows):
             if entry.traits.animal is None:
                 variants_by_person[entry.key, entry.zip].add(entry.form)
@@ -233,7 +233,7 @@ def _describe_evidence(verdict: ComparisonResult) -> set[str]:
 async def _find_shared_prescriptions(tx: Transaction, span: Span) -> Mapping[Pair, set[str]]:
     """Return the pairs of people who have one prescription: the same pharmacy, prescription number and date written."""
     evidence: dict[Pair, set[str]] = defaultdict(set)
-    for row in await proposals.shared_prescriptions_in(tx, span):
+    for row in await proposals.load_shared_prescriptions(tx, span):
         dispenser, prescription_number, last_name, first_name, born_on, gender, zip_code, *other_columns = row
         person = Person(last_name, first_name, born_on, gender, zip_code)
         other = Person(*other_columns)

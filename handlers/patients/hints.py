@@ -54,7 +54,9 @@ class Hints:
             for patient in candidates.known.values()
             if any(entry.record in own_fill_keys for entry in patient.entries)
         ]
-        proposed_ids = await proposals.proposed_with(candidates.tx, {patient.decided_id for patient in own_patients})
+        proposed_ids = await proposals.find_match_partners(
+            candidates.tx, {patient.decided_id for patient in own_patients}
+        )
         await candidates.read(patient_id[:KEY_DIGITS] for patient_id in proposed_ids)
         if any(entry.traits.animal is not None for entry in own_entries):
             return await self._find_similar_animals(own_entries)
@@ -130,7 +132,9 @@ class Hints:
         for other in others:
             pair_proposals: Sequence[proposals.Proposal] = ()
             if person.decided_id[:KEY_DIGITS] != other.decided_id[:KEY_DIGITS]:
-                pair_proposals = await proposals.about(self._candidates.tx, person.decided_id, other.decided_id)
+                pair_proposals = await proposals.load_by_patients(
+                    self._candidates.tx, person.decided_id, other.decided_id
+                )
             elif person.decided_id != other.decided_id and _are_clearly_separated(verdict, person, other):
                 continue
             if pair_proposals and all(proposal.state == "declined" for proposal in pair_proposals):
@@ -208,7 +212,7 @@ class Hints:
         own_hashes = {hashed for entry in select_distinct_records(own_entries) for hashed in hash_blocking_keys(entry)}
         if not own_hashes:
             return []
-        stored = await blocking_keys.holders(self._candidates.tx, own_hashes)
+        stored = await blocking_keys.load_holders(self._candidates.tx, own_hashes)
         patient_keys = [blocking_key.holder for blocking_key in stored]
         unindexed_entries = select_distinct_records(parse_records(self._candidates.unread.rows))
         return patient_keys + [entry.key for entry in unindexed_entries if own_hashes & hash_blocking_keys(entry)]

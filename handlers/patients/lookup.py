@@ -153,23 +153,23 @@ async def load_patient_lookup(tx: Transaction, changed: Iterable[str], unread: S
     """
     # Add the ID of each person under a changed key that was separated, now or in the past.
     affected_ids = set(changed)
-    separations = await patients.told_apart(tx, {patient_id[:KEY_DIGITS] for patient_id in affected_ids})
+    separations = await patients.load_split_keys(tx, {patient_id[:KEY_DIGITS] for patient_id in affected_ids})
     for key in separations:
-        affected_ids |= await patients.persons_with_data(tx, key)
+        affected_ids |= await patients.load_split_patient_ids(tx, key)
     changed_separated_keys = _list_separated_keys(separations)
-    for key, zip_code in await treatments.zips_of(tx, changed_separated_keys):
+    for key, zip_code in await treatments.load_zip_codes(tx, changed_separated_keys):
         affected_ids.add(key + hash_id_suffix(key, zip_code))
     people = _SeparatedPeople()
     affected_ids |= await people.load(tx, changed_separated_keys, unread)
 
     # Follow the merges to the current patients, and from them to all their IDs.
     current_ids = sorted(await patients.with_current_patients(tx, affected_ids))
-    merged_ids = await patients.keys_of(tx, current_ids)
+    merged_ids = await patients.load_keys(tx, current_ids)
     current_by_id = {unmerged_id: patient_id for patient_id, ids in merged_ids.items() for unmerged_id in ids}
 
     # The merges may have led to additional keys that were separated.
     all_keys = {unmerged_id[:KEY_DIGITS] for unmerged_id in current_by_id}
-    separated_keys = _list_separated_keys(await patients.told_apart(tx, all_keys))
+    separated_keys = _list_separated_keys(await patients.load_split_keys(tx, all_keys))
     await people.load(tx, set(separated_keys) - separations.keys(), unread)
     return PatientLookup(
         patients=current_ids,
@@ -203,7 +203,7 @@ class _SeparatedPeople:
         """Load the records under these keys, and return the IDs of their people."""
         if not keys:
             return set()
-        rows = (*await fills.all_of_keys(tx, keys), *unprojected)
+        rows = (*await fills.load_all_by_patient_keys(tx, keys), *unprojected)
         entries_by_zip_id: dict[str, list[ParsedRecord]] = defaultdict(list)
         for entry in parse_records(rows):
             if entry.key in keys:
@@ -233,7 +233,7 @@ async def _has_namesakes(tx: Transaction, zip_id: str, entries: Sequence[ParsedR
     are_people = all(entry.traits.animal is None for entry in entries)
     if not are_people or not evidence_of_namesakes(entries):
         return False
-    return not await patients.merged_or_told_apart(tx, [zip_id])
+    return not await patients.select_merged_or_split(tx, [zip_id])
 
 
 def _list_separated_keys(separations: Mapping[str, bool]) -> list[str]:

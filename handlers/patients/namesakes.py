@@ -26,7 +26,7 @@ from handlers.patients.model import ComparisonResult, NameVariant, ValueFrequenc
 from handlers.patients.name_variants import normalize_phone, normalize_street
 from handlers.patients.names import all_words, name_words, parse_generation, repair_encoding, surname
 from handlers.patients.originals import Original, patient_text, read_original
-from messages.asap.fields import PLACEHOLDERS, species_of
+from messages.asap.fields import PLACEHOLDERS, resolve_species
 from messages.values.animal_names import is_animal_name
 from store.contract import Row
 from store.fill_rows import KEY_COLUMNS, PATIENT_COLUMNS
@@ -212,7 +212,7 @@ def read_animal_name(species: str, original: Original) -> str | None:
 
 def animal_named(species: str, name: str, own_names: Iterable[str] = ()) -> str | None:
     """Return the animal's name from the text of PAT23, or None for a person. ``own_names`` are the record's other names."""
-    return repair_encoding(name) if is_animal(species_of(species, name, own_names)) else None
+    return repair_encoding(name) if is_animal(resolve_species(species, name, own_names)) else None
 
 
 def read_stray_animal_name(row: Row, original: Original) -> str:

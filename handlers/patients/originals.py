@@ -14,7 +14,7 @@ from functools import cache, partial
 from typing import Any, Final
 
 from messages.asap.escapes import ESCAPE, Escapes
-from messages.asap.normalization import BLANKS, plain_value
+from messages.asap.normalization import BLANKS, normalize_value
 from messages.asap.values import iso_date
 from messages.files.text import UTF_8
 from messages.record_layout import JSON_NAMES
@@ -79,7 +79,7 @@ def _split_segments(text: str) -> list[list[str]]:
         # Escaped delimiters are hidden before splitting, and then restored in each field.
         escapes = Escapes(separator, terminator)
         segment_texts = escapes.hide(text.encode(), UTF_8).decode().split(terminator)
-        segments = [[escapes.meant(field) for field in segment.split(separator)] for segment in segment_texts]
+        segments = [[escapes.unescape(field) for field in segment.split(separator)] for segment in segment_texts]
         if _has_required_fields(segments):
             return segments
         # Earlier releases knew no escapes, and stored values that end in a caret. Reading that as an escape shifts the fields.
@@ -108,12 +108,12 @@ def _read_asap_field(segments_by_name: Mapping[str, Sequence[str]], field: str) 
 
 def _read_segment_field(segment: Sequence[str], field: str) -> str:
     _segment_name, position = _split_field_id(field)
-    return plain_value(field, segment[position].strip()) if position < len(segment) else ""
+    return normalize_value(field, segment[position].strip()) if position < len(segment) else ""
 
 
 def _read_json_ingredient_field(ingredient: Mapping[str, Any], field: str) -> str:
     _, _, json_name = JSON_NAMES[field].rpartition(".")
-    return plain_value(field, str(ingredient.get(json_name) or "").strip())
+    return normalize_value(field, str(ingredient.get(json_name) or "").strip())
 
 
 def _read_json_field(record: Mapping[str, Any], field: str) -> str:
@@ -125,7 +125,7 @@ def _read_json_field(record: Mapping[str, Any], field: str) -> str:
     if field in _DATES:
         with suppress(ValueError):
             return read_date(str(value)).isoformat()
-    return plain_value(field, str(value).strip())
+    return normalize_value(field, str(value).strip())
 
 
 def _find_terminator(text: str, separator: str) -> str:

@@ -101,14 +101,14 @@ class _LoadedPatients(NamedTuple):
 
 async def _load_patients(tx: Transaction, keys: Collection[str], unprojected: Sequence[Row]) -> _LoadedPatients:
     """Load the records under these keys and under the keys merged with them, and group the records by patient."""
-    merged_or_separated = await patients.merged_or_told_apart(tx, keys) if keys else set()
+    merged_or_separated = await patients.select_merged_or_split(tx, keys) if keys else set()
     if merged_or_separated:
         lookup = await load_patient_lookup(tx, merged_or_separated, unprojected)
     else:
         lookup = PatientLookup.each_alone(())
     decided_keys = lookup.keys
     all_keys = {*keys, *decided_keys}
-    entries = parse_records((*await fills.all_of_keys(tx, all_keys), *unprojected)) if all_keys else ()
+    entries = parse_records((*await fills.load_all_by_patient_keys(tx, all_keys), *unprojected)) if all_keys else ()
 
     entries_by_id: dict[str, list[ParsedRecord]] = defaultdict(list)
     for entry in entries:
@@ -202,7 +202,9 @@ async def _is_declared_one_person(tx: Transaction, patient_id: str, evidence: Se
     Every such decision showed the addresses, even if they were not part of its evidence.
     """
     is_only_addresses = all(reason.startswith(_ADDRESS_EVIDENCE) for reason in evidence)
-    for proposal in await proposals.between(tx, [patient_id], [""]):  # A proposal to separate has no second ID.
+    for proposal in await proposals.load_by_key_pairs(
+        tx, [patient_id], [""]
+    ):  # A proposal to separate has no second ID.
         if proposal.state not in ("declined", "told_apart"):
             continue
         if evidence <= set(proposal.evidence):
@@ -237,7 +239,7 @@ async def load_record_set(
     """
     keys = {patient_id[:KEY_DIGITS] for patient_id in people}
     are_plain_keys = keys.issuperset(people)
-    if are_plain_keys and not await patients.merged_or_told_apart(tx, keys):  # This is the usual case.
+    if are_plain_keys and not await patients.select_merged_or_split(tx, keys):  # This is the usual case.
         return PatientRecordSet(keys, keys)
     if born_on:
         unread = unread or UnprojectedRecords(tx)

@@ -10,7 +10,7 @@ from zlib import crc32
 
 from handlers.patients.names import encode_sound, surname
 from store.dispensing.dispensations import Content
-from store.dispensing.unprojected_patients import Packed, Written, pack
+from store.dispensing.unprojected_patients import PackedRows, ReportedPatientValues, pack
 
 _get_patient_fields: Final = attrgetter(
     "patient_last_name", "patient_first_name", "patient_born_on", "patient_gender", "patient_zip", "species"
@@ -22,9 +22,9 @@ def sound_number(last_name: str, first_name: str) -> int:
     return _hash_last_name_sound(last_name) + _hash_sound(first_name)
 
 
-def patients_by_sound(runs: Iterable[Iterable[Content]]) -> Packed:
+def patients_by_sound(runs: Iterable[Iterable[Content]]) -> PackedRows:
     """Return the distinct patients in some batches of records, grouped by sound and packed for storage."""
-    by_sound: dict[int, list[Written]] = {}
+    by_sound: dict[int, list[ReportedPatientValues]] = {}
     for patient in dict.fromkeys(_get_patient_fields(record) for batch in runs for record in batch):
         last_name, first_name, _born_on, _gender, _zip, _species = patient
         # This repeats the sum above to save a call for every patient in a file.

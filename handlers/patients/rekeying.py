@@ -58,7 +58,7 @@ async def next_moves(tx: Transaction, *, upto: int) -> Moves:
 async def _moves_in(tx: Transaction, span: Span) -> Moves:
     records = []
     has_former_names = await rekeying.has_former_names(tx)  # These are names that release 0.1.0 stored.
-    for row in await rekeying.records_in(tx, span):
+    for row in await rekeying.load_rekeying_records(tx, span):
         stored = Person(*row[PATIENT_COLUMNS])
         is_current_version = row["is_present"]
         if is_current_version and stored.species != _HUMAN and _is_for_animal(row) != is_animal(stored.species):
@@ -87,14 +87,14 @@ async def write_moves(tx: Transaction, moves: Moves, *, is_last: bool, now: date
             await _change_species(tx, row, person)
         elif old_key != new_key:
             await rekeying.move(tx, row, was=old_key, becomes=new_key, is_animal=is_animal(person.species))
-            await treatments.mark(tx, {old_key, new_key})
+            await treatments.mark_for_recount(tx, {old_key, new_key})
             decision = Decision(by=_DECIDED_BY, reason=_REASON, now=now, seq=row["seq"])
             await _merge_keys(tx, old_key, new_key, person, decision)
         identity = build_identity(person, new_key)  # This is the patient's entry in the search index.
-        await identities.add(tx, [(*identity, encode_name_sounds(identity.last_name, identity.first_name))])
-    await spans.move_to(tx, "patient_keys", moves.end or Position(moves.upto + 1))
+        await identities.add_identities(tx, [(*identity, encode_name_sounds(identity.last_name, identity.first_name))])
+    await spans.save_position(tx, "patient_keys", moves.end or Position(moves.upto + 1))
     if is_last:
-        await rekeying.pass_to(tx, moves.upto, is_last=True)
+        await rekeying.save_progress(tx, moves.upto, is_last=True)
 
 
 async def _change_species(tx: Transaction, row: Row, person: Person) -> None:
@@ -103,35 +103,35 @@ async def _change_species(tx: Transaction, row: Row, person: Person) -> None:
     if not is_animal(person.species):  # Some drugs are exempt from reporting, but only for an animal.
         kept_flags = [flag for flag in flags.split() if flag != "not_reportable"]
         flags = " ".join((*kept_flags, RETURNED))
-    if not await rekeying.note_species(tx, row, species=person.species, marks=flags):
+    if not await rekeying.update_species(tx, row, species=person.species, marks=flags):
         return  # The record was revised meanwhile, and will be processed again with that message.
     stored = Person._make(read_fill_patient(row))
     new_key = patient_key(person)
-    requires_review = treatments.duty_of(flags, is_animal=is_animal(person.species))
+    requires_review = treatments.compute_duty(flags, is_animal=is_animal(person.species))
     for old_key in sorted({former_key(stored), patient_key(stored)}):
         await rekeying.move_with_duty(tx, row, was=old_key, becomes=new_key, has_duty=requires_review)
-        await treatments.mark(tx, {old_key, new_key})
+        await treatments.mark_for_recount(tx, {old_key, new_key})
 
 
 async def _merge_keys(tx: Transaction, old_key: str, new_key: str, person: Person, decision: Decision) -> None:
     """Make both keys refer to one patient. If the people under one key were separated, so are those under the other."""
     await patients.lock_decisions(tx)
-    is_separated = await patients.told_apart(tx, [old_key, new_key])
+    is_separated = await patients.load_split_keys(tx, [old_key, new_key])
     if any(is_separated.values()):
         for key in (old_key, new_key):
             if not await patients.merged_keys(tx, key):
-                await patients.tell_apart(tx, key, decision)
+                await patients.split_key(tx, key, decision)
     _, old_id = await patients.resolve(tx, old_key, hash_id_suffix(old_key, person.zip))
     _, new_id = await patients.resolve(tx, new_key, hash_id_suffix(new_key, person.zip))
     if old_id == new_id:
         return
     # Users may have written down an ID, so keep the one that was in use.
-    is_new_key_in_use = await identities.is_known(tx, new_key, born_on=person.born_on)
+    is_new_key_in_use = await identities.is_indexed(tx, new_key, born_on=person.born_on)
     target_id = new_id if is_new_key_in_use else old_id
     source_id = old_id if is_new_key_in_use else new_id
-    keys_by_patient = await patients.keys_of(tx, [source_id])
+    keys_by_patient = await patients.load_keys(tx, [source_id])
     keys = keys_by_patient[source_id]
     for key in keys:
         await patients.merge(tx, key, was=source_id, becomes=target_id, decision=decision)
-    await proposals.note_merge(tx, [source_id], target_id, keys, decision)
-    await treatments.mark(tx, {target_id, *keys})
+    await proposals.record_merge(tx, [source_id], target_id, keys, decision)
+    await treatments.mark_for_recount(tx, {target_id, *keys})

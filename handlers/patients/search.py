@@ -312,10 +312,10 @@ async def resolve_patient_ids(tx: Transaction, forms: Iterable[tuple[str, str]])
     patient_ids = {(key, zip_code): key for key, zip_code in forms}
     if not patient_ids:
         return patient_ids
-    decided_keys = await patients.merged_or_told_apart(tx, {key for key, _ in patient_ids})
-    is_separated = await patients.told_apart(tx, decided_keys) if decided_keys else {}
+    decided_keys = await patients.select_merged_or_split(tx, {key for key, _ in patient_ids})
+    is_separated = await patients.load_split_keys(tx, decided_keys) if decided_keys else {}
     for key, zip_code in patient_ids:
         if key in decided_keys:
             id_before_merges = key + hash_id_suffix(key, zip_code) if is_separated.get(key) else key
-            patient_ids[key, zip_code] = await patients.patient_of(tx, id_before_merges)
+            patient_ids[key, zip_code] = await patients.find_patient_id(tx, id_before_merges)
     return patient_ids

@@ -12,7 +12,7 @@ from datetime import date, datetime
 
 from handlers.patients.keys import Person, patient_key
 from store.contract import Row, Transaction
-from store.dispensing.unprojected_patients import Written
+from store.dispensing.unprojected_patients import ReportedPatientValues
 from store.history import fills
 from store.patients import identities
 
@@ -28,7 +28,7 @@ class UnprojectedRecords:
     tx: Transaction
     complete_to: datetime | None = None
     """If it is set, records that came after it may be missing."""
-    _searched: fills.Searched | None = None
+    _searched: fills.UnprojectedScope | None = None
     """The unread messages that this request searches."""
     _by_day: dict[str, Sequence[Row]] = field(default_factory=dict)
     """The loaded records, by birth date."""
@@ -55,7 +55,7 @@ class UnprojectedRecords:
         searched = await self._load_unread_messages()
         new_days = sorted(set(days) - self._by_day.keys())
         for day in new_days:
-            self._by_day[day] = await fills.of_birth_date(self.tx, searched, day, from_on=date.min, to_on=date.max)
+            self._by_day[day] = await fills.load_by_birth_date(self.tx, searched, day, from_on=date.min, to_on=date.max)
         return any(self._by_day[day] for day in new_days)
 
     async def read_noted(self, keys: Iterable[str]) -> bool:
@@ -69,13 +69,13 @@ class UnprojectedRecords:
             await self._find_birth_dates(undated)
         return await self.read_noted(keys)
 
-    async def of_sound(self, sound: int) -> Sequence[Written]:
+    async def of_sound(self, sound: int) -> Sequence[ReportedPatientValues]:
         """Return all patients whose names have this sound, and maybe others."""
-        return await fills.patients_of_sound(self.tx, await self._load_unread_messages(), sound)
+        return await fills.load_patients_by_sound(self.tx, await self._load_unread_messages(), sound)
 
-    async def _load_unread_messages(self) -> fills.Searched:
+    async def _load_unread_messages(self) -> fills.UnprojectedScope:
         if self._searched is None:
-            self._searched = await fills.searched(self.tx)
+            self._searched = await fills.find_unprojected_scope(self.tx)
             self.complete_to = await fills.received_at(self.tx, self._searched.missing)
         return self._searched
 
@@ -86,11 +86,11 @@ class UnprojectedRecords:
             return
         for key in keys:
             for day in self._by_day:
-                if await identities.is_known(self.tx, key, born_on=day):
+                if await identities.is_indexed(self.tx, key, born_on=day):
                     self._born_on[key] = day
         if all(key in self._born_on for key in keys):
             return
-        unread_patients = await fills.all_patients(self.tx, searched)
+        unread_patients = await fills.load_all_patients(self.tx, searched)
         if unread_patients is None:  # They could not all be listed, so the result may be incomplete.
             self.complete_to = await fills.received_at(self.tx, searched.first)
         else:

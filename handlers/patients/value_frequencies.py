@@ -26,7 +26,7 @@ async def read_counts(tx: Transaction, forms: Iterable[NameVariant], counts: Val
     """Load into ``counts`` the frequencies that it lacks for these variants."""
     if missing := {value for form in forms for value in form.values} - counts.keys_with.keys():
         hashes = {value: _hash(value) for value in missing}
-        stored = await value_counts.among(tx, [_EVERYBODY, *hashes.values()])
+        stored = await value_counts.load_counts(tx, [_EVERYBODY, *hashes.values()])
         counts.patients = stored.get(_EVERYBODY, 0)
         counts.keys_with |= {value: stored.get(hashed, 0) for value, hashed in hashes.items()}
 
@@ -38,7 +38,9 @@ async def find_uncounted_values(tx: Transaction, forms: Iterable[NameVariant]) -
         last, first, *homes = map(_hash, form.values)
         hashes_by_row.setdefault((form.key, _EVERYBODY), [_EVERYBODY, last, first])
         hashes_by_row |= {(form.key, home): [home] for home in homes}
-    counted_rows = await value_counts.counted(tx, {key for key, _ in hashes_by_row}) if hashes_by_row else set()
+    counted_rows = (
+        await value_counts.load_counted_values(tx, {key for key, _ in hashes_by_row}) if hashes_by_row else set()
+    )
     return {row: hashes for row, hashes in hashes_by_row.items() if row not in counted_rows}
 
 

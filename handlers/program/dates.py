@@ -25,31 +25,31 @@ def next_business_day(day: date, policy: Policy) -> date:
     return day
 
 
-def help_desk_is_open(moment: datetime, policy: Policy) -> bool:
+def help_desk_is_open(timestamp: datetime, policy: Policy) -> bool:
     """Return whether the help desk is open at this moment (rule 72)."""
-    local_time = moment.astimezone(policy.zone)
+    local_time = timestamp.astimezone(policy.zone)
     is_in_hours = policy.help_desk_opens <= local_time.time() < policy.help_desk_closes
     return is_in_hours and is_business_day(local_time.date(), policy)
 
 
-def next_opening(moment: datetime, policy: Policy) -> datetime | None:
+def next_help_desk_opening(timestamp: datetime, policy: Policy) -> datetime | None:
     """Return when the help desk opens next, or None if it is open (rule 74)."""
-    if help_desk_is_open(moment, policy):
+    if help_desk_is_open(timestamp, policy):
         return None
-    local_time = moment.astimezone(policy.zone)
+    local_time = timestamp.astimezone(policy.zone)
     day = local_time.date()
     if not (is_business_day(day, policy) and local_time.time() < policy.help_desk_opens):
         day = next_business_day(day, policy)
     return datetime.combine(day, policy.help_desk_opens, tzinfo=policy.zone)
 
 
-def moment_text(moment: datetime, policy: Policy) -> str:
+def format_local_datetime(timestamp: datetime, policy: Policy) -> str:
     """Return a moment as emails show it: ``Monday, June 15, 2026, 11:00 AM EDT``."""
-    local_time = moment.astimezone(policy.zone)
-    return f"{day_text(local_time)}, {local_time:%-I:%M %p %Z}"
+    local_time = timestamp.astimezone(policy.zone)
+    return f"{format_long_date(local_time)}, {local_time:%-I:%M %p %Z}"
 
 
-def day_text(day: date) -> str:
+def format_long_date(day: date) -> str:
     """Return a day as emails show it: ``Monday, June 15, 2026``."""
     return f"{day:%A, %B %-d, %Y}"
 
@@ -74,16 +74,16 @@ def _describe_period(first_day: date, last_day: date) -> str:
 # Durations and counts for display.
 
 
-def age(since: datetime | None, now: datetime) -> str:
+def format_age(since: datetime | None, now: datetime) -> str:
     """Return how long ago a moment was, such as ``4 min``; a dash for None."""
-    return "–" if since is None else span(now - since)
+    return "–" if since is None else format_duration(now - since)
 
 
-def span(length: timedelta) -> str:
+def format_duration(length: timedelta) -> str:
     """Return a length of time: ``40 s``, ``4 min``, ``3 h 20 min``, ``12 days``. A negative one begins with ``in``."""
     seconds = int(length.total_seconds())
     if seconds < 0:
-        return f"in {span(-length)}"
+        return f"in {format_duration(-length)}"
     if seconds < 60:
         return f"{seconds} s"
     if seconds < 3600:
@@ -91,14 +91,14 @@ def span(length: timedelta) -> str:
     if seconds < 86_400:
         hours, minutes = divmod(seconds // 60, 60)
         return f"{hours} h {minutes} min" if minutes else f"{hours} h"
-    return counted(seconds // 86_400, "day")
+    return format_count(seconds // 86_400, "day")
 
 
-def counted(number: int, thing: str, things: str = "") -> str:
+def format_count(number: int, singular: str, plural: str = "") -> str:
     """Return a number with its noun: ``1 attempt``, ``2 attempts``."""
     if number == 1:
-        return f"{number:,} {thing}"
-    plural_noun = things or f"{thing}s"
+        return f"{number:,} {singular}"
+    plural_noun = plural or f"{singular}s"
     return f"{number:,} {plural_noun}"
 
 

@@ -18,7 +18,7 @@ from zoneinfo import ZoneInfo
 from holidays import HolidayBase, country_holidays
 from pydantic import BaseModel, ConfigDict, Field, StringConstraints, field_validator, model_validator
 
-from messages.asap.severities import Setting, severity_faults
+from messages.asap.severities import Setting, validate_severities
 from messages.asap.table import VERSIONS
 from messages.ticket import Category
 from messages.values.identifiers import NDC_DIGITS
@@ -331,7 +331,7 @@ class Policy(BaseModel):
     @classmethod
     def _severities_can_be_set(cls, value: object) -> object:
         """Check all severities together, so that all errors are reported at once."""
-        if isinstance(value, Mapping) and (errors := severity_faults(value)):
+        if isinstance(value, Mapping) and (errors := validate_severities(value)):
             raise ValueError("; ".join(errors))
         return value
 

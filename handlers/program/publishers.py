@@ -175,6 +175,6 @@ def _pattern_matches(pattern: str, kind: str) -> bool:
     return fnmatchcase(kind, pattern) and (pattern.startswith("import.") or not kind.startswith("import."))
 
 
-def all_rights(user: str) -> dict[str, dict[str, tuple[str, ...]]]:
+def build_full_permissions(user: str) -> dict[str, dict[str, tuple[str, ...]]]:
     """Return the settings that let one broker user send everything for everybody."""
     return {"publishers": {user: ("*", "import.*")}, "speaks_for": {user: GROUPS}}

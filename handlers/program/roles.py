@@ -17,9 +17,9 @@ from typing import Any, Literal
 from pydantic import BaseModel, ConfigDict, ValidationError, field_validator
 
 from messages.errors import Malformed, Misconfigured
-from messages.files.documents import toml_of
+from messages.files.documents import parse_toml
 from messages.registration import Applicant
-from messages.values.typed import plain_number
+from messages.values.typed import normalize_identifier
 
 Credential = Literal["csp", "dea", "license"]
 History = Literal["treating", "animals", "investigator", "examiner", "administrator", "cards", "none"]
@@ -86,12 +86,12 @@ class Roles:
         """Return the role of this name, or None."""
         return self._by_key.get(_normalize_name(name))
 
-    def find_alike(self, name: str) -> Role | None:
+    def find_ignoring_punctuation(self, name: str) -> Role | None:
         """Return the role of this name, or else the only one that differs from it in punctuation alone."""
         if role := self.find(name):
             return role
-        letters = plain_number(name)
-        matches = [role for role in self if plain_number(role.name) == letters]
+        letters = normalize_identifier(name)
+        matches = [role for role in self if normalize_identifier(role.name) == letters]
         return matches[0] if len(matches) == 1 else None
 
     def named(self, name: str) -> Role:
@@ -127,7 +127,7 @@ def load_roles(file: Path | None) -> Roles:
         return standard_roles()
     standard = tomllib.loads(resources.files("handlers.program").joinpath("roles.toml").read_text("utf-8"))
     try:
-        overrides = toml_of(file.read_bytes())
+        overrides = parse_toml(file.read_bytes())
     except OSError as error:
         raise Misconfigured(f"The table of roles cannot be read: {error.strerror}.") from None
     except Malformed as error:

@@ -11,12 +11,12 @@ from collections.abc import Collection, Mapping
 from dataclasses import replace
 from typing import Final
 
-from handlers.accounts.states import CREDENTIALS
-from handlers.accounts.suspensions import CAUSES, apply_credentials, end_suspension
+from handlers.accounts.states import CREDENTIAL_NAMES
+from handlers.accounts.suspensions import CREDENTIAL_CAUSES, end_suspension, update_credential_suspensions
 from handlers.context import Context
 from handlers.outcomes import Refuse
-from handlers.registration.form import accepted_form
-from handlers.rights.users import held_account
+from handlers.registration.form import validate_form
+from handlers.rights.users import lock_account
 from messages.errors import FieldFault
 from messages.registration import Applicant
 from store.accounts import credentials
@@ -27,7 +27,7 @@ from store.registration.registrations import Registration
 
 NUMBER_FIELDS: Final[Mapping[Kind, str]] = {"csp": "csp_number", "dea": "dea_number", "license": "license_number"}
 """The form field that holds the number of each kind of credential."""
-LABELS: Final = {
+IDENTITY_FIELD_LABELS: Final = {
     "first_name": "First name",
     "last_name": "Last name",
     "license_number": "License number",
@@ -40,29 +40,29 @@ LABELS: Final = {
 """The form fields that identify the person, with their labels. The account's history records changes to them."""
 
 
-async def approved_registration(context: Context, account: Account) -> Registration:
+async def load_approved_registration(context: Context, account: Account) -> Registration:
     """Return the registration of an account."""
     registration = await registrations.get(context.tx, account.account_id)
     assert registration is not None, "every account began as a registration"
     return registration
 
 
-def with_only(registration: Registration, values: Mapping[str, str | None]) -> Registration:
+def copy_with_only_values(registration: Registration, values: Mapping[str, str | None]) -> Registration:
     """Return a copy of a registration with only the name, the birth date and these values, so that others cannot fail a check."""
     person = registration.applicant.model_dump(include={"first_name", "last_name", "date_of_birth"})
     return replace(registration, applicant=Applicant.model_construct(**person | dict(values)))
 
 
-async def accepted_values(
+async def validate_form_values(
     context: Context, registration: Registration, values: Mapping[str, str], removed: Collection[str] = ()
 ) -> dict[str, str]:
     """Validate individual form values as on a new registration, and return them normalized. Refuse to remove a required one."""
     role = context.programme.roles.named(registration.role)
     # Only the removed fields are checked for being required.
     role = role.model_copy(update={"fields": tuple(name for name in role.fields if name in removed)})
-    form = with_only(registration, {**values, "date_of_birth": None}).applicant
+    form = copy_with_only_values(registration, {**values, "date_of_birth": None}).applicant
     try:
-        form = await accepted_form(context, form, role, own_id=registration.registration_id)
+        form = await validate_form(context, form, role, own_id=registration.registration_id)
     except Refuse as refusal:
         errors = tuple(
             FieldFault(error.field.removeprefix("applicant."), error.code, error.text) for error in refusal.faults
@@ -71,10 +71,10 @@ async def accepted_values(
     return {name: getattr(form, name) for name in values}
 
 
-def differences(old: Mapping[str, object], new: Mapping[str, object]) -> list[str]:
+def describe_differences(old: Mapping[str, object], new: Mapping[str, object]) -> list[str]:
     """Return a line for each name or number that has changed, such as ``NPI: removed (was 1234567893)``."""
     lines = []
-    for name, label in LABELS.items():
+    for name, label in IDENTITY_FIELD_LABELS.items():
         if old[name] == new[name]:
             continue
         line = f"{label}: {new[name] or 'removed'}"
@@ -84,17 +84,17 @@ def differences(old: Mapping[str, object], new: Mapping[str, object]) -> list[st
     return lines
 
 
-async def review_credentials(context: Context, account_id: str, changed: Collection[Kind], *, by: str) -> None:
+async def recheck_credentials(context: Context, account_id: str, changed: Collection[Kind], *, by: str) -> None:
     """Suspend or reinstate an account after its role, or the numbers of the ``changed`` credentials, have changed (rule 21)."""
-    account = await held_account(context, account_id)
-    reported_credentials = await credentials.of_account(context.tx, account_id)
-    await apply_credentials(context, reported_credentials)
+    account = await lock_account(context, account_id)
+    reported_credentials = await credentials.list_for_account(context.tx, account_id)
+    await update_credential_suspensions(context, reported_credentials)
     required_kinds = context.programme.roles.named(account.role).credentials
     reported_kinds = {credential.kind for credential in reported_credentials}
-    for kind, cause in CAUSES.items():
+    for kind, cause in CREDENTIAL_CAUSES.items():
         # A new number for which the licensing system has reported no status counts as valid.
         has_unreported_number = kind in changed and kind not in reported_kinds
         if kind not in required_kinds or has_unreported_number:
-            reason = f"Your access no longer depends on the {CREDENTIALS[kind]} that has ended."
-            account = await held_account(context, account_id)  # its state may have changed above
+            reason = f"Your access no longer depends on the {CREDENTIAL_NAMES[kind]} that has ended."
+            account = await lock_account(context, account_id)  # its state may have changed above
             await end_suspension(context, account, cause, reason, actor=by)

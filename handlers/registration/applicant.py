@@ -14,17 +14,17 @@ from dataclasses import replace
 from datetime import timedelta
 from functools import partial
 
-from handlers.accounts.delegates import supervisors_of
+from handlers.accounts.delegates import load_supervisors
 from handlers.accounts.entry_links import hash_token
-from handlers.accounts.numbers import LABELS
+from handlers.accounts.numbers import NUMBER_LABELS
 from handlers.accounts.passwords import hash_first_password
 from handlers.context import AnyContext, HandlerContext, PrepareContext
 from handlers.outcomes import DONE, Done, Refuse
 from handlers.program.roles import Role
 from handlers.registration import notices
-from handlers.registration.form import accepted_form, check_consent, numbers_in_use
-from handlers.registration.states import Facts, state_of
-from handlers.registration.transitions import close, load_for_step, role_of, save
+from handlers.registration.form import check_consent, find_fields_with_used_numbers, validate_form
+from handlers.registration.states import RegistrationProgress, compute_pending_state
+from handlers.registration.transitions import close_registration, get_requested_role, load_for_step, save_registration
 from handlers.registry import ReplyPolicy, handles
 from handlers.rights.users import check_address_free, check_supervisor
 from handlers.secrets.links import new_link
@@ -39,7 +39,7 @@ from messages.registration import (
     RegistrationVerificationRequested,
     RegistrationWithdrawn,
 )
-from messages.values.sentences import joined
+from messages.values.sentences import join_with_and
 from store.accounts import delegates
 from store.registration import documents, registrations
 from store.registration.registrations import Registration
@@ -62,15 +62,15 @@ async def register(context: HandlerContext[RegistrationSubmitted, str]) -> Done:
     role, form = await _validate_role_and_form(context, message)
     await check_consent(context, message.consent)
     if message.hides_accounts and await registrations.address_in_use(context.tx, message.email):
-        notices.address_in_use(context, message.email)
+        notices.send_address_in_use(context, message.email)
         return DONE
-    supervisors = [] if message.hides_accounts else await supervisors_of(context, message.supervisors)
+    supervisors = [] if message.hides_accounts else await load_supervisors(context, message.supervisors)
     link = new_link(context.programme.vault, "/verify", registration_id)
     await registrations.insert(
         context.tx,
         message.model_copy(update={"applicant": form}),
         role=role.name,
-        state=state_of(Facts(), role),  # no requirement is met yet
+        state=compute_pending_state(RegistrationProgress(), role),  # no requirement is met yet
         password_hash=context.prepared,
         verification_hash=link.secret_hash,
         verification_ends_at=context.now + timedelta(hours=context.policy.verification_hours),
@@ -78,8 +78,8 @@ async def register(context: HandlerContext[RegistrationSubmitted, str]) -> Done:
         seq=context.seq,
     )
     for supervisor in supervisors:
-        await delegates.ask(context.tx, registration_id, supervisor.account_id, now=context.now)
-    notices.received(context, role, link)
+        await delegates.request_link(context.tx, registration_id, supervisor.account_id, now=context.now)
+    notices.send_registration_received(context, role, link)
     context.publish("registration.received", {"registration_id": registration_id, "role": role.name})
     # ``brings`` wakes the messages about this registration that arrived before it existed.
     return Done(brings=(f"registration_id:{registration_id}",))
@@ -96,7 +96,7 @@ async def check_form(context: HandlerContext[RegistrationFormChecked]) -> Done:
     for check in (
         partial(check_address_free, context.tx, message.email, field="email"),
         partial(_validate_role_and_form, context, message),
-        partial(supervisors_of, context, message.supervisors),
+        partial(load_supervisors, context, message.supervisors),
     ):
         try:
             await check()
@@ -120,13 +120,13 @@ def _combine_refusals(refusals: list[Refuse]) -> Refuse:
 async def _validate_role_and_form(
     context: AnyContext, message: RegistrationSubmitted | RegistrationFormChecked
 ) -> tuple[Role, Applicant]:
-    role = known_role(context, message.role)
-    form = await accepted_form(context, message.applicant, role, hides_accounts=bool(message.hides_accounts))
+    role = require_role(context, message.role)
+    form = await validate_form(context, message.applicant, role, hides_accounts=bool(message.hides_accounts))
     check_named_supervisors(message.supervisors, role)
     return role, form
 
 
-def known_role(context: AnyContext, name: str) -> Role:
+def require_role(context: AnyContext, name: str) -> Role:
     """Return the role that somebody asks for, or refuse the message."""
     role = context.programme.roles.find(name)
     if role is None:
@@ -162,7 +162,7 @@ async def verify_address(context: HandlerContext[RegistrationEmailVerified, str]
     if verified.hides_accounts:
         saved = await _compare_with_accounts(context, verified)
     else:
-        saved = await save(context, verified)
+        saved = await save_registration(context, verified)
     await _ask_supervisors(context, saved)
     context.publish("registration.email_verified", {"registration_id": saved.registration_id})
     return DONE
@@ -179,20 +179,20 @@ async def _compare_with_accounts(context: AnyContext, registration: Registration
         except Refuse:
             unknown_supervisors.append(address)
         else:
-            await delegates.ask(tx, registration_id, supervisor.account_id, now=context.now)
+            await delegates.request_link(tx, registration_id, supervisor.account_id, now=context.now)
     question = ""
-    if conflicting_fields := await numbers_in_use(context, registration.applicant):
-        labels = joined([LABELS[name] for name in conflicting_fields])
+    if conflicting_fields := await find_fields_with_used_numbers(context, registration.applicant):
+        labels = join_with_and([NUMBER_LABELS[name] for name in conflicting_fields])
         question = (
             f"Another account has the {labels} on your form. If you mistyped, correct your "
             "details. If that account is yours, withdraw this registration and sign in to it. Otherwise, tell us in your answer."
         )
-        await registrations.ask(tx, registration_id, question, by="system", now=context.now)
-    saved = await save(context, registration)
+        await registrations.add_question(tx, registration_id, question, by="system", now=context.now)
+    saved = await save_registration(context, registration)
     if question:
-        notices.information_wanted(context, saved, question)
+        notices.send_question(context, saved, question)
     if unknown_supervisors:
-        notices.supervisors_unknown(context, saved, unknown_supervisors)
+        notices.send_supervisors_unknown(context, saved, unknown_supervisors)
     return saved
 
 
@@ -208,7 +208,7 @@ async def send_new_link(context: HandlerContext[RegistrationVerificationRequeste
             raise Refuse("too_soon", "A link was sent a moment ago.", field="registration_id")
     link = new_link(context.programme.vault, "/verify", registration.registration_id)
     changed = replace(registration, verification_hash=link.secret_hash, verification_ends_at=context.now + lifetime)
-    notices.verification(context, await save(context, changed), link)
+    notices.send_verification_link(context, await save_registration(context, changed), link)
     return DONE
 
 
@@ -220,7 +220,7 @@ async def store_document(context: HandlerContext[RegistrationDocumentReceived]) 
     if not await documents.insert(context.tx, message, seq=context.seq):
         raise Refuse("document_exists", "The registration has a document of this id.", field="document_id")
     if registration.state != "approved":
-        await save(context, registration)
+        await save_registration(context, registration)
     context.publish(
         "registration.document_received",
         {
@@ -238,24 +238,24 @@ async def store_information(context: HandlerContext[RegistrationInformationSuppl
     message = context.message
     step = _classify_information(message)
     registration = await load_for_step(context, step)
-    role = role_of(context, registration)
+    role = get_requested_role(context, registration)
     form = registration.applicant
     if message.applicant is not None:
-        form = await accepted_form(context, message.applicant, role, hides_accounts=registration.is_unproven)
+        form = await validate_form(context, message.applicant, role, hides_accounts=registration.is_unproven)
     _refuse_unneeded_supervisors(message.supervisors, role)
     if message.supervisors and registration.is_unproven:
         raise Refuse("not_ready", "Confirm your e-mail address first (rule 127).", field="supervisors")
-    supervisors = await supervisors_of(context, message.supervisors)
+    supervisors = await load_supervisors(context, message.supervisors)
     was_asked = await registrations.has_open_question(context.tx, registration.registration_id)
     if not was_asked and _identity_values(form) != _identity_values(registration.applicant):
         # The applicant changed their identity unprompted, so the documents must be reviewed again.
-        await documents.judge_again(context.tx, registration.registration_id)
+        await documents.reopen_identity_documents(context.tx, registration.registration_id)
     if step != "supervisors_named":
-        await registrations.answer(context.tx, registration.registration_id, message.answer, now=context.now)
-    earlier_links = await delegates.links(context.tx, registration.registration_id)
+        await registrations.answer_questions(context.tx, registration.registration_id, message.answer, now=context.now)
+    earlier_links = await delegates.list_supervisors(context.tx, registration.registration_id)
     for supervisor in supervisors:
-        await delegates.ask(context.tx, registration.registration_id, supervisor.account_id, now=context.now)
-    saved = await save(context, replace(registration, applicant=form))
+        await delegates.request_link(context.tx, registration.registration_id, supervisor.account_id, now=context.now)
+    saved = await save_registration(context, replace(registration, applicant=form))
     already_asked = {link.supervisor_id for link in earlier_links if link.is_open}
     await _ask_supervisors(context, saved, already_asked=already_asked)
     context.publish("registration.information_supplied", {"registration_id": registration.registration_id})
@@ -280,7 +280,7 @@ def _identity_values(form: Applicant) -> tuple[object, ...]:
 async def withdraw(context: HandlerContext[RegistrationWithdrawn]) -> Done:
     """Withdraw the registration. Its address can register again (rule 2)."""
     registration = await load_for_step(context, "withdrawn")
-    await close(context, registration, "withdrawn", by="applicant", reason=context.message.reason)
+    await close_registration(context, registration, "withdrawn", by="applicant", reason=context.message.reason)
     context.publish("registration.withdrawn", {"registration_id": registration.registration_id})
     return DONE
 
@@ -291,6 +291,6 @@ async def _ask_supervisors(
     """Email the supervisors who must still decide. Wait with it until the address is verified (rule 13)."""
     if registration.verified_at is None:
         return
-    links = await delegates.links(context.tx, registration.registration_id)
+    links = await delegates.list_supervisors(context.tx, registration.registration_id)
     new_links = [link for link in links if link.state == "asked" and link.supervisor_id not in already_asked]
-    notices.supervisors_asked(context, registration, new_links)
+    notices.send_supervisor_requests(context, registration, new_links)

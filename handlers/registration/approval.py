@@ -12,14 +12,20 @@ from dataclasses import replace
 from typing import Literal
 
 from handlers.accounts.delegates import notify_delegate
-from handlers.accounts.passwords import expires_on
-from handlers.accounts.suspensions import apply_credentials
+from handlers.accounts.passwords import compute_password_expiry
+from handlers.accounts.suspensions import update_credential_suspensions
 from handlers.context import HandlerContext
 from handlers.outcomes import DONE, Done, Refuse
 from handlers.registration import notices
-from handlers.registration.change_requests import tell_what_is_missing
-from handlers.registration.form import check_numbers, version_of
-from handlers.registration.transitions import check_ready, close, load_for_step, role_of, save
+from handlers.registration.change_requests import notify_missing_requirements
+from handlers.registration.form import check_numbers, hash_form
+from handlers.registration.transitions import (
+    check_ready,
+    close_registration,
+    get_requested_role,
+    load_for_step,
+    save_registration,
+)
 from handlers.registry import handles
 from handlers.rights.users import check_supervisor, has_full_access
 from messages.approval import ApprovalAdministratorDecided, ApprovalDocumentJudged, ApprovalSupervisorDecided
@@ -41,10 +47,10 @@ async def decide_as_supervisor(context: HandlerContext[ApprovalSupervisorDecided
         text = "This supervisor was not asked, or has decided already (rule 7)."
         raise Refuse("nothing_asked", text, field="supervisor")
     if registration.state != "approved":
-        has_supervisor = any(link.is_open for link in await delegates.links(context.tx, registration_id))
-        saved = await save(context, registration, has_new_request=not has_supervisor)
+        has_supervisor = any(link.is_open for link in await delegates.list_supervisors(context.tx, registration_id))
+        saved = await save_registration(context, registration, has_new_request=not has_supervisor)
         if not has_supervisor:
-            notices.supervisors_refused(context, saved, message.reason)
+            notices.send_supervisors_refused(context, saved, message.reason)
     elif (account := await accounts.get(context.tx, registration_id)) is not None:
         notify_delegate(context, account, supervisor, decision, message.reason)
     context.publish(
@@ -59,13 +65,13 @@ async def judge_document(context: HandlerContext[ApprovalDocumentJudged]) -> Don
     """Accept a document, or email the applicant what is wrong with it (rules 4, 14)."""
     message = context.message
     registration = await load_for_step(context, "document_judged")
-    if not await documents.judge(context.tx, message, now=context.now):
+    if not await documents.record_decision(context.tx, message, now=context.now):
         raise Refuse("document_unknown", "The registration has no document of this id.", field="document_id")
     if registration.state != "approved":
-        await save(context, registration, has_new_request=message.verdict == "deficient")
+        await save_registration(context, registration, has_new_request=message.verdict == "deficient")
     elif message.verdict == "deficient":
         # An approved user sends documents only for a requested change of role.
-        await tell_what_is_missing(context, registration.registration_id)
+        await notify_missing_requirements(context, registration.registration_id)
     context.publish(
         "approval.document_judged",
         {"registration_id": message.registration_id, "document_id": message.document_id, "verdict": message.verdict},
@@ -92,39 +98,45 @@ async def _approve(context: HandlerContext[ApprovalAdministratorDecided], regist
     account_id = registration.registration_id
     today = context.today
     message = context.message
-    if message.form_version not in (None, version_of(registration.applicant)):
+    if message.form_version not in (None, hash_form(registration.applicant)):
         raise Refuse("form_changed", "The applicant has corrected the form since you read it.", field="form_version")
     # ``agency_confirmed`` names the law enforcement agency that lists the applicant, if the form has another name for it.
-    if message.agency_confirmed and role_of(context, registration).agency_list:
+    if message.agency_confirmed and get_requested_role(context, registration).agency_list:
         form = registration.applicant.model_copy(update={"agency_name": message.agency_confirmed})
         registration = replace(registration, applicant=form)
     await check_ready(context, registration)
     await check_numbers(context, registration, are_confirmed=bool(message.numbers_confirmed))
     if message.agency_confirmed:
-        registration = await save(context, registration)
+        registration = await save_registration(context, registration)
     if message.numbers_confirmed:  # the administrator vouches for numbers that someone else's closed account once had
         await numbers.confirm(context.tx, account_id, by=message.administrator)
-    await close(context, registration, "approved", by=context.message.administrator, reason=context.message.reason)
+    await close_registration(
+        context, registration, "approved", by=context.message.administrator, reason=context.message.reason
+    )
     await accounts.open_account(
-        context.tx, registration, set_on=today, expires_on=expires_on(today, context.policy), now=context.now
+        context.tx,
+        registration,
+        set_on=today,
+        expires_on=compute_password_expiry(today, context.policy),
+        now=context.now,
     )
 
-    links = await delegates.links(context.tx, account_id)
-    is_limited = not await has_full_access(context.tx, account_id, role_of(context, registration))
+    links = await delegates.list_supervisors(context.tx, account_id)
+    is_limited = not await has_full_access(context.tx, account_id, get_requested_role(context, registration))
     supervisor_names = [link.name for link in links if link.state == "approved"]
-    notices.approved(context, registration, supervisor_names, is_limited=is_limited)
+    notices.send_approval(context, registration, supervisor_names, is_limited=is_limited)
     access = "limited" if is_limited else "full"
     context.publish("account.approved", {"account_id": account_id, "role": registration.role, "access": access})
     # A credential may have expired while the registration waited. Then the account is suspended at once (rule 21).
-    await apply_credentials(context, await credentials.of_account(context.tx, account_id))
+    await update_credential_suspensions(context, await credentials.list_for_account(context.tx, account_id))
     return Done(brings=(f"account_id:{account_id}",))  # wakes the messages that wait for this account
 
 
 async def _reject(
     context: HandlerContext[ApprovalAdministratorDecided], registration: Registration, reason: str
 ) -> Done:
-    await close(context, registration, "rejected", by=context.message.administrator, reason=reason)
-    notices.rejected(context, registration, reason)
+    await close_registration(context, registration, "rejected", by=context.message.administrator, reason=reason)
+    notices.send_rejection(context, registration, reason)
     context.publish("registration.rejected", {"registration_id": registration.registration_id})
     return DONE
 
@@ -132,10 +144,10 @@ async def _reject(
 async def _ask_question(
     context: HandlerContext[ApprovalAdministratorDecided], registration: Registration, question: str
 ) -> Done:
-    await registrations.ask(
+    await registrations.add_question(
         context.tx, registration.registration_id, question, by=context.message.administrator, now=context.now
     )
-    saved = await save(context, registration, has_new_request=True)
-    notices.information_wanted(context, saved, question)
+    saved = await save_registration(context, registration, has_new_request=True)
+    notices.send_question(context, saved, question)
     context.publish("registration.information_wanted", {"registration_id": registration.registration_id})
     return DONE

@@ -13,17 +13,27 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Any
 
-from handlers.accounts.change_requests import describe, end_request
+from handlers.accounts.change_requests import describe_request, end_request
 from handlers.accounts.delegates import notify_delegate
-from handlers.accounts.numbers import add_dea_number, has_lapsed_dea, recount_prescriber
-from handlers.accounts.profile import check_for_another, link_of, move_account
-from handlers.accounts.suspensions import record
+from handlers.accounts.numbers import add_dea_number, flag_patients_for_recount, has_lapsed_dea
+from handlers.accounts.profile import (
+    build_confirmation_link,
+    change_account_address,
+    check_address_set_by_administrator,
+)
+from handlers.accounts.suspensions import record_account_change
 from handlers.context import HandlerContext
 from handlers.outcomes import DONE, Done, Refuse
 from handlers.program.roles import Role
-from handlers.registration.amending import LABELS, NUMBER_FIELDS, approved_registration, differences, review_credentials
-from handlers.registration.change_requests import as_registration, named_request, requirements
-from handlers.registration.corrections import apply_correction, check_correction, would_undo
+from handlers.registration.amending import (
+    IDENTITY_FIELD_LABELS,
+    NUMBER_FIELDS,
+    describe_differences,
+    load_approved_registration,
+    recheck_credentials,
+)
+from handlers.registration.change_requests import as_registration, list_request_requirements, load_open_request
+from handlers.registration.corrections import apply_correction, check_correction, would_undo_correction
 from handlers.registration.form import check_numbers
 from handlers.registration.newer_data import NewerData, find_newer_data, find_reassigned_credentials, is_same_number
 from handlers.registration.supervisors import update_applicants
@@ -46,35 +56,39 @@ _DecisionContext = HandlerContext[AccountChangeDecided]
 async def decide_change(context: _DecisionContext) -> Done:
     """Approve or reject a request, note it in the account's history, and email the user."""
     message = context.message
-    account, request = await named_request(context)
+    account, request = await load_open_request(context)
     if message.decision == "reject":
         await _reject(context, account, request, message.reason)
         return DONE
     await _check_ready(context, account, request)
     await end_request(context, account, request, "approved")
     details = await _apply_change(context, account, request)
-    history_lines = filter(None, (describe(request), *details, message.reason))
+    history_lines = filter(None, (describe_request(request), *details, message.reason))
     text = "\n".join(history_lines)
-    await record(context, account.account_id, "change_approved", "administrator", message.administrator, text)
+    await record_account_change(
+        context, account.account_id, "change_approved", "administrator", message.administrator, text
+    )
     await _notify_user(context, account, request, message.reason, is_approved=True)
-    for other in await change_requests.open_of(context.tx, account.account_id):
+    for other in await change_requests.list_open(context.tx, account.account_id):
         if reason := _explain_if_outdated(context, other, approved=request):
             await _reject(context, account, other, reason)
     if request.started_by is None:  # a new role or DEA number can start or end a suspension
-        await review_credentials(context, account.account_id, changed=(), by=message.administrator)
+        await recheck_credentials(context, account.account_id, changed=(), by=message.administrator)
     return DONE
 
 
 async def _reject(context: _DecisionContext, account: Account, request: ChangeRequest, reason: str | None) -> None:
     await end_request(context, account, request, "rejected")
-    text = f"{describe(request)}\n{reason}"
-    await record(context, account.account_id, "change_rejected", "administrator", context.message.administrator, text)
+    text = f"{describe_request(request)}\n{reason}"
+    await record_account_change(
+        context, account.account_id, "change_rejected", "administrator", context.message.administrator, text
+    )
     await _notify_user(context, account, request, reason, is_approved=False)
 
 
 def _explain_if_outdated(context: _DecisionContext, request: ChangeRequest, *, approved: ChangeRequest) -> str | None:
     """Return why the approval of another request has made this one impossible, in words for the user. None if it has not."""
-    if approved.correction and request.form and would_undo(request.form, approved.correction):
+    if approved.correction and request.form and would_undo_correction(request.form, approved.correction):
         return "We corrected your numbers, and this request has other ones. Please check them, and ask again."
     if approved.what == "role" and request.what == "dea_number":
         new_role = context.programme.roles.named(approved.value)
@@ -86,7 +100,7 @@ def _explain_if_outdated(context: _DecisionContext, request: ChangeRequest, *, a
 async def _check_ready(context: _DecisionContext, account: Account, request: ChangeRequest) -> None:
     """Refuse the approval if a requirement is unmet, a number is someone else's, or a second administrator is needed."""
     message = context.message
-    if unmet := await requirements(context, account, request):
+    if unmet := await list_request_requirements(context, account, request):
         text = "The request still lacks: " + "; ".join(requirement.text for requirement in unmet) + "."
         raise Refuse("not_ready", text, field=unmet[0].field, faults=tuple(requirement.fault for requirement in unmet))
     if request.started_by is None:
@@ -105,14 +119,14 @@ async def _check_ready(context: _DecisionContext, account: Account, request: Cha
     if request.what == "numbers":
         await check_correction(context, account, request, is_confirmed=bool(message.numbers_confirmed))
     else:
-        await check_for_another(context, account, request.value, message.administrator)
+        await check_address_set_by_administrator(context, account, request.value, message.administrator)
 
 
 async def _apply_change(context: _DecisionContext, account: Account, request: ChangeRequest) -> list[str]:
     """Make the change. Return lines for the account's history that say what was replaced."""
     if request.what == "address":
-        await reset_links.insert_address_change(context.tx, link_of(request), context.now)
-        await move_account(context, account, link_of(request))
+        await reset_links.insert_address_change(context.tx, build_confirmation_link(request), context.now)
+        await change_account_address(context, account, build_confirmation_link(request))
         return [f"Earlier address: {account.email}"]
     if context.message.numbers_confirmed:
         await numbers.confirm(context.tx, account.account_id, by=context.message.administrator)
@@ -131,7 +145,7 @@ async def _add_dea_number_from_request(context: _DecisionContext, request: Chang
     is_main_number_newer = "dea" in await find_reassigned_credentials(context, request)
     if not is_main_number_newer and await has_lapsed_dea(context, request.account_id):
         await credentials.set_number(context.tx, request.account_id, "dea", number)
-        await recount_prescriber(context.tx, request.account_id)
+        await flag_patients_for_recount(context.tx, request.account_id)
 
 
 async def _change_role(
@@ -139,7 +153,7 @@ async def _change_role(
 ) -> list[str]:
     """Give the account the role and its form, except for newer data. Return lines for the account's history."""
     role = context.programme.roles.named(request.value)
-    registration = await approved_registration(context, account)
+    registration = await load_approved_registration(context, account)
     approved = registration.applicant
     newer_data = await find_newer_data(context, request, approved)
     requested = _replace_outdated_numbers(requested, approved, newer_data)
@@ -150,13 +164,13 @@ async def _change_role(
     other_numbers = requested.model_copy(update={"dea_number": None})
     await credentials.set_numbers(context.tx, account.account_id, other_numbers)
     await registrations.amend(context.tx, replace(registration, role=role.name, applicant=form))
-    await recount_prescriber(context.tx, account.account_id)
+    await flag_patients_for_recount(context.tx, account.account_id)
     await accounts.set_role(context.tx, account.account_id, role.name)
     await _update_profile(context, account, requested, newer_data)
     await _end_incompatible_links(context, account, role)
     context.publish("account.role_changed", {"account_id": account.account_id, "role": role.name})
 
-    changed_values = differences(approved.model_dump(), form.model_dump())
+    changed_values = describe_differences(approved.model_dump(), form.model_dump())
     return [f"Earlier role: {role_title(account.role)}", *changed_values, *newer_data.describe()]
 
 
@@ -174,7 +188,7 @@ def _replace_outdated_numbers(requested: Applicant, approved: Applicant, newer_d
 def _merge_forms(requested: Applicant, approved: Applicant) -> Applicant:
     """Return the new approved form. Earlier numbers stay, because the fills under them are still the user's."""
     retained_values: dict[str, object] = {}
-    for field in (*LABELS, "middle_name", "date_of_birth"):
+    for field in (*IDENTITY_FIELD_LABELS, "middle_name", "date_of_birth"):
         if getattr(requested, field) is None:
             retained_values[field] = getattr(approved, field)
     for field in ("first_name", "last_name", "dea_number"):
@@ -203,7 +217,7 @@ async def _end_incompatible_links(context: _DecisionContext, account: Account, r
     """End the links to supervisors or delegates that the new role cannot have, and tell the delegates (rule 23)."""
     if not role.is_delegate:
         await delegates.end_all(context.tx, account.account_id, now=context.now)
-    links = () if role.delegates else await delegates.of_account(context.tx, account.account_id)
+    links = () if role.delegates else await delegates.list_open_links(context.tx, account.account_id)
     supervised = [link for link in links if link.supervisor_id == account.account_id]
     for link in supervised:
         await delegates.end(context.tx, link.delegate_id, account.account_id, now=context.now, reason=None)
@@ -229,5 +243,5 @@ async def _notify_user(
         outcome = "approved" if await has_full_access(context.tx, account.account_id, role) else "limited"
     else:
         outcome = "approved"
-    template_vars = {"name": account.name, "change": describe(request), "outcome": outcome, "reason": reason}
+    template_vars = {"name": account.name, "change": describe_request(request), "outcome": outcome, "reason": reason}
     context.notify("account.change_decided", address, template_vars, occasion=request.change_id)

@@ -11,24 +11,24 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Final
 
-from handlers.accounts.change_requests import describe, end_request, open_request
-from handlers.accounts.delegates import supervisors_of
-from handlers.accounts.suspensions import record
+from handlers.accounts.change_requests import describe_request, end_request, open_request
+from handlers.accounts.delegates import load_supervisors
+from handlers.accounts.suspensions import record_account_change
 from handlers.context import AnyContext, Context, HandlerContext
 from handlers.outcomes import DONE, Done, Refuse
-from handlers.registration.amending import accepted_values, approved_registration, with_only
-from handlers.registration.applicant import check_named_supervisors, known_role
-from handlers.registration.form import accepted_form
-from handlers.registration.states import WAITS_ON_PROGRAMME, Requirement, missing
-from handlers.registration.transitions import facts_of
+from handlers.registration.amending import copy_with_only_values, load_approved_registration, validate_form_values
+from handlers.registration.applicant import check_named_supervisors, require_role
+from handlers.registration.form import validate_form
+from handlers.registration.states import WAITS_ON_PROGRAMME, Requirement, list_unmet_requirements
+from handlers.registration.transitions import load_progress
 from handlers.registry import handles
 from handlers.rights.second_administrator import are_independent
-from handlers.rights.subjects import is_about
-from handlers.rights.users import held_account
+from handlers.rights.subjects import is_same_person
+from handlers.rights.users import lock_account
 from messages.account import AccountChangeWithdrawn, AccountDeaNumberRequested, AccountRoleRequested
 from messages.errors import FieldFault
 from messages.registration import Applicant
-from messages.values.typed import plain_number
+from messages.values.typed import normalize_identifier
 from store.accounts import change_requests, delegates
 from store.accounts.accounts import Account
 from store.accounts.change_requests import ChangeRequest
@@ -47,8 +47,8 @@ _LINK_EXPIRED: Final = replace(
 async def request_role(context: HandlerContext[AccountRoleRequested]) -> Done:
     """Store the request, ask the supervisors, and tell the user what is missing."""
     message = context.message
-    account = await held_account(context, message.account_id)
-    role = known_role(context, message.role)
+    account = await lock_account(context, message.account_id)
+    role = require_role(context, message.role)
     current_role = context.programme.roles.named(account.role)
     # ``authorised`` marks a role that needs the program manager's authorization.
     if role.is_admin or role.authorised or current_role.is_admin:
@@ -56,27 +56,29 @@ async def request_role(context: HandlerContext[AccountRoleRequested]) -> Done:
         raise Refuse("role_not_offered", text, field="role")
     if role == current_role:
         raise Refuse("role_not_offered", "The account has this role already.", field="role")
-    registration = await approved_registration(context, account)
+    registration = await load_approved_registration(context, account)
     _check_same_person(message.applicant, registration.applicant)
-    form = await accepted_form(context, message.applicant, role, own_id=account.account_id)
+    form = await validate_form(context, message.applicant, role, own_id=account.account_id)
 
     supervisor_addresses = list(message.supervisors)
     if role.supervisor and current_role.is_delegate:  # a delegate's current supervisors also count for the new role
-        links = await delegates.links(context.tx, account.account_id)
+        links = await delegates.list_supervisors(context.tx, account.account_id)
         supervisor_addresses += [link.email for link in links if link.is_open]
     check_named_supervisors(supervisor_addresses, role)
-    supervisors = await supervisors_of(context, message.supervisors)
+    supervisors = await load_supervisors(context, message.supervisors)
     if account in supervisors:
         raise Refuse("not_a_supervisor", "Nobody is their own supervisor (rule 7).", field="supervisors")
 
     request = ChangeRequest(message.change_id, account.account_id, "role", role.name, context.now, form=form)
     await _store_request(context, account, request)
     for supervisor in supervisors:
-        is_new_link = await delegates.ask(context.tx, account.account_id, supervisor.account_id, now=context.now)
+        is_new_link = await delegates.request_link(
+            context.tx, account.account_id, supervisor.account_id, now=context.now
+        )
         if is_new_link:
             template_vars = {"name": supervisor.name, "delegate_name": account.name}
             context.notify("delegate.link_asked", supervisor.email, template_vars)
-    await tell_what_is_missing(context, account.account_id)
+    await notify_missing_requirements(context, account.account_id)
     return DONE
 
 
@@ -95,15 +97,15 @@ def _check_same_person(form: Applicant, approved: Applicant) -> None:
 async def request_dea_number(context: HandlerContext[AccountDeaNumberRequested]) -> Done:
     """Store the request for a valid number that no open account has."""
     message = context.message
-    account = await held_account(context, message.account_id)
+    account = await lock_account(context, message.account_id)
     if not context.programme.roles.named(account.role).has_dea_number:
         raise Refuse("number_not_needed", "This role has no DEA number. Ask for another role.", field="dea_number")
-    registration = await approved_registration(context, account)
-    normalized = await accepted_values(context, registration, {"dea_number": message.dea_number})
+    registration = await load_approved_registration(context, account)
+    normalized = await validate_form_values(context, registration, {"dea_number": message.dea_number})
     number = normalized["dea_number"]
-    personal_numbers = await reviews.numbers_of(context.tx, account.account_id)
+    personal_numbers = await reviews.load_prescriber_numbers(context.tx, account.account_id)
     current_numbers = filter(None, [*personal_numbers, registration.applicant.institution_dea_number])
-    if plain_number(number) in map(plain_number, current_numbers):
+    if normalize_identifier(number) in map(normalize_identifier, current_numbers):
         raise Refuse("number_not_needed", "The account has this number already.", field="dea_number")
     request = ChangeRequest(message.change_id, account.account_id, "dea_number", number, context.now)
     await _store_request(context, account, request)
@@ -112,23 +114,27 @@ async def request_dea_number(context: HandlerContext[AccountDeaNumberRequested])
 
 async def _store_request(context: Context, account: Account, request: ChangeRequest) -> None:
     await open_request(context, account, request)
-    await record(context, account.account_id, "change_asked", "reported", "user", describe(request))
+    await record_account_change(
+        context, account.account_id, "change_asked", "reported", "user", describe_request(request)
+    )
 
 
 @handles(AccountChangeWithdrawn)
 async def withdraw_change(context: HandlerContext[AccountChangeWithdrawn]) -> Done:
     """End a request at the user's wish."""
-    account, request = await named_request(context)
+    account, request = await load_open_request(context)
     if request.what == "numbers":  # otherwise someone who took another person's number could keep it
         raise Refuse("nothing_asked", "Only administrators end a correction.", field="change_id")
     await end_request(context, account, request, "withdrawn")
-    await record(context, account.account_id, "change_withdrawn", "reported", "user", describe(request))
+    await record_account_change(
+        context, account.account_id, "change_withdrawn", "reported", "user", describe_request(request)
+    )
     return DONE
 
 
-async def named_request(context: AnyContext) -> tuple[Account, ChangeRequest]:
+async def load_open_request(context: AnyContext) -> tuple[Account, ChangeRequest]:
     """Return the account of the message with its lock, and its open request."""
-    account = await held_account(context, context.message.account_id)
+    account = await lock_account(context, context.message.account_id)
     request = await change_requests.get(context.tx, context.message.change_id)
     if request is None or request.account_id != account.account_id or request.state != "open":
         raise Refuse("nothing_asked", "This request was decided, withdrawn or replaced.", field="change_id")
@@ -137,14 +143,16 @@ async def named_request(context: AnyContext) -> tuple[Account, ChangeRequest]:
 
 async def as_registration(context: Context, account: Account, request: ChangeRequest) -> Registration:
     """Return what a request asks for as a registration, so that the checks of registrations can judge it."""
-    registration = replace(await approved_registration(context, account), email=account.email)
+    registration = replace(await load_approved_registration(context, account), email=account.email)
     if request.form is not None:
         role = request.value if request.what == "role" else registration.role
         return replace(registration, role=role, applicant=request.form)
-    return with_only(registration, {"dea_number": request.value} if request.what == "dea_number" else {})
+    return copy_with_only_values(registration, {"dea_number": request.value} if request.what == "dea_number" else {})
 
 
-async def requirements(context: Context, account: Account, request: ChangeRequest) -> tuple[Requirement, ...]:
+async def list_request_requirements(
+    context: Context, account: Account, request: ChangeRequest
+) -> tuple[Requirement, ...]:
     """Return all that is missing before the approval."""
     if request.what == "address" and request.confirmed_at is None:
         return (_LINK_OPEN if request.has_open_link(context.now) else _LINK_EXPIRED,)
@@ -153,9 +161,9 @@ async def requirements(context: Context, account: Account, request: ChangeReques
     role = context.programme.roles.named(request.value)
     if context.programme.roles.named(account.role).documents:  # they were accepted, perhaps in an earlier system
         role = role.model_copy(update={"documents": False})
-    progress = await facts_of(context.tx, await as_registration(context, account, request))
+    progress = await load_progress(context.tx, await as_registration(context, account, request))
     # An existing user's address is already verified, and questions belong to the original registration.
-    unmet = missing(replace(progress, is_verified=True, has_open_question=False, listed_by=()), role)
+    unmet = list_unmet_requirements(replace(progress, is_verified=True, has_open_question=False, listed_by=()), role)
     if not progress.listed_by:  # the agencies that list the user, if the form names none of them
         return unmet
     # An administrator can confirm a different agency only for a new registration, so the user must correct the request.
@@ -165,9 +173,9 @@ async def requirements(context: Context, account: Account, request: ChangeReques
     )
 
 
-async def wanted_of_others(context: Context, account: Account, request: ChangeRequest) -> list[str]:
+async def list_requirements_for_user(context: Context, account: Account, request: ChangeRequest) -> list[str]:
     """Return what is missing that administrators cannot do themselves."""
-    unmet = await requirements(context, account, request)
+    unmet = await list_request_requirements(context, account, request)
     return [requirement.text for requirement in unmet if requirement.state not in WAITS_ON_PROGRAMME]
 
 
@@ -176,18 +184,22 @@ async def may_approve(context: Context, administrator: str, request: ChangeReque
 
     Both conditions come from rule 125.
     """
-    if await is_about(context, administrator, request.account_id, None):
+    if await is_same_person(context, administrator, request.account_id, None):
         return False
     return request.started_by is None or await are_independent(context, request.started_by, administrator)
 
 
-async def tell_what_is_missing(context: Context, account_id: str) -> None:
+async def notify_missing_requirements(context: Context, account_id: str) -> None:
     """Email the user what the request for a new role waits for, if anything."""
-    account = await held_account(context, account_id)
-    for request in await change_requests.open_of(context.tx, account_id):
+    account = await lock_account(context, account_id)
+    for request in await change_requests.list_open(context.tx, account_id):
         if request.what != "role":
             continue
-        missing_texts = await wanted_of_others(context, account, request)
+        missing_texts = await list_requirements_for_user(context, account, request)
         if missing_texts:
-            template_vars = {"name": account.name, "change": describe(request), "missing": "\n".join(missing_texts)}
+            template_vars = {
+                "name": account.name,
+                "change": describe_request(request),
+                "missing": "\n".join(missing_texts),
+            }
             context.notify("account.change_incomplete", account.email, template_vars)

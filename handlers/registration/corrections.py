@@ -16,27 +16,27 @@ from dataclasses import dataclass, replace
 from typing import Final
 
 from handlers.accounts.change_requests import open_request
-from handlers.accounts.numbers import recount_prescriber
-from handlers.accounts.suspensions import record
+from handlers.accounts.numbers import flag_patients_for_recount
+from handlers.accounts.suspensions import record_account_change
 from handlers.context import Context, HandlerContext
 from handlers.outcomes import DONE, Done, Refuse
 from handlers.registration.amending import (
-    LABELS,
+    IDENTITY_FIELD_LABELS,
     NUMBER_FIELDS,
-    accepted_values,
-    approved_registration,
-    differences,
-    review_credentials,
-    with_only,
+    copy_with_only_values,
+    describe_differences,
+    load_approved_registration,
+    recheck_credentials,
+    validate_form_values,
 )
 from handlers.registration.form import check_numbers
 from handlers.registration.newer_data import find_reassigned_credentials, is_same_number
 from handlers.registry import handles
-from handlers.rights.users import held_account
+from handlers.rights.users import lock_account
 from messages.account import AccountCorrected, AccountProfileChanged
 from messages.registration import Applicant
 from messages.results import StartedCorrection
-from messages.values.typed import plain_number
+from messages.values.typed import normalize_identifier
 from store.accounts import accounts, credentials, numbers
 from store.accounts.accounts import Account
 from store.accounts.change_requests import ChangeRequest
@@ -49,7 +49,7 @@ from store.reviews import additional_dea_numbers
 _INSTITUTION_FIELDS: Final = frozenset({"institution_dea_number", "institution_dea_suffix"})
 """An institution's DEA number identifies a person only together with the suffix."""
 _Values = Mapping[str, str | None]
-_NUMBER_FIELD_NAMES: Final = frozenset(LABELS) - {"first_name", "last_name"}
+_NUMBER_FIELD_NAMES: Final = frozenset(IDENTITY_FIELD_LABELS) - {"first_name", "last_name"}
 
 
 @dataclass(frozen=True, slots=True)
@@ -77,7 +77,7 @@ class _CorrectionPlan:
 async def correct_account(context: HandlerContext[AccountCorrected]) -> Done:
     """Correct a name at once. Numbers wait for a second administrator, because FHIR and the EHR launch find a user by them."""
     message = context.message
-    account = await held_account(context, message.account_id)
+    account = await lock_account(context, message.account_id)
     plan = await _plan_correction(context, account, message)
     await check_numbers(context, plan.checked, are_confirmed=bool(message.numbers_confirmed))
     if not plan.lines:
@@ -85,7 +85,9 @@ async def correct_account(context: HandlerContext[AccountCorrected]) -> Done:
     text = "\n".join((*plan.lines, message.reason))
     changes_only_name = not plan.dropped and _NUMBER_FIELD_NAMES.isdisjoint(plan.changed)
     if changes_only_name:
-        await record(context, account.account_id, "corrected", "administrator", message.administrator, text)
+        await record_account_change(
+            context, account.account_id, "corrected", "administrator", message.administrator, text
+        )
         await apply_correction(context, account, message)
         return DONE
     request = ChangeRequest(
@@ -100,7 +102,9 @@ async def correct_account(context: HandlerContext[AccountCorrected]) -> Done:
         reason=message.reason,
     )
     await open_request(context, account, request)
-    await record(context, account.account_id, "change_asked", "administrator", message.administrator, text)
+    await record_account_change(
+        context, account.account_id, "change_asked", "administrator", message.administrator, text
+    )
     return Done(StartedCorrection(change_id=request.change_id).as_json())
 
 
@@ -118,7 +122,7 @@ async def _would_replace_newer_number(context: Context, request: ChangeRequest, 
     """Return whether a correction would replace a number that the licensing system set after it was started."""
     for kind in await find_reassigned_credentials(context, request):
         corrected = plan.changed.get(NUMBER_FIELDS[kind])
-        current = await credentials.number_of(context.tx, request.account_id, kind)
+        current = await credentials.get_number(context.tx, request.account_id, kind)
         if corrected and not is_same_number(kind, corrected, current):
             return True
     return False
@@ -142,25 +146,25 @@ async def apply_correction(context: Context, account: Account, message: AccountC
         if new_number := plan.changed.get(field):
             await _replace_credential_number(tx, account.account_id, kind, new_number, old_number=plan.old[field])
             changed_kinds.append(kind)
-    await recount_prescriber(tx, account.account_id)
+    await flag_patients_for_recount(tx, account.account_id)
     if account.state in ("active", "suspended"):  # the address of a closed account may be another person's by now
-        corrected_account = await held_account(context, account.account_id)
+        corrected_account = await lock_account(context, account.account_id)
         template_vars = {"name": corrected_account.name, "changes": "\n".join(plan.lines), "reason": message.reason}
         context.notify("account.corrected", account.email, template_vars)
-        await review_credentials(context, account.account_id, changed_kinds, by=message.administrator)
+        await recheck_credentials(context, account.account_id, changed_kinds, by=message.administrator)
     context.publish("account.profile_changed", {"account_id": account.account_id})
 
 
-def would_undo(form: Applicant, message: AccountCorrected) -> bool:
+def would_undo_correction(form: Applicant, message: AccountCorrected) -> bool:
     """Return whether a form has a number that a correction replaces or removes."""
-    if plain_number(form.dea_number or "") in map(plain_number, message.removed_dea_numbers):
+    if normalize_identifier(form.dea_number or "") in map(normalize_identifier, message.removed_dea_numbers):
         return True
     correct_values = message.model_dump(include=set(_NUMBER_FIELD_NAMES), exclude_none=True) | dict.fromkeys(
         message.removed, ""
     )
     for name, correct_value in correct_values.items():
         form_value = getattr(form, name)
-        if form_value and plain_number(form_value) != plain_number(correct_value):
+        if form_value and normalize_identifier(form_value) != normalize_identifier(correct_value):
             return True
     return False
 
@@ -173,30 +177,33 @@ async def _load_current_values(
     These are normally the values on the form. But if the form has no number, or already has the corrected value, then
     the error is in the account itself, and the account's value is returned.
     """
-    values = registration.applicant.model_dump(include=set(LABELS))
+    values = registration.applicant.model_dump(include=set(IDENTITY_FIELD_LABELS))
     for name in ("first_name", "last_name"):
         if getattr(message, name) == values[name]:
             values[name] = getattr(account, name)
     for kind, name in NUMBER_FIELDS.items():
-        account_number = await credentials.number_of(tx, account.account_id, kind)
+        account_number = await credentials.get_number(tx, account.account_id, kind)
         corrected_number = getattr(message, name)
-        form_number = plain_number(values[name] or "")
-        if account_number not in (None, form_number) and form_number in ("", plain_number(corrected_number or "")):
+        form_number = normalize_identifier(values[name] or "")
+        if account_number not in (None, form_number) and form_number in (
+            "",
+            normalize_identifier(corrected_number or ""),
+        ):
             values[name] = account_number
     return values
 
 
 async def _plan_correction(context: Context, account: Account, message: AccountCorrected) -> _CorrectionPlan:
     """Return what a correction does. Refuse it if a new value would be refused on a registration."""
-    registration = await approved_registration(context, account)
+    registration = await load_approved_registration(context, account)
     old_values = await _load_current_values(context.tx, account, registration, message)
     edits = _collect_edits(message, old_values)
-    normalized_edits = await accepted_values(context, registration, edits, message.removed)
+    normalized_edits = await validate_form_values(context, registration, edits, message.removed)
     new_values = {**old_values, **normalized_edits}
     new_values |= dict.fromkeys(message.removed)
     removed_dea_numbers = await _find_additional_numbers_to_remove(context, message)
 
-    lines = differences(old_values, new_values)
+    lines = describe_differences(old_values, new_values)
     lines += [f"Further DEA number: removed (was {number})" for number in removed_dea_numbers]
     if message.numbers_confirmed:
         lines.append("Numbers confirmed as this user's")
@@ -209,14 +216,14 @@ async def _plan_correction(context: Context, account: Account, message: AccountC
         old=old_values,
         changed={name: value for name, value in new_values.items() if value != old_values[name]},
         dropped=removed_dea_numbers,
-        checked=with_only(registration, {name: new_values[name] for name in fields_to_check}),
+        checked=copy_with_only_values(registration, {name: new_values[name] for name in fields_to_check}),
         lines=lines,
     )
 
 
 def _collect_edits(message: AccountCorrected, old_values: _Values) -> dict[str, str]:
     """Return the values in the message that differ from the current ones, without the fields that it removes."""
-    supplied = message.model_dump(include=set(LABELS) - set(message.removed), exclude_none=True)
+    supplied = message.model_dump(include=set(IDENTITY_FIELD_LABELS) - set(message.removed), exclude_none=True)
     edits = {name: value for name, value in supplied.items() if value != old_values[name]}
     institution_number = old_values["institution_dea_number"]
     if "institution_dea_suffix" in edits and institution_number:
@@ -227,12 +234,12 @@ def _collect_edits(message: AccountCorrected, old_values: _Values) -> dict[str, 
 
 async def _find_additional_numbers_to_remove(context: Context, message: AccountCorrected) -> list[str]:
     """Return the additional DEA numbers to remove, in their stored spelling. Refuse the main number and unknown ones."""
-    main_number = await credentials.number_of(context.tx, message.account_id, "dea")
+    main_number = await credentials.get_number(context.tx, message.account_id, "dea")
     stored_by_key = {
-        plain_number(number): number
-        for number in await additional_dea_numbers.of_account(context.tx, message.account_id)
+        normalize_identifier(number): number
+        for number in await additional_dea_numbers.load_account_numbers(context.tx, message.account_id)
     }
-    keys_to_remove = set(map(plain_number, message.removed_dea_numbers))
+    keys_to_remove = set(map(normalize_identifier, message.removed_dea_numbers))
     if main_number in keys_to_remove or keys_to_remove - stored_by_key.keys():
         raise Refuse("number_unknown", "The account has no such further DEA number.", field="removed_dea_numbers")
     return sorted(stored_by_key[key] for key in keys_to_remove)
@@ -242,12 +249,12 @@ async def _replace_credential_number(
     tx: Transaction, account_id: str, kind: Kind, number: str, *, old_number: str | None
 ) -> None:
     """Replace the number of a credential. Nothing is attributed to the account under an incorrect DEA number anymore."""
-    wrong_numbers = {plain_number(old_number or ""), await credentials.number_of(tx, account_id, kind)} - {
-        plain_number(number)
+    wrong_numbers = {normalize_identifier(old_number or ""), await credentials.get_number(tx, account_id, kind)} - {
+        normalize_identifier(number)
     }
     await credentials.set_number(tx, account_id, kind, number)
     if kind == "dea":
-        for additional_number in await additional_dea_numbers.of_account(tx, account_id):
-            if plain_number(additional_number) in wrong_numbers:
+        for additional_number in await additional_dea_numbers.load_account_numbers(tx, account_id):
+            if normalize_identifier(additional_number) in wrong_numbers:
                 await additional_dea_numbers.remove(tx, account_id, additional_number)
-        await additional_dea_numbers.count_as(tx, account_id, number)
+        await additional_dea_numbers.set_main_number(tx, account_id, number)

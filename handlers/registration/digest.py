@@ -1,7 +1,7 @@
 """Build the sections of the administrators' daily digest email that cover registrations and agency lists (rules 8, 11).
 
 A section's decorator gives its position in the email, its title, the action to take and the portal page that its rows
-link to. Each ``Entry`` is one row: a text and the ID that it is about. The portal shows the same sections, and then
+link to. Each ``DigestEntry`` is one row: a text and the ID that it is about. The portal shows the same sections, and then
 ``context.reader`` is the administrator who is viewing them. An agency list names the staff of a law enforcement agency
 who may have accounts.
 """
@@ -11,10 +11,10 @@ from __future__ import annotations
 from collections.abc import AsyncIterator, Sequence
 from functools import partial
 
-from handlers.digest import DigestContext, Entry, Rows, digest_section, first_rows, rows_of
-from handlers.program.dates import day_text
-from handlers.registration.change_requests import may_approve, wanted_of_others
-from handlers.registration.states import Lateness, lateness
+from handlers.digest import DigestContext, DigestEntry, SectionRows, collect_rows, digest_section, first_rows
+from handlers.program.dates import format_long_date
+from handlers.registration.change_requests import list_requirements_for_user, may_approve
+from handlers.registration.states import Lateness, classify_lateness
 from messages.values.role_titles import role_title
 from store.accounts import accounts, change_requests, numbers
 from store.registration import agencies, registrations
@@ -29,18 +29,18 @@ _CHANGE_LABELS = {
 }
 
 
-async def _list_waiting_registrations(how_late: Lateness, context: DigestContext) -> Rows:
+async def _list_waiting_registrations(how_late: Lateness, context: DigestContext) -> SectionRows:
     """Return the registrations that wait for a decision, longest first (rule 11)."""
 
-    def build_entry(registration: WaitingRegistration) -> Entry:
+    def build_entry(registration: WaitingRegistration) -> DigestEntry:
         days = context.days_since(registration.since)
         waiting = "waiting since today" if days == "today" else f"waiting {days}"
-        return Entry(
+        return DigestEntry(
             f"{role_title(registration.role)}, {waiting}{_WAITING_SUFFIXES[registration.state]}",
             registration.registration_id,
         )
 
-    return await rows_of(_filter_by_lateness(how_late, context), build_entry)
+    return await collect_rows(_filter_by_lateness(how_late, context), build_entry)
 
 
 async def _filter_by_lateness(
@@ -52,7 +52,7 @@ async def _filter_by_lateness(
         matches = []
         for registration in page:
             days_waiting = (today - policy.local_date(registration.since)).days
-            if lateness(days_waiting, policy) == how_late:
+            if classify_lateness(days_waiting, policy) == how_late:
                 matches.append(registration)
         yield matches
 
@@ -65,17 +65,17 @@ _registration_section(12, "Registrations waiting for a decision")(partial(_list_
 
 
 @digest_section(13, "Account changes waiting for a decision", "Approve or reject each one.", page="admin_change")
-async def waiting_changes(context: DigestContext) -> Rows:
+async def waiting_changes(context: DigestContext) -> SectionRows:
     """Return the requests that wait for nobody but an administrator, longest first (rule 125)."""
     rows = []
-    async for page in change_requests.all_open(context.tx):
+    async for page in change_requests.iter_open(context.tx):
         for request in page:
             if context.reader and not await may_approve(context, context.reader, request):
                 continue
             account = await accounts.get(context.tx, request.account_id)
-            if account is not None and not await wanted_of_others(context, account, request):
+            if account is not None and not await list_requirements_for_user(context, account, request):
                 text = f"{_CHANGE_LABELS[request.what]}, asked {context.ago(request.asked_at)}"
-                rows.append(Entry(text, request.account_id, separator=":"))
+                rows.append(DigestEntry(text, request.account_id, separator=":"))
     return first_rows(rows[::-1])  # the query returns the newest first
 
 
@@ -85,12 +85,12 @@ async def waiting_changes(context: DigestContext) -> Rows:
     "Ask the agency. Then keep the account open, or close it.",
     page="admin_account",
 )
-async def delisted_accounts(context: DigestContext) -> Rows:
+async def delisted_accounts(context: DigestContext) -> SectionRows:
     """Return the accounts whose users are not on their agency's new list (rule 8)."""
-    return await rows_of(
+    return await collect_rows(
         agencies.delisted_accounts(context.tx),
-        lambda account: Entry(
-            f"{account.agency}, not on the list of {day_text(account.dropped_on)}", account.account_id
+        lambda account: DigestEntry(
+            f"{account.agency}, not on the list of {format_long_date(account.dropped_on)}", account.account_id
         ),
     )
 
@@ -102,14 +102,14 @@ async def delisted_accounts(context: DigestContext) -> Rows:
     "Until then, health record systems cannot ask with this number.",
     page="admin_account",
 )
-async def shared_numbers(context: DigestContext) -> Rows:
+async def shared_numbers(context: DigestContext) -> SectionRows:
     """Return the accounts that share a number, which was possible before new forms were checked for that (rules 3, 102)."""
     entries = []
-    for number in await numbers.repeated(context.tx):
-        claimants = await numbers.rivals(context.tx, number)
+    for number in await numbers.list_shared_numbers(context.tx):
+        claimants = await numbers.find_competing_accounts(context.tx, number)
         for index, account in enumerate(claimants):
             # Each row names the next account in the group, and the last row names the first.
             other = claimants[(index + 1) % len(claimants)]
             text = f"{account.state}, number also used by {{by}}"  # the digest fills in ``{by}``
-            entries.append(Entry(text, account.registration_id, by=other.registration_id, separator=":"))
+            entries.append(DigestEntry(text, account.registration_id, by=other.registration_id, separator=":"))
     return first_rows(list(dict.fromkeys(entries)))

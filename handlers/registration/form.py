@@ -16,7 +16,7 @@ from contextlib import suppress
 from datetime import date, timedelta
 from typing import Final
 
-from handlers.accounts.numbers import LABELS, check_unused
+from handlers.accounts.numbers import NUMBER_LABELS, check_numbers_unused
 from handlers.context import Context
 from handlers.outcomes import Refuse
 from handlers.program.roles import Role
@@ -24,7 +24,7 @@ from messages.errors import FieldFault
 from messages.lists.registrations import FormWarning, WarningCode
 from messages.registration import Applicant, Consent
 from messages.values.typed import (
-    plain_number,
+    normalize_identifier,
     read_dea,
     read_ncpdp,
     read_npi,
@@ -33,7 +33,7 @@ from messages.values.typed import (
     split_dea,
 )
 from store.accounts import numbers, terms
-from store.accounts.numbers import Identity
+from store.accounts.numbers import PersonDetails
 from store.registration.registrations import Registration
 
 _AGE_MIN_YEARS: Final = 14
@@ -50,7 +50,7 @@ _PARSERS: Final[Mapping[str, Callable[[str], str]]] = {
 }
 
 
-async def accepted_form(
+async def validate_form(
     context: Context, form: Applicant, role: Role, *, own_id: str = "", hides_accounts: bool = False
 ) -> Applicant:
     """Return the normalized form. Refuse it, with all its errors, if a value is missing, impossible or another user's.
@@ -63,12 +63,12 @@ async def accepted_form(
         FieldFault(f"applicant.{name}", "missing", "is required for this role (rule 3)") for name in role.missing(form)
     ]
     invalid = [
-        FieldFault(f"applicant.{name}", "not_valid", text) for name, text in impossible_values(form, context.today)
+        FieldFault(f"applicant.{name}", "not_valid", text) for name, text in find_impossible_values(form, context.today)
     ]
     in_use = []
     if not hides_accounts:
         text = "belongs to an open account. If that account is yours, sign in to it. Otherwise contact the program"
-        for name in await numbers_in_use(context, form, own_id):
+        for name in await find_fields_with_used_numbers(context, form, own_id):
             in_use.append(FieldFault(f"applicant.{name}", "number_in_use", text))
 
     errors = (*missing, *invalid, *in_use)
@@ -81,11 +81,11 @@ async def accepted_form(
     return form
 
 
-async def numbers_in_use(context: Context, form: Applicant, own_id: str = "") -> list[str]:
+async def find_fields_with_used_numbers(context: Context, form: Applicant, own_id: str = "") -> list[str]:
     """Return the fields with a number that an open account has, other than ``own_id``."""
     fields = []
-    for name, number in numbers.personal(form).items():
-        holders = await numbers.holders(context.tx, number)
+    for name, number in numbers.list_personal_numbers(form).items():
+        holders = await numbers.find_holders(context.tx, number)
         if any(holder.is_open and holder.registration_id != own_id for holder in holders):
             fields.append(name)
     return fields
@@ -99,7 +99,7 @@ def _normalize_numbers(form: Applicant) -> Applicant:
             with suppress(ValueError):  # an invalid value is reported later
                 normalized[name] = parse(value)
     dea = normalized.get("dea_number")
-    suffix = plain_number(form.institution_dea_suffix or "")
+    suffix = normalize_identifier(form.institution_dea_suffix or "")
     if dea and suffix:
         _base_number, own_suffix = split_dea(dea)
         if not own_suffix and normalized.get("institution_dea_number", dea) == dea:
@@ -108,7 +108,7 @@ def _normalize_numbers(form: Applicant) -> Applicant:
     return form.model_copy(update=normalized)
 
 
-def impossible_values(form: Applicant, today: date) -> Iterator[tuple[str, str]]:
+def find_impossible_values(form: Applicant, today: date) -> Iterator[tuple[str, str]]:
     """Yield each field with a value that nobody can have, and what is wrong with it."""
     if (birth_date := form.date_of_birth) is not None:
         age = today.year - birth_date.year
@@ -125,11 +125,11 @@ def impossible_values(form: Applicant, today: date) -> Iterator[tuple[str, str]]
             except ValueError as error:
                 yield name, str(error)
     for name in ("csp_number", "license_number", "badge_number", "institution_dea_suffix"):
-        if (value := getattr(form, name)) is not None and not plain_number(value):
+        if (value := getattr(form, name)) is not None and not normalize_identifier(value):
             yield name, "must have letters or digits"
 
 
-def version_of(form: Applicant) -> str:
+def hash_form(form: Applicant) -> str:
     """Return a text that changes whenever the form does."""
     return hashlib.sha256(form.model_dump_json(exclude_none=True).encode()).hexdigest()
 
@@ -138,19 +138,21 @@ async def check_consent(context: Context, consent: Consent) -> None:
     """Refuse consent to terms that were never published (rules 1, 26). A site without terms in force takes any version."""
     if consent.agreed_at > context.now + _CLOCK_SKEW_MAX:
         raise Refuse("in_the_future", "The terms cannot have been accepted yet.", field="consent.agreed_at")
-    if await terms.get(context.tx, consent.terms_version) is None and await terms.in_force(context.tx, context.today):
+    if await terms.get(context.tx, consent.terms_version) is None and await terms.get_current(
+        context.tx, context.today
+    ):
         text = "No terms of this version were published (rule 26). The list `programme` names those in force."
         raise Refuse("terms_not_published", text, field="consent.terms_version")
 
 
-async def warnings_about(context: Context, registration: Registration) -> AsyncIterator[FormWarning]:
+async def find_form_warnings(context: Context, registration: Registration) -> AsyncIterator[FormWarning]:
     """Yield what an administrator must know before the decision: impossible values, and numbers that others have or had."""
     form = registration.applicant
-    for name, text in impossible_values(form, context.today):
+    for name, text in find_impossible_values(form, context.today):
         yield FormWarning(field=name, code="not_valid", text=f"This value {text}.")
-    identity = Identity(registration.name, registration.email, form.date_of_birth)
-    for name, number in numbers.personal(form).items():
-        for other in await numbers.holders(context.tx, number):
+    identity = PersonDetails(registration.name, registration.email, form.date_of_birth)
+    for name, number in numbers.list_personal_numbers(form).items():
+        for other in await numbers.find_holders(context.tx, number):
             if other.registration_id == registration.registration_id:
                 continue
             code: WarningCode
@@ -160,17 +162,17 @@ async def warnings_about(context: Context, registration: Registration) -> AsyncI
                 code = "open_account" if other.is_open else "open_registration"
             holder_type = "registration" if other.state == "pending" else "account"
             person = f"{other.identity.name} ({other.identity.email})"
-            text = f"The {other.state} {holder_type} of {person} has the same {LABELS[name]}."
+            text = f"The {other.state} {holder_type} of {person} has the same {NUMBER_LABELS[name]}."
             yield FormWarning(field=name, code=code, text=text, other_id=other.registration_id)
 
 
 async def check_numbers(context: Context, registration: Registration, *, are_confirmed: bool) -> None:
     """Refuse the approval if the account would get another person's number."""
-    for name, number in numbers.personal(registration.applicant).items():
-        await check_unused(context.tx, registration.registration_id, [number], field=f"applicant.{name}")
+    for name, number in numbers.list_personal_numbers(registration.applicant).items():
+        await check_numbers_unused(context.tx, registration.registration_id, [number], field=f"applicant.{name}")
     if are_confirmed:  # an administrator vouches that the numbers are the applicant's
         return
-    warnings = [warning async for warning in warnings_about(context, registration)]
+    warnings = [warning async for warning in find_form_warnings(context, registration)]
     if any(warning.code == "closed_account" for warning in warnings):
         text = "A closed account under another name had this NPI or DEA number. Confirm that it is the applicant's (rule 3)."
         raise Refuse("numbers_not_confirmed", text, field="numbers_confirmed")

@@ -12,15 +12,15 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Final
 
-from handlers.accounts.change_requests import describe
-from handlers.accounts.suspensions import CAUSES
+from handlers.accounts.change_requests import describe_request
+from handlers.accounts.suspensions import CREDENTIAL_CAUSES
 from handlers.context import Context
-from handlers.registration.amending import LABELS, NUMBER_FIELDS
+from handlers.registration.amending import IDENTITY_FIELD_LABELS, NUMBER_FIELDS
 from messages.registration import Applicant
 from store.accounts import change_requests, credentials
 from store.accounts.change_requests import ChangeRequest
 from store.accounts.credentials import Kind, match_key
-from store.accounts.suspensions import Change
+from store.accounts.suspensions import AccountChange
 
 _PROFILE_LABELS: Final = {"phone": "phone number", "facility": "workplace", "specialty": "specialty"}
 """The profile fields that the approval of a new role sets."""
@@ -39,7 +39,7 @@ class NewerData:
         """Return one sentence for each value that the account keeps, for administrators."""
         sentences = []
         for kind, number in self.numbers.items():
-            label = LABELS[NUMBER_FIELDS[kind]]
+            label = IDENTITY_FIELD_LABELS[NUMBER_FIELDS[kind]]
             sentences.append(f"{label} {number} stays, because it is newer than the number on the request.")
         for field in sorted(self.profile_fields):
             sentences.append(f"The current {_PROFILE_LABELS[field]} stays, because it was changed after the request.")
@@ -57,7 +57,7 @@ async def find_newer_data(context: Context, request: ChangeRequest, approved_for
     numbers: dict[Kind, str] = {}
     for kind, field in NUMBER_FIELDS.items():
         requested = getattr(request.form, field)
-        current = await credentials.number_of(context.tx, request.account_id, kind)
+        current = await credentials.get_number(context.tx, request.account_id, kind)
         if requested is None or current is None or is_same_number(kind, requested, current):
             continue
         if kind in reassigned or is_same_number(kind, requested, getattr(approved_form, field)):
@@ -69,7 +69,7 @@ async def find_reassigned_credentials(context: Context, request: ChangeRequest) 
     """Return the credentials for which the licensing system gave the account another number after the request."""
     changes = await _load_later_changes(context, request)
     grounds = {change.ground for change in changes if change.what == "number"}
-    return {kind for kind, cause in CAUSES.items() if cause in grounds}
+    return {kind for kind, cause in CREDENTIAL_CAUSES.items() if cause in grounds}
 
 
 def is_same_number(kind: Kind, number: str, other_number: str | None) -> bool:
@@ -85,10 +85,10 @@ async def _find_changed_profile_fields(context: Context, request: ChangeRequest)
     return frozenset(fields & _PROFILE_LABELS.keys())
 
 
-async def _load_later_changes(context: Context, request: ChangeRequest) -> list[Change]:
+async def _load_later_changes(context: Context, request: ChangeRequest) -> list[AccountChange]:
     """Return the account's history after the request's own entry, which also orders changes with the same timestamp."""
     # The history comes newest first. The request's own entry begins with the first item of its description.
-    first_line = describe(request).partition("; ")[0]
+    first_line = describe_request(request).partition("; ")[0]
     later_changes = []
     for change in await change_requests.load_history_since(context.tx, request):
         if change.what == "change_asked" and (change.reason or "").startswith(first_line):

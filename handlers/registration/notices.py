@@ -13,9 +13,14 @@ from datetime import timedelta
 from pydantic import JsonValue
 
 from handlers.context import AnyContext, HandlerContext
-from handlers.program.dates import moment_text
+from handlers.program.dates import format_local_datetime
 from handlers.program.roles import Role
-from handlers.registration.states import Facts, expires_on, wanted_documents, wanted_of_applicant
+from handlers.registration.states import (
+    RegistrationProgress,
+    compute_registration_expiry,
+    list_applicant_tasks,
+    list_documents_to_send,
+)
 from handlers.secrets.links import Link
 from messages.registration import RegistrationSubmitted
 from messages.values.role_titles import role_title
@@ -32,13 +37,13 @@ _FIELD_LABELS = {
 """The labels of the form's fields in emails (rule 14). The date of birth is left out."""
 
 
-def received(context: HandlerContext[RegistrationSubmitted, str], role: Role, link: Link) -> None:
+def send_registration_received(context: HandlerContext[RegistrationSubmitted, str], role: Role, link: Link) -> None:
     """Ask the applicant to verify the address, and say what else the registration needs (rules 13, 14).
 
     The address may belong to a stranger, so the email contains nothing that the applicant wrote.
     """
     message = context.message
-    next_steps: list[JsonValue] = [*wanted_of_applicant(Facts(is_verified=True), role)]
+    next_steps: list[JsonValue] = [*list_applicant_tasks(RegistrationProgress(is_verified=True), role)]
     context.notify(
         "registration.received",
         message.email,
@@ -52,12 +57,12 @@ def received(context: HandlerContext[RegistrationSubmitted, str], role: Role, li
     )
 
 
-def address_in_use(context: AnyContext, address: str) -> None:
+def send_address_in_use(context: AnyContext, address: str) -> None:
     """Tell the owner that somebody tried to register with the address. Anybody can cause this, so at most once a day."""
     context.notify("registration.address_in_use", address, {}, occasion=context.today.isoformat())
 
 
-def verification(context: AnyContext, registration: Registration, link: Link) -> None:
+def send_verification_link(context: AnyContext, registration: Registration, link: Link) -> None:
     """Send a new link that verifies the address (rule 13). The email contains no name, because it may reach a stranger."""
     context.notify(
         "registration.email_verification",
@@ -67,11 +72,15 @@ def verification(context: AnyContext, registration: Registration, link: Link) ->
     )
 
 
-def documents_wanted(
-    context: AnyContext, registration: Registration, facts: Facts, role: Role, supervisors: Sequence[SupervisorLink]
+def send_documents_request(
+    context: AnyContext,
+    registration: Registration,
+    progress: RegistrationProgress,
+    role: Role,
+    supervisors: Sequence[SupervisorLink],
 ) -> None:
     """Ask the applicant for missing documents. Name the date and the supervisors who were asked (rules 4, 7, 12)."""
-    documents: list[JsonValue] = [*wanted_documents(facts, role)]
+    documents: list[JsonValue] = [*list_documents_to_send(progress, role)]
     names: list[JsonValue] = [link.name for link in supervisors]
     details: dict[str, JsonValue] = {"documents": documents, "supervisors": names}
     context.notify(
@@ -82,7 +91,7 @@ def documents_wanted(
     )
 
 
-def supervisors_asked(context: AnyContext, registration: Registration, links: Sequence[SupervisorLink]) -> None:
+def send_supervisor_requests(context: AnyContext, registration: Registration, links: Sequence[SupervisorLink]) -> None:
     """Ask each supervisor for approval. Tell the applicant, unless the email about missing documents does so (rule 7)."""
     for link in links:
         context.notify(
@@ -101,7 +110,7 @@ def supervisors_asked(context: AnyContext, registration: Registration, links: Se
         )
 
 
-def supervisors_refused(context: AnyContext, registration: Registration, reason: str | None) -> None:
+def send_supervisors_refused(context: AnyContext, registration: Registration, reason: str | None) -> None:
     """Tell the applicant that all supervisors have refused (rule 7)."""
     template_vars = _deadline_variables(context, registration) | {"reason": reason}
     context.notify(
@@ -109,7 +118,7 @@ def supervisors_refused(context: AnyContext, registration: Registration, reason:
     )
 
 
-def supervisors_unknown(context: AnyContext, registration: Registration, addresses: Sequence[str]) -> None:
+def send_supervisors_unknown(context: AnyContext, registration: Registration, addresses: Sequence[str]) -> None:
     """Tell the applicant which of the named supervisors cannot be asked (rules 7, 127)."""
     template_vars = _deadline_variables(context, registration) | {"addresses": [*addresses]}
     context.notify(
@@ -117,7 +126,7 @@ def supervisors_unknown(context: AnyContext, registration: Registration, address
     )
 
 
-def information_wanted(context: AnyContext, registration: Registration, question: str) -> None:
+def send_question(context: AnyContext, registration: Registration, question: str) -> None:
     """Send the question of an administrator to the applicant (rule 6)."""
     template_vars = _deadline_variables(context, registration) | {"question": question}
     context.notify(
@@ -128,7 +137,7 @@ def information_wanted(context: AnyContext, registration: Registration, question
 def _link_variables(context: AnyContext, link: Link) -> dict[str, JsonValue]:
     """Return the template variables for a verification link. Its secret stays encrypted until the email is rendered."""
     ends_at = context.now + timedelta(hours=context.policy.verification_hours)
-    return {"link": link.fact, "expires_at_text": moment_text(ends_at, context.policy)}
+    return {"link": link.fact, "expires_at_text": format_local_datetime(ends_at, context.policy)}
 
 
 def _deadline_variables(context: AnyContext, registration: Registration) -> dict[str, JsonValue]:
@@ -136,7 +145,7 @@ def _deadline_variables(context: AnyContext, registration: Registration) -> dict
     return {
         "name": registration.verified_name,
         "reference": registration.registration_id,
-        "expires_on": expires_on(registration.state_since, context.policy).isoformat(),
+        "expires_on": compute_registration_expiry(registration.state_since, context.policy).isoformat(),
     }
 
 
@@ -145,7 +154,9 @@ def _revision_key(registration: Registration) -> str:
     return f"{registration.registration_id}:{registration.revision}"
 
 
-def approved(context: AnyContext, registration: Registration, supervisors: Sequence[str], *, is_limited: bool) -> None:
+def send_approval(
+    context: AnyContext, registration: Registration, supervisors: Sequence[str], *, is_limited: bool
+) -> None:
     """Send a copy of the approved form. Say if access is limited until a training (rule 8)."""
     form = registration.applicant.model_dump(exclude_none=True)
     details: list[JsonValue] = [
@@ -170,7 +181,7 @@ def approved(context: AnyContext, registration: Registration, supervisors: Seque
     )
 
 
-def full_access(context: AnyContext, account: Account) -> None:
+def send_full_access(context: AnyContext, account: Account) -> None:
     """Tell the user that access is full now (rule 8)."""
     context.notify(
         "registration.full_access",
@@ -180,7 +191,7 @@ def full_access(context: AnyContext, account: Account) -> None:
     )
 
 
-def rejected(context: AnyContext, registration: Registration, reason: str) -> None:
+def send_rejection(context: AnyContext, registration: Registration, reason: str) -> None:
     """Tell the applicant why the registration was rejected (rule 6)."""
     context.notify(
         "registration.rejected",

@@ -12,7 +12,7 @@ from dataclasses import replace
 from handlers.context import HandlerContext
 from handlers.outcomes import DONE, Done, Refuse
 from handlers.registration import notices
-from handlers.registration.transitions import load_for_step, role_of, save
+from handlers.registration.transitions import get_requested_role, load_for_step, save_registration
 from handlers.registry import handles
 from messages.approval import ApprovalAdminAuthorised, ApprovalAgencyListReceived, ApprovalTrainingCompleted
 from store.accounts import accounts
@@ -25,7 +25,7 @@ async def store_agency_list(context: HandlerContext[ApprovalAgencyListReceived])
     message = context.message
     if message.sent_on > context.today:
         raise Refuse("in_the_future", "The list cannot have been sent yet.", field="sent_on")
-    current_list_date = await agencies.listed_on(context.tx, message.agency)
+    current_list_date = await agencies.get_list_date(context.tx, message.agency)
     if current_list_date is not None and message.sent_on < current_list_date:
         raise Refuse("superseded", "The agency has sent a later list.", field="sent_on")
     await agencies.replace_list(context.tx, message, now=context.now, seq=context.seq)
@@ -33,7 +33,7 @@ async def store_agency_list(context: HandlerContext[ApprovalAgencyListReceived])
         for registration_id in page:
             registration = await registrations.get(context.tx, registration_id)
             if registration is not None:
-                await save(context, registration)
+                await save_registration(context, registration)
     context.publish(
         "approval.agency_list_received",
         {"agency": message.agency, "sent_on": message.sent_on.isoformat(), "persons": len(message.persons)},
@@ -49,15 +49,17 @@ async def complete_training(context: HandlerContext[ApprovalTrainingCompleted]) 
     registration = await load_for_step(context, "training_completed")
     if message.trained_on > context.today:
         raise Refuse("in_the_future", "The training cannot have been completed yet.", field="trained_on")
-    is_new = await agencies.train(
+    is_new = await agencies.record_training(
         context.tx, registration_id, trained_on=message.trained_on, by=message.administrator, now=context.now
     )
     if not is_new:
         raise Refuse("already_trained", "The training is on record already.", field="registration_id")
     if registration.state != "approved":
-        await save(context, registration)
-    elif role_of(context, registration).training and (account := await accounts.get(context.tx, registration_id)):
-        notices.full_access(context, account)
+        await save_registration(context, registration)
+    elif get_requested_role(context, registration).training and (
+        account := await accounts.get(context.tx, registration_id)
+    ):
+        notices.send_full_access(context, account)
     context.publish("approval.training_completed", {"registration_id": registration_id})
     return DONE
 
@@ -67,8 +69,8 @@ async def authorise_admin(context: HandlerContext[ApprovalAdminAuthorised]) -> D
     """Store that the program manager allows an applicant to become an administrator (rule 10)."""
     address = context.message.programme_manager
     registration = await load_for_step(context, "admin_authorised")
-    if not role_of(context, registration).authorised:
+    if not get_requested_role(context, registration).authorised:
         raise Refuse("not_needed", "This role needs no authorisation (rule 10).", field="registration_id")
-    await save(context, replace(registration, authorised_at=context.now, authorised_by=address))
+    await save_registration(context, replace(registration, authorised_at=context.now, authorised_by=address))
     context.publish("approval.admin_authorised", {"registration_id": registration.registration_id})
     return DONE

@@ -2,7 +2,7 @@
 
 A handler never sets the state of a pending registration. It changes a fact, such as "the supervisor has approved", and
 the state is then computed from all facts: it names the first requirement that is still unmet. Documents, approvals and
-agency lists can therefore arrive in any order. ``STEPS`` says which steps are possible in which state.
+agency lists can therefore arrive in any order. ``STEP_VERDICTS`` says which steps are possible in which state.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ Verdict = Literal["possible", "already_verified", "nothing_wanted", "not_ready",
 WAITS_ON_PROGRAMME: frozenset[Pending] = frozenset({"authorisation", "administrator"})
 """The states in which the program's staff must act (rule 11). In the others it is the applicant, or someone they can ask."""
 
-PENDING = frozenset(get_args(Pending))
+PENDING_STATES = frozenset(get_args(Pending))
 _STATES = cast("tuple[State, ...]", (*get_args(Pending), *get_args(Closed)))
 _VERDICT_BY_SYMBOL: Mapping[str, Verdict] = {
     "+": "possible", "v": "already_verified", "?": "nothing_wanted", "!": "not_ready", "x": "not_pending", "-": "in_time",
@@ -64,7 +64,7 @@ def _parse_step_table(table: str) -> Mapping[str, Mapping[str, Verdict]]:
     return verdicts_by_step
 
 
-STEPS = _parse_step_table(_STEP_TABLE)
+STEP_VERDICTS = _parse_step_table(_STEP_TABLE)
 """The verdict for each step and state. Any verdict other than ``possible`` is the code of a refusal."""
 
 IDENTITY_DOCUMENTS: Mapping[str, str] = MappingProxyType({
@@ -83,7 +83,7 @@ _DEFICIENCIES: Mapping[str, str] = MappingProxyType({
 
 
 @dataclass(frozen=True, slots=True)
-class Facts:
+class RegistrationProgress:
     """The facts that decide the state of a registration."""
 
     is_verified: bool = False
@@ -103,7 +103,7 @@ class Facts:
 Lateness = Literal["in_time", "late", "overdue"]
 
 
-def lateness(waiting_days: int, policy: Policy) -> Lateness:
+def classify_lateness(waiting_days: int, policy: Policy) -> Lateness:
     """Return how late the decision of an administrator is (rule 11)."""
     if waiting_days > policy.registration_overdue_days:
         return "overdue"
@@ -125,24 +125,24 @@ class Requirement:
         return FieldFault(self.field, self.code, self.text)
 
 
-def expires_on(state_since: datetime, policy: Policy) -> date:
+def compute_registration_expiry(state_since: datetime, policy: Policy) -> date:
     """Return the day on which a registration expires if its state stays the same (rule 12)."""
     return max(policy.local_date(state_since), policy.first_day) + timedelta(days=policy.registration_expiry_days)
 
 
-def missing(facts: Facts, role: Role) -> tuple[Requirement, ...]:
+def list_unmet_requirements(progress: RegistrationProgress, role: Role) -> tuple[Requirement, ...]:
     """Return all that is missing before the approval, in the order of the states (rules 13, 6, 4, 7, 8, 10)."""
     unmet = []
-    if not facts.is_verified:
+    if not progress.is_verified:
         unmet.append(_VERIFIED_ADDRESS)
-    if facts.has_open_question:
+    if progress.has_open_question:
         unmet.append(_ANSWERED_QUESTION)
-    unmet += _list_document_requirements(facts, role)
-    if role.supervisor and not facts.is_supervisor_approved:
+    unmet += _list_document_requirements(progress, role)
+    if role.supervisor and not progress.is_supervisor_approved:
         unmet.append(_SUPERVISOR_APPROVAL)
-    if role.agency_list and not facts.is_listed:
-        unmet.append(_AGENCY_CONFIRMED if facts.listed_by else _AGENCY_LIST)
-    if role.authorised and not facts.is_authorised:
+    if role.agency_list and not progress.is_listed:
+        unmet.append(_AGENCY_CONFIRMED if progress.listed_by else _AGENCY_LIST)
+    if role.authorised and not progress.is_authorised:
         unmet.append(_AUTHORISATION)
     # What only an administrator can do comes last. The sort is stable, so the rest keeps its order.
     return tuple(sorted(unmet, key=lambda requirement: requirement.state == "administrator"))
@@ -163,7 +163,7 @@ _AGENCY_CONFIRMED = Requirement(
 _AUTHORISATION = Requirement("authorisation", "not_authorised", "role", "Authorisation by the program manager")
 
 
-def _list_document_requirements(progress: Facts, role: Role) -> list[Requirement]:
+def _list_document_requirements(progress: RegistrationProgress, role: Role) -> list[Requirement]:
     if not role.documents:
         return []
     unmet = []
@@ -181,19 +181,25 @@ def _list_document_requirements(progress: Facts, role: Role) -> list[Requirement
     return unmet
 
 
-def wanted_documents(facts: Facts, role: Role) -> list[str]:
+def list_documents_to_send(progress: RegistrationProgress, role: Role) -> list[str]:
     """Return the documents that the applicant must send, and why (rules 4, 14)."""
     return [
-        requirement.text for requirement in _list_document_requirements(facts, role) if requirement.state == "documents"
+        requirement.text
+        for requirement in _list_document_requirements(progress, role)
+        if requirement.state == "documents"
     ]
 
 
-def wanted_of_applicant(facts: Facts, role: Role) -> list[str]:
+def list_applicant_tasks(progress: RegistrationProgress, role: Role) -> list[str]:
     """Return all that is missing and that the program cannot do itself (rule 12)."""
-    return [requirement.text for requirement in missing(facts, role) if requirement.state not in WAITS_ON_PROGRAMME]
+    return [
+        requirement.text
+        for requirement in list_unmet_requirements(progress, role)
+        if requirement.state not in WAITS_ON_PROGRAMME
+    ]
 
 
-def state_of(facts: Facts, role: Role) -> Pending:
+def compute_pending_state(progress: RegistrationProgress, role: Role) -> Pending:
     """Return the state of an open registration: that of the first missing requirement."""
-    unmet = missing(facts, role)
+    unmet = list_unmet_requirements(progress, role)
     return unmet[0].state if unmet else "administrator"

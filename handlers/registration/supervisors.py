@@ -7,12 +7,12 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from handlers.accounts.delegates import decide_link, end_link, named_links
+from handlers.accounts.delegates import decide_link, end_link, find_links_for_message
 from handlers.context import AnyContext, HandlerContext
 from handlers.outcomes import Done
 from handlers.registration import notices
-from handlers.registration.states import PENDING
-from handlers.registration.transitions import save
+from handlers.registration.states import PENDING_STATES
+from handlers.registration.transitions import save_registration
 from handlers.registry import handles
 from messages.delegate import DelegateDecided, DelegateUnlinked
 from store.accounts import delegates
@@ -23,7 +23,7 @@ from store.registration import registrations
 @handles(DelegateDecided)
 async def link_decided(context: HandlerContext[DelegateDecided]) -> Done:
     """Approve or refuse any request that the list ``delegates`` shows (rules 7, 23)."""
-    links = await named_links(context)
+    links = await find_links_for_message(context)
     outcome = await decide_link(context)
     await update_applicants(context, links, context.message.reason)
     return outcome
@@ -32,7 +32,7 @@ async def link_decided(context: HandlerContext[DelegateDecided]) -> Done:
 @handles(DelegateUnlinked)
 async def link_ended(context: HandlerContext[DelegateUnlinked]) -> Done:
     """End any link that the list ``delegates`` shows (rule 23)."""
-    links = await named_links(context)
+    links = await find_links_for_message(context)
     outcome = await end_link(context)
     await update_applicants(context, links, context.message.reason)
     return outcome
@@ -42,9 +42,9 @@ async def update_applicants(context: AnyContext, links: Iterable[OpenLink], reas
     """Store the new state of each registration. Email an applicant who has no supervisor left."""
     for link in links:
         registration = await registrations.get(context.tx, link.delegate_id)
-        if registration is not None and registration.state in PENDING:
-            current_links = await delegates.links(context.tx, link.delegate_id)
+        if registration is not None and registration.state in PENDING_STATES:
+            current_links = await delegates.list_supervisors(context.tx, link.delegate_id)
             has_supervisor = any(current_link.is_open for current_link in current_links)
-            saved = await save(context, registration, has_new_request=not has_supervisor)
+            saved = await save_registration(context, registration, has_new_request=not has_supervisor)
             if not has_supervisor:
-                notices.supervisors_refused(context, saved, reason)
+                notices.send_supervisors_refused(context, saved, reason)

@@ -15,8 +15,14 @@ from functools import partial
 from pydantic import JsonValue
 
 from handlers.context import Context
-from handlers.registration.states import PENDING, STEPS, expires_on, state_of, wanted_of_applicant
-from handlers.registration.transitions import facts_of
+from handlers.registration.states import (
+    PENDING_STATES,
+    STEP_VERDICTS,
+    compute_pending_state,
+    compute_registration_expiry,
+    list_applicant_tasks,
+)
+from handlers.registration.transitions import load_progress
 from handlers.sweeps import change, daily
 from store.accounts import credentials, delegates
 from store.accounts.credentials import UnregisteredHolder
@@ -45,10 +51,10 @@ async def registration_ageing(context: Context) -> AsyncIterator[None]:
 async def _load_or_refresh(context: Context, registration_id: str) -> Registration | None:
     """Return an open registration. If its state is out of date, store the new state and return None."""
     registration = await registrations.get(context.tx, registration_id)
-    if registration is None or registration.state not in PENDING:
+    if registration is None or registration.state not in PENDING_STATES:
         return None
     role = context.programme.roles.named(registration.role)
-    state = state_of(await facts_of(context.tx, registration), role)
+    state = compute_pending_state(await load_progress(context.tx, registration), role)
     if state == registration.state:
         return registration
     await registrations.save(context.tx, replace(registration, state=state, state_since=context.now))
@@ -57,14 +63,14 @@ async def _load_or_refresh(context: Context, registration_id: str) -> Registrati
 
 async def _remind_or_expire(context: Context, registration_id: str) -> None:
     registration = await _load_or_refresh(context, registration_id)
-    if registration is None or STEPS["time_is_up"][registration.state] != "possible":
+    if registration is None or STEP_VERDICTS["time_is_up"][registration.state] != "possible":
         return
     policy = context.policy
     # Nobody is reminded before the cutover from the previous system (``first_day``), so that time does not count.
     since = max(policy.local_date(registration.state_since), policy.first_day)
     days_waiting = (context.today - since).days
     role = context.programme.roles.named(registration.role)
-    missing_texts = wanted_of_applicant(await facts_of(context.tx, registration), role)
+    missing_texts = list_applicant_tasks(await load_progress(context.tx, registration), role)
     if days_waiting >= policy.registration_expiry_days:
         reason = f"This did not reach us within {policy.registration_expiry_days} days: {'; '.join(missing_texts)}."
         await _expire(context, registration, reason)
@@ -96,7 +102,7 @@ def _remind(context: Context, registration: Registration, missing_texts: list[st
             "name": registration.verified_name,
             "reference": registration.registration_id,
             "missing": missing,
-            "expires_on": expires_on(registration.state_since, context.policy).isoformat(),
+            "expires_on": compute_registration_expiry(registration.state_since, context.policy).isoformat(),
         },
         occasion=f"{registration.registration_id}:{registration.state_since.isoformat()}:{number}",
         is_per_address=False,

@@ -15,7 +15,14 @@ from handlers.context import AnyContext
 from handlers.outcomes import Defer, Refuse
 from handlers.program.roles import Role
 from handlers.registration import notices
-from handlers.registration.states import STEPS, WAITS_ON_PROGRAMME, Facts, Verdict, missing, state_of
+from handlers.registration.states import (
+    STEP_VERDICTS,
+    WAITS_ON_PROGRAMME,
+    RegistrationProgress,
+    Verdict,
+    compute_pending_state,
+    list_unmet_requirements,
+)
 from store.accounts import change_requests, delegates, sessions
 from store.contract import Conflict, Transaction
 from store.registration import agencies, documents, registrations
@@ -33,9 +40,9 @@ async def load_for_step(context: AnyContext, step: str) -> Registration:
     registration = await registrations.get(context.tx, context.message.registration_id)
     if registration is None:
         raise Defer("registration_unknown", "No registration of this id has arrived.")
-    verdict = STEPS[step][registration.state]
+    verdict = STEP_VERDICTS[step][registration.state]
     if verdict == "not_pending" and step in ("document_received", "document_judged"):
-        requests = await change_requests.open_of(context.tx, registration.registration_id)
+        requests = await change_requests.list_open(context.tx, registration.registration_id)
         if any(request.what == "role" for request in requests):  # a new role may need documents (rule 125)
             return registration
     if verdict == "not_pending":
@@ -49,36 +56,40 @@ async def load_for_step(context: AnyContext, step: str) -> Registration:
 
 async def check_ready(context: AnyContext, registration: Registration) -> None:
     """Refuse the message if something is missing before the approval. The refusal names all of it (rules 4–10, 13)."""
-    unmet = missing(await facts_of(context.tx, registration), role_of(context, registration))
+    unmet = list_unmet_requirements(
+        await load_progress(context.tx, registration), get_requested_role(context, registration)
+    )
     if unmet:
         text = "The registration still lacks: " + "; ".join(requirement.text for requirement in unmet) + "."
         raise Refuse("not_ready", text, field=unmet[0].field, faults=tuple(requirement.fault for requirement in unmet))
 
 
-def role_of(context: AnyContext, registration: Registration) -> Role:
+def get_requested_role(context: AnyContext, registration: Registration) -> Role:
     """Return the role for which someone applies."""
     return context.programme.roles.named(registration.role)
 
 
-async def facts_of(tx: Transaction, registration: Registration) -> Facts:
+async def load_progress(tx: Transaction, registration: Registration) -> RegistrationProgress:
     """Read the facts that decide the state of a registration."""
-    links = await delegates.links(tx, registration.registration_id)
+    links = await delegates.list_supervisors(tx, registration.registration_id)
     # Until the address is verified, checking an agency's staff list would tell a stranger who is an investigator (rule 127).
     agency = None if registration.is_unproven else registration.applicant.agency_name
     is_listed = agency is not None and await agencies.is_listed(tx, agency, registration.email)
     may_be_listed_elsewhere = agency is not None and not is_listed and registration.verified_at is not None
-    return Facts(
+    return RegistrationProgress(
         is_verified=registration.verified_at is not None,
         documents=await documents.latest(tx, registration.registration_id),
         is_supervisor_approved=any(link.state == "approved" and link.is_supervisor_active for link in links),
         is_listed=is_listed,
-        listed_by=await agencies.listing(tx, registration.email) if may_be_listed_elsewhere else (),
+        listed_by=await agencies.list_agencies(tx, registration.email) if may_be_listed_elsewhere else (),
         is_authorised=registration.authorised_at is not None,
         has_open_question=await registrations.has_open_question(tx, registration.registration_id),
     )
 
 
-async def save(context: AnyContext, changed: Registration, *, has_new_request: bool = False) -> Registration:
+async def save_registration(
+    context: AnyContext, changed: Registration, *, has_new_request: bool = False
+) -> Registration:
     """Store a changed registration with its new state. Email the applicant if documents are missing now (rule 14).
 
     Args:
@@ -89,9 +100,9 @@ async def save(context: AnyContext, changed: Registration, *, has_new_request: b
     Raises:
         Conflict: the registration changed since it was read. The message is handled again.
     """
-    progress = await facts_of(context.tx, changed)
-    role = role_of(context, changed)
-    state = state_of(progress, role)
+    progress = await load_progress(context.tx, changed)
+    role = get_requested_role(context, changed)
+    state = compute_pending_state(progress, role)
     has_state_changed = state != changed.state
     restarts_clock = has_state_changed or (has_new_request and state not in WAITS_ON_PROGRAMME)
     saved = replace(changed, state=state, state_since=context.now if restarts_clock else changed.state_since)
@@ -99,13 +110,13 @@ async def save(context: AnyContext, changed: Registration, *, has_new_request: b
         raise Conflict("The registration changed at the same time.")
     saved = replace(saved, revision=saved.revision + 1)
     if state == "documents" and (has_state_changed or has_new_request):
-        links = await delegates.links(context.tx, saved.registration_id)
+        links = await delegates.list_supervisors(context.tx, saved.registration_id)
         pending_links = [link for link in links if link.state == "asked"]
-        notices.documents_wanted(context, saved, progress, role, pending_links)
+        notices.send_documents_request(context, saved, progress, role, pending_links)
     return saved
 
 
-async def close(
+async def close_registration(
     context: AnyContext, registration: Registration, state: Closed, *, by: str, reason: str | None = None
 ) -> None:
     """Store the final state of a registration. Unless it is approved, end its links to supervisors.
@@ -115,6 +126,6 @@ async def close(
     """
     if not await registrations.decide(context.tx, registration, state, now=context.now, by=by, reason=reason):
         raise Conflict("The registration changed at the same time.")
-    await sessions.end_all_of(context.tx, registration.registration_id)
+    await sessions.end_all_for_holder(context.tx, registration.registration_id)
     if state != "approved":
         await delegates.end_all(context.tx, registration.registration_id, now=context.now)

@@ -47,7 +47,7 @@ def read_number_pair(row: Row) -> NumberPair:
 
 async def attribute_records(tx: Transaction, records: Sequence[PatientRecord]) -> Sequence[PatientRecord]:
     """Return records that the projection has read, in the same order, with one number for all records of an account."""
-    return await additional_dea_numbers.by_person(tx, await attribute_by_npi(tx, records))
+    return await additional_dea_numbers.apply_main_numbers(tx, await attribute_by_npi(tx, records))
 
 
 async def attribute_by_npi(tx: Transaction, records: Sequence[PatientRecord]) -> Sequence[PatientRecord]:
@@ -56,7 +56,9 @@ async def attribute_by_npi(tx: Transaction, records: Sequence[PatientRecord]) ->
     if not matches:
         return records
     matched_numbers = {match.dea for match in matches}
-    texts = await supplies.originals(tx, [record.key for record in records if record.prescriber in matched_numbers])
+    texts = await supplies.load_original_texts(
+        tx, [record.key for record in records if record.prescriber in matched_numbers]
+    )
     return _apply_matches(records, texts, matches)
 
 
@@ -72,7 +74,7 @@ async def attribute_rows(
     if matches:
         texts = {record.key: row["original"] for record, row in zip(records, rows, strict=True)}
         records = _apply_matches(records, texts, sorted(matches))
-    return await additional_dea_numbers.by_person(tx, records)
+    return await additional_dea_numbers.apply_main_numbers(tx, records)
 
 
 def _apply_matches(

@@ -8,9 +8,9 @@ from __future__ import annotations
 
 from datetime import date, timedelta
 
-from handlers.digest import DigestContext, Entry, follow_up_section, times
-from handlers.program.dates import counted, day_text
-from handlers.rights.refused_queries import SLIPS
+from handlers.digest import DigestContext, DigestEntry, follow_up_section, format_times
+from handlers.program.dates import format_count, format_long_date
+from handlers.rights.refused_queries import HARMLESS_REFUSAL_CODES
 from store.patients import alerts
 from store.reviews import reviews, treatments
 
@@ -20,12 +20,12 @@ _MISSED_DAYS = 30
 @follow_up_section(
     50, "New alerts about patients", "Read each one. Withdraw those that should not stay.", about="Alert"
 )
-async def alerts_posted(context: DigestContext) -> list[Entry]:
+async def alerts_posted(context: DigestContext) -> list[DigestEntry]:
     """Return the alerts since the last digest that were not withdrawn, without their text (rules 27, 28)."""
     from_at, to_at = context.since_last
     return [
-        Entry("by {by}", alert.alert_id, by=alert.author_id, task=alert.alert_id)
-        async for page in alerts.posted(context.tx, from_at=from_at, to_at=to_at)
+        DigestEntry("by {by}", alert.alert_id, by=alert.author_id, task=alert.alert_id)
+        async for page in alerts.page_posted(context.tx, from_at=from_at, to_at=to_at)
         for alert in page
     ]
 
@@ -33,19 +33,19 @@ async def alerts_posted(context: DigestContext) -> list[Entry]:
 @follow_up_section(
     51, "Refused patient searches", "Talk to people with many refusals. Report suspected misuse.", page="admin_account"
 )
-async def queries_refused(context: DigestContext) -> list[Entry]:
+async def queries_refused(context: DigestContext) -> list[DigestEntry]:
     """Return who was refused a patient's record since the last digest, why, and how often (rule 24)."""
     from_at, to_at = context.since_last
     return [
-        Entry(
-            f"{refused.code.replace('_', ' ')}, {times(refused.queries)}",
+        DigestEntry(
+            f"{refused.code.replace('_', ' ')}, {format_times(refused.queries)}",
             refused.requester_id,
             task=f"{refused.requester_id} {refused.code}",
             newest=refused.last_at,
         )
-        async for page in reviews.refusals(context.tx, from_at=from_at, to_at=to_at)
+        async for page in reviews.page_refusals(context.tx, from_at=from_at, to_at=to_at)
         for refused in page
-        if refused.code not in SLIPS  # Harmless input mistakes need no follow-up.
+        if refused.code not in HARMLESS_REFUSAL_CODES  # Harmless input mistakes need no follow-up.
     ]
 
 
@@ -57,13 +57,13 @@ async def queries_refused(context: DigestContext) -> list[Entry]:
     "pharmacy's record, so ask before you draw a conclusion. Prescribers cannot see this list.",
     about="Prescriber",
 )
-async def reviews_missed(context: DigestContext) -> list[Entry]:
+async def reviews_missed(context: DigestContext) -> list[DigestEntry]:
     """Return the prescribers with prescriptions of the last 30 days for which no review was found, and how many (rule 51)."""
     from_on = context.today - timedelta(days=_MISSED_DAYS)
     missed = await treatments.missed_by_prescriber(context.tx, from_on=from_on, to_on=context.today)
     return [
-        Entry(
-            f"{counted(prescription_count, 'prescription')}, last on {day_text(date.fromisoformat(last_on))}",
+        DigestEntry(
+            f"{format_count(prescription_count, 'prescription')}, last on {format_long_date(date.fromisoformat(last_on))}",
             prescriber,
             task=prescriber,
             newest=last_on,

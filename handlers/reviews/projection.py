@@ -33,10 +33,10 @@ from handlers.reviews.treatments import add_days, apply_reviews, build_course, j
 from store.contract import Row, Transaction
 from store.fill_rows import FILL_COLUMNS
 from store.patients import alerts, patients, proposals
-from store.patients.alerts import Basis, Crossing
+from store.patients.alerts import AlertEvidence, Crossing
 from store.reviews import projection_progress, reviews, treatments
 from store.reviews.reviews import Review
-from store.reviews.treatments import Mark, PatientRecord, RecordKey, Treatment, duty_of, month_of
+from store.reviews.treatments import PatientRecord, RecordKey, RecountMark, Treatment, compute_duty, to_month_number
 
 Pair = tuple[str, str]
 """A patient and a prescriber."""
@@ -81,14 +81,14 @@ class CountResult:
     """The day from which each patient's alerts are replaced."""
     alerts: Sequence[Crossing] = ()
     """The clinical alerts from that day on."""
-    bases: Mapping[Crossing, Basis] = field(default_factory=dict)
+    bases: Mapping[Crossing, AlertEvidence] = field(default_factory=dict)
     """The evidence for each alert, and how certain it is."""
 
 
 async def write(tx: Transaction, counted: CountResult, *, today: date) -> None:
     """Store the result. Only the differences are written."""
     await treatments.replace(tx, counted.before, counted.after)
-    await treatments.mark_since(tx, counted.marks)
+    await treatments.mark_for_recount_from_days(tx, counted.marks)
     if counted.alerts_since:
         await alerts.replace_crossings(tx, counted.alerts_since, counted.alerts, noticed_on=today, bases=counted.bases)
 
@@ -118,7 +118,7 @@ def read_patient_record(row: Row) -> PatientRecord:
         flags,
     ) = row[FILL_COLUMNS]
     return PatientRecord(
-        month_of(filled_on),
+        to_month_number(filled_on),
         patient_key(Person(last_name, first_name, born_on, gender, zip_code, species)),
         filled_on,
         dispenser,
@@ -131,7 +131,7 @@ def read_patient_record(row: Row) -> PatientRecord:
         min(written_on, filled_on),  # A date written after the date filled is a mistake.
         days_supply,
         ingredients or product_id,
-        duty_of(flags, is_animal=is_animal(species)),
+        compute_duty(flags, is_animal=is_animal(species)),
     )
 
 
@@ -145,7 +145,7 @@ async def count_new(
     """
     reviewed_keys = {review.patient_key for review in found}
     record_keys = {record.patient_key for record in records}
-    merged_or_split = await patients.merged_or_told_apart(tx, reviewed_keys | record_keys)
+    merged_or_split = await patients.select_merged_or_split(tx, reviewed_keys | record_keys)
     has_alerts = any(list_enabled_rules(policy))
     recount_from: dict[str, str] = {}
     if merged_or_split or has_alerts:
@@ -163,9 +163,9 @@ async def count_new(
     ]
     first_change_by_pair = earliest_days(changed_days)
 
-    stored_reviews = await reviews.since(tx, _find_first_review_days(controlled_fills, policy))
+    stored_reviews = await reviews.load_reviews_by_start_day(tx, _find_first_review_days(controlled_fills, policy))
     review_days = _group_review_days((review.patient_key, review) for review in (*new_reviews, *stored_reviews))
-    stored_courses = await treatments.of_pairs(tx, first_change_by_pair)
+    stored_courses = await treatments.load_by_pairs(tx, first_change_by_pair)
     courses = _build_courses(stored_courses, controlled_fills, review_days, policy)
     return CountResult(before=stored_courses, after=courses, marks=recount_from)
 
@@ -185,16 +185,16 @@ async def write_new(
     else:  # A process died after it had stored some of the records, so their patients need a full recount.
         patient_keys = {record.patient_key for record in records}
         patient_keys.update(review.patient_key for review in found)
-        await treatments.mark(tx, patient_keys)
+        await treatments.mark_for_recount(tx, patient_keys)
 
 
 async def write_changed(tx: Transaction, changed: Mapping[RecordKey, PatientRecord | None]) -> None:
     """Replace records that were revised or voided, and mark their patients for a recount from the first day that changed."""
-    earlier = [read_patient_record(row) for row in await projection_progress.versions(tx, changed)]
+    earlier = [read_patient_record(row) for row in await projection_progress.load_earlier_versions(tx, changed)]
     present = [record for record in changed.values() if record is not None]
     await treatments.drop_records(tx, [*earlier, *present])
     await treatments.add_records(tx, present)
-    await treatments.mark_since(tx, _first_days([*earlier, *present]))
+    await treatments.mark_for_recount_from_days(tx, _first_days([*earlier, *present]))
 
 
 def _first_days(records: Iterable[PatientRecord]) -> dict[str, str]:
@@ -202,15 +202,15 @@ def _first_days(records: Iterable[PatientRecord]) -> dict[str, str]:
     return earliest_days((record.patient_key, record.written_on) for record in records)
 
 
-async def recount_marked_patients(tx: Transaction, marks: Iterable[Mark], policy: Policy) -> CountResult:
+async def recount_marked_patients(tx: Transaction, marks: Iterable[RecountMark], policy: Policy) -> CountResult:
     """Recount the marked patients, each from the day of the mark. Courses that ended before that day are kept."""
     marked_days = {mark.patient_key: mark.since_on for mark in marks}
     lookup, recount_from, possible_matches = await _find_affected_patients(tx, marked_days, policy)
-    stored_courses = await treatments.of_patients(tx, recount_from)
+    stored_courses = await treatments.load_by_patients(tx, recount_from)
     controlled_fills = await _load_fills_to_recount(tx, lookup, recount_from, stored_courses)
 
     first_review_days = _find_first_review_days(controlled_fills, policy)
-    stored_reviews = await reviews.since(tx, lookup.by_key(first_review_days))
+    stored_reviews = await reviews.load_reviews_by_start_day(tx, lookup.by_key(first_review_days))
     review_days = _group_review_days(
         (patient, review) for review in stored_reviews for patient in lookup.reviewed_patients(review)
     )
@@ -243,8 +243,8 @@ async def _load_fills_to_recount(
             first_day_by_pair[pair] = min(first_day_by_pair.get(pair, recount_from[patient_id]), course.began_on)
             first_day_by_patient[patient_id] = min(first_day_by_patient[patient_id], course.began_on)
     # Records are stored by patient key and month, so whole months are read and then filtered.
-    first_months = {key: month_of(day) for key, day in lookup.by_key(first_day_by_patient).items()}
-    records = await treatments.records_since(tx, first_months) if first_months else ()
+    first_months = {key: to_month_number(day) for key, day in lookup.by_key(first_day_by_patient).items()}
+    records = await treatments.load_patient_records(tx, first_months) if first_months else ()
     patient_records = ((patient, record) for record in records if (patient := lookup.owner_of(record)) is not None)
     controlled_fills = await load_scheduled_fills(tx, patient_records)
     fills_to_recount = []
@@ -266,7 +266,9 @@ async def _find_affected_patients(
     while True:
         lookup = await load_patient_lookup(tx, marked_days)
         recount_from = lookup.since(marked_days)
-        pending_matches = await proposals.open_pairs(tx, recount_from) if any(list_enabled_rules(policy)) else set()
+        pending_matches = (
+            await proposals.load_open_pairs(tx, recount_from) if any(list_enabled_rules(policy)) else set()
+        )
         # Both patients of a match get the earlier of their recount days.
         match_days = earliest_days(
             (patient, recount_from[member])

@@ -60,7 +60,7 @@ async def _load_due_dates(tx: Transaction, account_id: str, today: date, policy:
     """Return the due date of each review that a prescriber has overdue or due soon."""
     to_on = last_announced_due_date(today, policy)
     listed: list[Treatment] = []
-    for number in await reviews.numbers_of(tx, account_id):
+    for number in await reviews.load_prescriber_numbers(tx, account_id):
         listed += await treatments.load_due_treatments(tx, number, today=today, to_on=to_on)
     current = await _apply_new_reviews(tx, listed, policy)
     due_dates = [date.fromisoformat(treatment.due_on) for treatment in current if treatment.due_on]
@@ -74,7 +74,7 @@ async def _apply_new_reviews(tx: Transaction, listed: Sequence[Treatment], polic
     first_days = earliest_days((treatment.patient_id, _first_day_of_new_reviews(treatment)) for treatment in listed)
     lookup = await load_patient_lookup(tx, {patient_id[:KEY_DIGITS] for patient_id in first_days})
     review_days: dict[tuple[str, str], set[str]] = defaultdict(set)
-    for review in await reviews.since(tx, lookup.by_key(first_days)):
+    for review in await reviews.load_reviews_by_start_day(tx, lookup.by_key(first_days)):
         for patient_id in lookup.reviewed_patients(review):
             for number in review.numbers:
                 review_days[patient_id, number].add(review.reviewed_on)

@@ -14,8 +14,8 @@ from handlers.patients.lookup import build_person, resolve_patient
 from handlers.patients.persons import load_patients_with_unprojected
 from handlers.patients.unprojected_records import UnprojectedRecords
 from handlers.registry import handles
-from handlers.rights.refused_queries import note_refusal
-from handlers.rights.users import actor_of
+from handlers.rights.refused_queries import record_refused_query
+from handlers.rights.users import resolve_actor
 from messages.review import ReviewCaseClosed, ReviewCaseOpened, ReviewRecorded, ReviewRequested
 from store.contract import Transaction
 from store.patients import identities
@@ -31,7 +31,7 @@ _NO_FILLS = (
 async def recorded(context: HandlerContext[ReviewRecorded]) -> Done:
     """Store a review for its prescriber. It counts from its own day on (rules 51, 52, 56)."""
     message = context.message
-    actor = await actor_of(context, message.reviewer, message.on_behalf_of, field="reviewer")
+    actor = await resolve_actor(context, message.reviewer, message.on_behalf_of, field="reviewer")
     if message.reviewed_at > context.now:
         raise Refuse("in_the_future", "A review is recorded after it was made.", field="reviewed_at")
     if actor.linked_since is not None and message.reviewed_at < actor.linked_since:
@@ -47,7 +47,7 @@ async def recorded(context: HandlerContext[ReviewRecorded]) -> Done:
         part=patient.part,
         reviewer_id=actor.account_id,
         prescriber_id=actor.acts_for,
-        numbers=await reviews.numbers_of(context.tx, actor.acts_for),
+        numbers=await reviews.load_prescriber_numbers(context.tx, actor.acts_for),
         reviewed_on=context.policy.local_date(message.reviewed_at),
         reviewed_at=message.reviewed_at,
         seq=context.seq,
@@ -93,7 +93,7 @@ async def _find_keys_with_fills(unprojected: UnprojectedRecords, key: str, born_
 
     ``unprojected`` searches the records that are stored but not yet indexed by patient.
     """
-    if await identities.is_known(unprojected.tx, key, born_on=born_on):
+    if await identities.is_indexed(unprojected.tx, key, born_on=born_on):
         return {key}
     unprojected.note({key: born_on})  # It needs the birth date to find the records of a key.
     patients = await load_patients_with_unprojected(unprojected, [key])
@@ -107,8 +107,8 @@ async def requested(context: HandlerContext[ReviewRequested]) -> Done:
     try:
         patient = await resolve_patient(context.tx, message.patient)
     except Refuse as refusal:
-        raise await note_refusal(context, refusal, message.requester, message.on_behalf_of) from None
-    await reviews.note_query(
+        raise await record_refused_query(context, refusal, message.requester, message.on_behalf_of) from None
+    await reviews.log_query(
         context.tx,
         patient.key,
         part=patient.part,

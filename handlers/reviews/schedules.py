@@ -34,12 +34,12 @@ async def load_scheduled_fills(tx: Transaction, records: Iterable[tuple[str, Pat
     ndcs_by_product = {product_id: product_id.split() for product_id in product_ids}
     if not ndcs_by_product:
         return []
-    drug_table = await drugs.knowledge_of(tx, {ndc for ndcs in ndcs_by_product.values() for ndc in ndcs})
-    if not drug_table.monitored and await drugs.by_ndc(tx, ()) is None:  # None means that no table is loaded.
+    drug_table = await drugs.look_up_drugs(tx, {ndc for ndcs in ndcs_by_product.values() for ndc in ndcs})
+    if not drug_table.monitored and await drugs.load_by_ndc(tx, ()) is None:  # None means that no table is loaded.
         return []
     schedule_by_product, unknown_products = _look_up_schedules(ndcs_by_product, drug_table)
     unknown_keys = [record.key for _, record in with_duty if record.product_id in unknown_products]
-    original_texts = await supplies.originals(tx, unknown_keys)
+    original_texts = await supplies.load_original_texts(tx, unknown_keys)
     # This gives all records of one prescriber's account the same prescriber number.
     attributed = await attribute_records(tx, [record for _, record in with_duty])
     scheduled = []
@@ -55,7 +55,7 @@ async def load_scheduled_fills(tx: Transaction, records: Iterable[tuple[str, Pat
 
 
 def _look_up_schedules(
-    ndcs_by_product: Mapping[str, Sequence[str]], drug_table: drugs.Knowledge
+    ndcs_by_product: Mapping[str, Sequence[str]], drug_table: drugs.DrugLookup
 ) -> tuple[dict[str, str], set[str]]:
     """Return the strictest listed schedule of each product, and the products that have an NDC that the table lacks."""
     monitored = drug_table.monitored

@@ -29,9 +29,9 @@ from handlers.patients.originals import Original, read_ingredients, read_origina
 from handlers.reviews.treatments import DAY, add_days
 from messages.asap.values import canonical_quantity
 from messages.history_report import UNKNOWN_DAYS_MAX
-from store.contract import Row, as_moment
-from store.dispensing.drugs import Drug, Knowledge
-from store.dispensing.extracts import real_time_of
+from store.contract import Row, parse_timestamp
+from store.dispensing.drugs import Drug, DrugLookup
+from store.dispensing.extracts import restore_real_time
 from store.dispensing.repeats import RecordVersion
 from store.reviews.treatments import PatientRecord, RecordKey
 
@@ -303,7 +303,7 @@ def build_supply(
     record: PatientRecord,
     text: str,
     fields: Original,
-    drug_table: Knowledge,
+    drug_table: DrugLookup,
     today: date = date.max,
     flags: str = "",
     *,
@@ -366,7 +366,7 @@ def build_supply(
 
 
 def build_alert_supply(
-    record: PatientRecord, row: Row, drug_table: Knowledge, zone: tzinfo, *, reported_at: str = ""
+    record: PatientRecord, row: Row, drug_table: DrugLookup, zone: tzinfo, *, reported_at: str = ""
 ) -> Supply | None:
     """Return the supply of a record if emailed alerts count it. ``row`` has the record's original text and its flags.
 
@@ -402,7 +402,7 @@ def find_report_date(row: Row, zone: tzinfo = UTC) -> date:
     if not row["said_at"]:
         return date.max
     received_on = date.fromisoformat(row["received_on"])
-    revised_at = as_moment(real_time_of(row["said_at"]))
+    revised_at = parse_timestamp(restore_real_time(row["said_at"]))
     return max(received_on, revised_at.astimezone(zone).date())
 
 
@@ -412,7 +412,7 @@ def _calculate_opioid_dose(drug: Drug, quantity: str, unit: str, days: int) -> D
 
 
 def _calculate_compound_dose(
-    record: PatientRecord, ingredients: Sequence[Original], unit: str, known: Knowledge
+    record: PatientRecord, ingredients: Sequence[Original], unit: str, known: DrugLookup
 ) -> Dose:
     """Add up the opioids that went into a compound, if their quantities are certain.
 
@@ -439,7 +439,7 @@ def _calculate_compound_dose(
     return Dose(sum(amounts, Decimal(0)), None)
 
 
-def read_reported_schedules(record: PatientRecord, text: str, fields: Original, drug_table: Knowledge) -> set[str]:
+def read_reported_schedules(record: PatientRecord, text: str, fields: Original, drug_table: DrugLookup) -> set[str]:
     """Return the schedules that the pharmacy reported for products that the drug table lacks (DSP34, CDI06)."""
     codes = {fields("DSP34")}
     for ndc, ingredient in zip(record.products, read_ingredients(text), strict=False):

@@ -32,10 +32,12 @@ async def clinical_alerts(context: Context) -> AsyncIterator[None]:
     tx = context.tx
     today = context.today
     raised_from = today - timedelta(days=context.policy.alert_window_days)
-    last_run_on = await sweep_runs.last_before(tx, "clinical_alerts", today) or today - timedelta(days=1)
+    last_run_on = await sweep_runs.find_previous_run_date(tx, "clinical_alerts", today) or today - timedelta(days=1)
     # Each count has the alerts that were detected (``noticed_on``) for one DEA number or NPI on one day.
     counts_by_number: dict[str, list[CrossingCount]] = defaultdict(list)
-    async for page in alerts.crossing_counts(tx, from_on=today - EMAIL_PERIOD, today=today, raised_from=raised_from):
+    async for page in alerts.page_crossing_counts(
+        tx, from_on=today - EMAIL_PERIOD, today=today, raised_from=raised_from
+    ):
         for count in page:
             counts_by_number[count.prescriber].append(count)
     if not counts_by_number:
@@ -86,7 +88,7 @@ async def review_due(context: Context) -> AsyncIterator[None]:
     policy = context.policy
     covered_days = await sweep_runs.days_since_last_run(tx, "review_due", context.today)
     is_weekly_reminder = includes_weekly_reminder(covered_days, policy)
-    counts = await treatments.due(
+    counts = await treatments.count_due_reviews(
         tx,
         today=context.today,
         to_on=last_announced_due_date(context.today, policy),

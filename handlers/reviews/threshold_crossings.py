@@ -31,13 +31,13 @@ from handlers.reviews.supply import LOOKBACK_DAYS, Supply, build_alert_supply, d
 from handlers.reviews.treatments import add_days
 from messages.values.alert_gaps import is_short_gap
 from store.contract import Row, Transaction
-from store.dispensing.drugs import knowledge_of
+from store.dispensing.drugs import look_up_drugs
 from store.dispensing.extracts import is_imported
 from store.patients import alerts
 from store.patients.alert_notices import Risk, is_news
-from store.patients.alerts import Basis, Crossing
+from store.patients.alerts import AlertEvidence, Crossing
 from store.reviews import supplies, treatments
-from store.reviews.treatments import RETURNED, PatientRecord, RecordKey, Treatment, month_of
+from store.reviews.treatments import RETURNED, PatientRecord, RecordKey, Treatment, to_month_number
 
 # These are the versions of the counting rules. Raising one makes the projection recount every patient.
 _SCHEDULES_EDITION = "3"
@@ -118,7 +118,7 @@ async def find_crossings_with_evidence(
     courses: Iterable[Treatment],
     policy: Policy,
     linked: Collection[str] = (),
-) -> dict[Crossing, Basis]:
+) -> dict[Crossing, AlertEvidence]:
     """Return the alerts of each patient from that patient's day in ``since``, with the evidence for each.
 
     ``lookup`` finds the patient of a record. ``courses`` are the stored courses of treatment. ``linked`` has the patients who
@@ -170,17 +170,17 @@ async def _load_fills(
     lookback_days = max(LOOKBACK_DAYS, window_days)
     first_months = {}
     for patient_key, day in lookup.by_key(first_days).items():
-        first_months[patient_key] = month_of(add_days(day, -lookback_days) if day else "")
-    records = await treatments.records_since(tx, first_months)
+        first_months[patient_key] = to_month_number(add_days(day, -lookback_days) if day else "")
+    records = await treatments.load_patient_records(tx, first_months)
     relevant: dict[RecordKey, tuple[str, PatientRecord]] = {}
     for record in await attribute_records(tx, records):
         patient_id = lookup.owner_of(record)
         if patient_id is not None and may_count(record, first_days[patient_id], window_days):
             relevant[record.key] = (patient_id, record)
 
-    drug_table = await knowledge_of(tx, {ndc for _, record in relevant.values() for ndc in record.products})
-    original_rows = await supplies.as_sent(tx, relevant)
-    last_seq_before_upgrade = await alerts.earlier_seq(tx)
+    drug_table = await look_up_drugs(tx, {ndc for _, record in relevant.values() for ndc in record.products})
+    original_rows = await supplies.load_submitted_rows(tx, relevant)
+    last_seq_before_upgrade = await alerts.load_upgrade_seq(tx)
     time_zone = policy.zone
     fills = {}
     for key, (patient_id, record) in relevant.items():
@@ -329,9 +329,9 @@ def _extend_risk(risk: Risk, repetition: Risk) -> Risk:
     )
 
 
-def _build_basis(alert: _GroupAlert) -> Basis:
+def _build_basis(alert: _GroupAlert) -> AlertEvidence:
     """Return the evidence for an alert. Its ``fills`` says whether they are new, from before the last upgrade, or both."""
-    basis = Basis(
+    basis = AlertEvidence(
         is_doubtful=alert.group.is_doubtful, fills="new", has_doubted_fill=alert.group.has_doubted_fill, risk=alert.risk
     )
     if not alert.risk.predates_upgrade:

@@ -15,7 +15,7 @@ from typing import Final
 from handlers.context import AnyContext
 from handlers.outcomes import Refuse
 from handlers.rights import patients, staff, subjects, users
-from handlers.rights.refused_queries import note_refusal
+from handlers.rights.refused_queries import record_refused_query
 from messages.errors import Misconfigured
 from messages.message import Message
 from messages.rights import Standing
@@ -61,7 +61,7 @@ async def check_rights(context: AnyContext) -> None:
             raise
         requester = getattr(message, message.acting)
         supervisor = getattr(message, "on_behalf_of", None)
-        raise await note_refusal(context, refusal, requester, supervisor) from None
+        raise await record_refused_query(context, refusal, requester, supervisor) from None
 
 
 async def check_person(context: AnyContext) -> None:
@@ -74,16 +74,16 @@ async def check_person(context: AnyContext) -> None:
         return
     # This check comes first, because an applicant is rarely an administrator and "your own registration" is the clearer reason.
     if rights.never_own == "registration":
-        await subjects.check_registration(context, person, field)
+        await subjects.check_not_own_registration(context, person, field)
     required_role = rights.standings[field]
     check = _CHECK_BY_REQUIRED_ROLE[required_role]
     if check is not None:
         await check(context, person, field)
-    if rights.never_own in subjects.OF_ADMINISTRATORS:
-        await subjects.OF_ADMINISTRATORS[rights.never_own](context, person, field)
+    if rights.never_own in subjects.SELF_DECISION_CHECKS:
+        await subjects.SELF_DECISION_CHECKS[rights.never_own](context, person, field)
 
 
-def check_declaration(model: type[Message]) -> None:
+def validate_rights_declaration(model: type[Message]) -> None:
     """Return if the model says who may send it.
 
     Raises:

@@ -5,14 +5,14 @@ from __future__ import annotations
 from hashlib import sha256
 
 from handlers.context import Context
-from handlers.program.dates import moment_text
-from handlers.rights.administrators import administrators_to_tell
+from handlers.program.dates import format_local_datetime
+from handlers.rights.administrators import list_administrator_addresses
 from messages.conduct import WHAT_NAMES, What
 from store.help_desk import conduct
-from store.help_desk.conduct import Case, Report
+from store.help_desk.conduct import Case, Complaint
 
 
-async def raise_case(
+async def open_automatic_case(
     context: Context, what: What, *, ground: str, about: str, text: str, account_id: str | None = None
 ) -> bool:
     """Open a case that the system itself reports. Return False if one exists with the same ground, subject and day.
@@ -26,7 +26,7 @@ async def raise_case(
     """
     deduplication_key = f"{ground}:{about}:{context.today.isoformat()}"
     case_id = f"raised-{sha256(deduplication_key.encode()).hexdigest()[:24]}"
-    report = Report(case_id, what, text, account_id, occasion=deduplication_key)
+    report = Complaint(case_id, what, text, account_id, occasion=deduplication_key)
     case = await conduct.insert(context.tx, report, year=context.today.year, now=context.now, seq=context.seq or 0)
     if case is not None:
         await announce_case(context, case)
@@ -37,15 +37,15 @@ async def announce_case(context: Context, case: Case) -> None:
     """Email the administrators about a new case, and publish it. The email does not contain the report (rule 27)."""
     template_vars = {
         "reference": case.reference,
-        "reported_at_text": moment_text(case.reported_at, context.policy),
+        "reported_at_text": format_local_datetime(case.reported_at, context.policy),
         "kind": WHAT_NAMES[case.what],
     }
-    for administrator in await administrators_to_tell(context):
+    for administrator in await list_administrator_addresses(context):
         context.notify("conduct.reported", administrator, template_vars, occasion=case.reference)
-    publish_step(context, "reported", case)
+    publish_case_event(context, "reported", case)
 
 
-def publish_step(context: Context, act: str, case: Case) -> None:
+def publish_case_event(context: Context, action: str, case: Case) -> None:
     """Publish a step of a case."""
     payload = {"case_id": case.case_id, "reference": case.reference, "what": case.what, "state": case.state}
-    context.publish(f"conduct.{act}", payload)
+    context.publish(f"conduct.{action}", payload)

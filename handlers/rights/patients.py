@@ -11,15 +11,15 @@ from __future__ import annotations
 from handlers.context import AnyContext
 from handlers.outcomes import Refuse
 from handlers.program.roles import History
-from handlers.rights.users import Actor, active_account, actor_of, has_full_access
+from handlers.rights.users import Actor, has_full_access, require_active_account, resolve_actor
 from store.accounts import accounts
 from store.history import requests
 from store.reviews import reviews
 
 
-async def reader_of(context: AnyContext, account_id: str, on_behalf_of: str | None) -> tuple[Actor, History]:
+async def load_report_reader(context: AnyContext, account_id: str, on_behalf_of: str | None) -> tuple[Actor, History]:
     """Return the acting user, and what this user gets to see. A delegate sees the same as the supervisor."""
-    actor = await actor_of(context, account_id, on_behalf_of, field="requester")
+    actor = await resolve_actor(context, account_id, on_behalf_of, field="requester")
     supervisor = await accounts.get(context.tx, actor.acts_for) if actor.role.is_delegate else None
     role = context.programme.roles.named(supervisor.role) if supervisor else actor.role
     if role.history in ("cards", "none"):
@@ -27,9 +27,9 @@ async def reader_of(context: AnyContext, account_id: str, on_behalf_of: str | No
     return actor, role.history
 
 
-async def check_case(context: AnyContext, actor: Actor, sees: History, number: str) -> None:
+async def check_open_case(context: AnyContext, actor: Actor, report_access: History, number: str) -> None:
     """Refuse an investigator or medical examiner who lacks the training or an open case with this number (rules 8, 24)."""
-    if sees not in ("investigator", "examiner"):
+    if report_access not in ("investigator", "examiner"):
         return
     await _check_training(context, actor)
     if not await reviews.is_case_active(context.tx, number, actor.account_id, today=context.today):
@@ -38,7 +38,7 @@ async def check_case(context: AnyContext, actor: Actor, sees: History, number: s
 
 async def check_reviewer(context: AnyContext, account_id: str, field: str) -> Actor:
     """Return a user who treats patients, or a delegate of one (rules 51, 56)."""
-    actor = await actor_of(context, account_id, context.message.on_behalf_of, field=field)
+    actor = await resolve_actor(context, account_id, context.message.on_behalf_of, field=field)
     if actor.role.queries not in ("yes", "for_supervisor"):
         raise Refuse("no_reviews", "This role reviews no patients.", field=field)
     return actor
@@ -46,21 +46,21 @@ async def check_reviewer(context: AnyContext, account_id: str, field: str) -> Ac
 
 async def check_investigator(context: AnyContext, account_id: str, field: str) -> None:
     """Refuse a user whose role has no cases (rule 24)."""
-    actor = await actor_of(context, account_id, None, field=field)
+    actor = await resolve_actor(context, account_id, None, field=field)
     if actor.role.queries != "with_case":
         raise Refuse("no_cases", "This role has no cases.", field=field)
 
 
 async def check_card_checker(context: AnyContext, account_id: str, field: str) -> None:
     """Refuse a user who is not of the marijuana registry (rule 101)."""
-    account = await active_account(context, account_id, field=field)
+    account = await require_active_account(context, account_id, field=field)
     if context.programme.roles.named(account.role).history != "cards":
         raise Refuse("no_cards", "Only users of the marijuana registry check cards (rule 101).", field=field)
 
 
 async def check_record_reader(context: AnyContext, account_id: str, field: str) -> None:
     """Refuse a user who may not see patients' records in a portal's own store (rule 24)."""
-    actor = await actor_of(context, account_id, context.message.on_behalf_of, field=field)
+    actor = await resolve_actor(context, account_id, context.message.on_behalf_of, field=field)
     if actor.role.queries == "with_case":
         await _check_training(context, actor)
         case_number = context.message.case_number
@@ -78,15 +78,15 @@ async def check_history_reader(context: AnyContext, account_id: str, _: str) -> 
     A missing case number, or a medical examiner's missing date of death, is left to the handler, which gives the
     clearer refusal.
     """
-    actor, report_access = await reader_of(context, account_id, getattr(context.message, "on_behalf_of", None))
+    actor, report_access = await load_report_reader(context, account_id, getattr(context.message, "on_behalf_of", None))
     case_number = getattr(context.message, "case_number", None)
     if case_number and (report_access != "examiner" or context.message.date_of_death):
-        await check_case(context, actor, report_access, case_number)
+        await check_open_case(context, actor, report_access, case_number)
 
 
 async def check_request_reader(context: AnyContext, account_id: str, field: str) -> None:
     """Refuse a user who has lost the link or case behind an earlier request. The handler refuses other users' requests."""
-    await active_account(context, account_id, field=field)
+    await require_active_account(context, account_id, field=field)
     await check_earlier_request(context, account_id, context.message.request_id)
 
 
@@ -95,8 +95,8 @@ async def check_earlier_request(context: AnyContext, account_id: str, request_id
     request = await requests.get(context.tx, request_id)
     if request is not None and account_id in (request.requester_id, request.on_behalf_of):
         supervisor_id = request.on_behalf_of if account_id == request.requester_id else ""
-        actor, report_access = await reader_of(context, account_id, supervisor_id or None)
-        await check_case(context, actor, report_access, request.case_number)
+        actor, report_access = await load_report_reader(context, account_id, supervisor_id or None)
+        await check_open_case(context, actor, report_access, request.case_number)
 
 
 async def _check_training(context: AnyContext, actor: Actor) -> None:

@@ -23,7 +23,7 @@ CheckRepeat = Callable[[AnyContext, Mapping[str, JsonValue]], Awaitable[None]]
 """
 
 
-async def refusal_of_repeat(
+async def recheck_duplicate(
     context: AnyContext, first_result: Mapping[str, JsonValue], check_more: CheckRepeat | None
 ) -> Refuse | None:
     """Return why the first answer must not be given again, or None."""
@@ -39,7 +39,7 @@ async def refusal_of_repeat(
     return None
 
 
-async def record_of_repeat(context: AnyContext) -> str:
+async def find_audit_record_for_duplicate(context: AnyContext) -> str:
     """Return the audit trail's reference to the patient in a repeated reply. It is empty if the message names no request."""
     request_id = getattr(context.message, "request_id", None) if context.message.family == "history" else None
     request = await requests.get(context.tx, request_id) if request_id else None

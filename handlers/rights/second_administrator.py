@@ -11,9 +11,9 @@ The operator vouches for the administrators who are named in the settings.
 from __future__ import annotations
 
 from handlers.context import Context
-from handlers.rights.administrators import is_named
-from handlers.rights.subjects import own_accounts
-from messages.message import normalise_address
+from handlers.rights.administrators import is_address_listed
+from handlers.rights.subjects import find_own_account_ids
+from messages.message import normalize_address
 from store.registration import registrations
 
 
@@ -26,21 +26,21 @@ async def are_independent(context: Context, first: str, second: str) -> bool:
     for address in shared_controllers:
         # An address without an account cannot sign in, so it does not count. The operator approves the first administrators
         # in the name of such an address.
-        if is_named(address, (first, second)) or await own_accounts(context, address):
+        if is_address_listed(address, (first, second)) or await find_own_account_ids(context, address):
             return False
     return True
 
 
 async def _find_possible_controllers(context: Context, address: str, seen: frozenset[str] = frozenset()) -> set[str]:
     """Return all addresses of a person, and of everybody who could have made the person's Admin account alone."""
-    controllers = {normalise_address(address)}
-    for account_id in await own_accounts(context, address) - seen:
+    controllers = {normalize_address(address)}
+    for account_id in await find_own_account_ids(context, address) - seen:
         registration = await registrations.get(context.tx, account_id)
         assert registration is not None, "every account began as a registration"
-        controllers.add(normalise_address(registration.email))  # it stays the same when the account's address changes
+        controllers.add(normalize_address(registration.email))  # it stays the same when the account's address changes
         is_admin = context.programme.roles.named(registration.role).is_admin
-        if is_admin and not is_named(address, context.programme.administrators):
-            deciders = await registrations.deciders(context.tx, account_id)
+        if is_admin and not is_address_listed(address, context.programme.administrators):
+            deciders = await registrations.list_deciders(context.tx, account_id)
             controllers_per_decider = [
                 await _find_possible_controllers(context, decider, seen | {account_id}) for decider in deciders
             ]

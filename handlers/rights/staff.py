@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from handlers.context import Context
 from handlers.outcomes import Refuse
-from handlers.rights.administrators import held_by, is_administrator, is_allowed, is_named
+from handlers.rights.administrators import classify_address, is_address_allowed, is_address_listed, is_administrator
 
 
 async def check_administrator(context: Context, address: str, field: str = "administrator") -> None:
@@ -24,11 +24,11 @@ async def check_administrator(context: Context, address: str, field: str = "admi
 async def check_staff(context: Context, address: str, field: str) -> None:
     """Refuse the message unless the address belongs to support staff or an administrator (rule 73)."""
     support_staff = context.programme.support_staff
-    address_status = await held_by(context, address)
+    address_status = await classify_address(context, address)
     # If the settings name no support staff, any address that never had an account is accepted.
     if address_status == "nothing" and not support_staff:
         return
-    if not is_allowed(address_status, address, (*support_staff, *context.programme.administrators)):
+    if not is_address_allowed(address_status, address, (*support_staff, *context.programme.administrators)):
         raise Refuse(
             "not_an_administrator",
             f"The {field} is neither an active administrator nor support staff (rules 10 and 73). "
@@ -42,10 +42,10 @@ async def check_programme_manager(context: Context, address: str, field: str) ->
     manager = context.programme.programme_manager
     if manager is None:
         await check_administrator(context, address, field)
-    elif not is_named(address, [manager]):
+    elif not is_address_listed(address, [manager]):
         raise Refuse(
             "not_the_programme_manager", "Only the programme manager authorises an Admin (rule 10).", field=field
         )
-    elif await held_by(context, address) == "ended":
+    elif await classify_address(context, address) == "ended":
         text = "The account of the program manager is suspended or closed (rule 20)."
         raise Refuse("not_an_administrator", text, field=field)

@@ -34,7 +34,7 @@ class Actor:
     """For a delegate, when the link to the supervisor began."""
 
 
-async def active_account(context: AnyContext, account_id: str, *, field: str) -> Account:
+async def require_active_account(context: AnyContext, account_id: str, *, field: str) -> Account:
     """Return the active account that a field of the message names.
 
     Raises:
@@ -46,7 +46,7 @@ async def active_account(context: AnyContext, account_id: str, *, field: str) ->
     return account
 
 
-async def held_account(context: Context, account_id: str) -> Account:
+async def lock_account(context: Context, account_id: str) -> Account:
     """Return an account that no other transaction can change until this one ends. If it is unknown, the message waits."""
     account = await accounts.get_for_update(context.tx, account_id)
     if account is None:
@@ -54,9 +54,9 @@ async def held_account(context: Context, account_id: str) -> Account:
     return account
 
 
-async def actor_of(context: AnyContext, account_id: str, on_behalf_of: str | None, *, field: str) -> Actor:
+async def resolve_actor(context: AnyContext, account_id: str, on_behalf_of: str | None, *, field: str) -> Actor:
     """Return who acts and on whose behalf. Refuse a delegate who is not linked to that supervisor (rules 7, 23)."""
-    account = await active_account(context, account_id, field=field)
+    account = await require_active_account(context, account_id, field=field)
     role = context.programme.roles.named(account.role)
     if not role.is_delegate:
         if on_behalf_of not in (None, account_id):
@@ -64,7 +64,7 @@ async def actor_of(context: AnyContext, account_id: str, on_behalf_of: str | Non
         return Actor(account_id, role, account_id)
     if on_behalf_of is None:
         raise Refuse("supervisor_missing", "A delegate says for which supervisor it acts.", field="on_behalf_of")
-    since = await delegates.linked_since(context.tx, account_id, on_behalf_of)
+    since = await delegates.get_approval_time(context.tx, account_id, on_behalf_of)
     if since is None:
         raise Refuse("not_linked", "The delegate may not act for this supervisor (rules 7, 23).", field="on_behalf_of")
     return Actor(account_id, role, on_behalf_of, since)
@@ -89,7 +89,7 @@ async def check_applicant_or_user(context: AnyContext, registration_id: str, fie
 
 async def check_holder(context: AnyContext, account_id: str, field: str) -> Account:
     """Return an active or suspended account. Wait for one that does not exist yet."""
-    account = await held_account(context, account_id)
+    account = await lock_account(context, account_id)
     if account.state not in ("active", "suspended"):
         raise Refuse("account_closed", f"The account is {account.state} (rule 20).", field=field)
     return account
@@ -104,13 +104,13 @@ async def check_active_holder(context: AnyContext, account_id: str, field: str) 
 
 async def check_holder_by_address(context: AnyContext, address: str, field: str) -> None:
     """Refuse an address without an active or suspended account."""
-    if await accounts.by_address(context.tx, address) is None:
+    if await accounts.find_by_address(context.tx, address) is None:
         raise Refuse("account_unknown", "No open account has this address.", field=field)
 
 
 async def check_user(context: AnyContext, account_id: str, field: str) -> None:
     """Refuse an account that is not active."""
-    await active_account(context, account_id, field=field)
+    await require_active_account(context, account_id, field=field)
 
 
 async def is_barred(context: Context, address: str) -> bool:
@@ -118,7 +118,7 @@ async def is_barred(context: Context, address: str) -> bool:
 
     If an open account has the address now, only that one counts. Otherwise, all accounts that ever had it do.
     """
-    all_accounts = await addresses.accounts_of(context.tx, address)
+    all_accounts = await addresses.list_accounts(context.tx, address)
     current_accounts = [account for account in all_accounts if account.is_present]
     return any(account.state in ("suspended", "revoked") for account in current_accounts or all_accounts)
 
@@ -133,7 +133,7 @@ async def check_contact(context: AnyContext, address: str, field: str) -> None:
 
 async def check_supervisor(context: AnyContext, address: str, field: str) -> Account:
     """Return the account of a supervisor. Refuse an address that has no account, or a role without delegates (rule 7)."""
-    account = await accounts.by_address(context.tx, address)
+    account = await accounts.find_by_address(context.tx, address)
     if account is None or account.state != "active":
         raise Refuse("supervisor_unknown", "No active account has this address (rule 7).", field=field)
     if not context.programme.roles.named(account.role).delegates:
@@ -143,7 +143,7 @@ async def check_supervisor(context: AnyContext, address: str, field: str) -> Acc
 
 async def check_delegate(context: AnyContext, address: str, field: str) -> Account:
     """Return the account of a delegate. Refuse an address that has no account, or another role (rules 7, 23)."""
-    account = await accounts.by_address(context.tx, address)
+    account = await accounts.find_by_address(context.tx, address)
     if account is None or account.state != "active":
         raise Refuse("delegate_unknown", "No active account has this address (rule 23).", field=field)
     if not context.programme.roles.named(account.role).is_delegate:

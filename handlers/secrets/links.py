@@ -35,26 +35,26 @@ def new_link(vault: Vault, page: str, link_id: str = "") -> Link:
     link_id = link_id or secrets.token_hex(12)
     secret = secrets.token_urlsafe(_SECRET_BYTES)
     sealed = vault.sealing_key.encrypt(LINK_MARK + secret)
-    return Link(link_id, {"path": f"{page}/{link_id}", "sealed": sealed}, hash_of(secret))
+    return Link(link_id, {"path": f"{page}/{link_id}", "sealed": sealed}, hash_link_secret(secret))
 
 
-def hash_of(secret: str) -> str:
+def hash_link_secret(secret: str) -> str:
     """Return the hash of a link's secret. A simple hash is enough, because the secret is random."""
     return hashlib.sha256(secret.encode()).hexdigest()
 
 
-def is_secret_of(secret: str, secret_hash: str) -> bool:
+def matches_secret_hash(secret: str, secret_hash: str) -> bool:
     """Return whether the secret has this hash. The answer always takes the same time."""
-    return hmac.compare_digest(hash_of(secret), secret_hash)
+    return hmac.compare_digest(hash_link_secret(secret), secret_hash)
 
 
-def with_links_opened(facts: Mapping[str, JsonValue], vault: Vault) -> dict[str, JsonValue]:
+def decrypt_links(template_vars: Mapping[str, JsonValue], vault: Vault) -> dict[str, JsonValue]:
     """Return an email's template variables with each encrypted link replaced by its path and secret.
 
     Raises:
         Invalid: the key is missing, so the email cannot be rendered.
     """
-    return {name: _decrypt_if_link(name, value, vault) for name, value in facts.items()}
+    return {name: _decrypt_if_link(name, value, vault) for name, value in template_vars.items()}
 
 
 def _decrypt_if_link(name: str, value: JsonValue, vault: Vault) -> JsonValue:

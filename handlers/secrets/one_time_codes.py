@@ -35,25 +35,25 @@ def is_recovery_code(text: str) -> bool:
     return _RECOVERY_CODE.fullmatch(text) is not None
 
 
-def code_at(seed: str, moment: datetime) -> str:
+def generate_code(seed: str, timestamp: datetime) -> str:
     """Return the code that an app shows at this moment."""
-    return _make_totp(seed).generate(moment.timestamp()).decode()
+    return _make_totp(seed).generate(timestamp.timestamp()).decode()
 
 
-def step_of(seed: str, code: str, moment: datetime) -> int | None:
+def find_time_step(seed: str, code: str, timestamp: datetime) -> int | None:
     """Return the 30-second time step in which a code is valid, or None.
 
     A code may be one step early or late, to allow for slow typing and clock drift (RFC 6238, 5.2).
     """
     totp = _make_totp(seed)
-    current_step = int(moment.timestamp()) // STEP_SECONDS
+    current_step = int(timestamp.timestamp()) // STEP_SECONDS
     for step in (current_step + 1, current_step, current_step - 1):
         if hmac.compare_digest(totp.generate(step * STEP_SECONDS), code.encode()):
             return step
     return None
 
 
-def setup_address(seed: str, *, account: str, issuer: str) -> str:
+def build_provisioning_uri(seed: str, *, account: str, issuer: str) -> str:
     """Return the ``otpauth`` address that apps read from a QR code."""
     return _make_totp(seed).get_provisioning_uri(account, issuer).replace("+", "%20")  # some apps would show the plus
 

@@ -12,7 +12,7 @@ from dataclasses import replace
 from functools import cache
 
 from handlers.secrets import SealBroken, Vault
-from messages.envelope import Envelope, Whole
+from messages.envelope import Envelope, OriginalBody
 from messages.errors import Permanent
 from messages.message import is_private, kinds
 
@@ -24,7 +24,7 @@ def shorten_body(envelope: Envelope) -> Envelope:
     """Return a refused message with only the beginning of its body. It is never replayed."""
     if envelope.sealed_with or len(envelope.body) <= REFUSED_BYTES_MAX:
         return envelope
-    original = Whole(envelope.size, envelope.digest())
+    original = OriginalBody(envelope.size, envelope.digest())
     return replace(envelope, body=envelope.body[:REFUSED_BYTES_MAX], whole=original)
 
 
@@ -34,7 +34,7 @@ def seal_body(envelope: Envelope, vault: Vault) -> Envelope:
     This takes 4 ms for each MB, so call it before the transaction begins. Without a key, a body that may contain a
     secret is dropped. Its size and digest are kept.
     """
-    original = Whole(envelope.size, envelope.digest())
+    original = OriginalBody(envelope.size, envelope.digest())
     if is_private(envelope.kind):
         return replace(envelope, body=b"", whole=original, sealed_with="")
     if envelope.sealed_with:

@@ -14,21 +14,21 @@ from datetime import date, datetime
 from typing import Final
 
 from handlers.accounts.numbers import add_dea_number
-from handlers.accounts.states import CREDENTIALS
-from handlers.accounts.suspensions import CAUSES, apply_credentials, record
+from handlers.accounts.states import CREDENTIAL_NAMES
+from handlers.accounts.suspensions import CREDENTIAL_CAUSES, record_account_change, update_credential_suspensions
 from handlers.context import AnyContext, Context, HandlerContext
 from handlers.outcomes import Outcome, Refuse
 from handlers.program.roles import Role, Roles
-from handlers.registration.form import accepted_form, impossible_values
+from handlers.registration.form import find_impossible_values, validate_form
 from handlers.registry import handles
-from handlers.switching.tally import RowRefused, Warnings, row_by_row
+from handlers.switching.tally import RowRefused, Warnings, store_row_by_row
 from messages.errors import FieldFault
 from messages.import_ import ImportAccounts, ImportDelegates, ImportedAccount, ImportedLink
-from messages.message import normalise_address
+from messages.message import normalize_address
 from messages.registration import Applicant
-from messages.sheets.left_out import left_out_of, left_out_warning
+from messages.sheets.left_out import build_dropped_cell_warning, list_dropped_cells
 from messages.values.person_names import is_placeholder, placeholder_names
-from messages.values.typed import plain_number
+from messages.values.typed import normalize_identifier
 from store.accounts import accounts, credentials, numbers, prescriber_numbers, suspensions
 from store.accounts.credentials import HeldCredential
 from store.registration import agencies, registrations
@@ -53,9 +53,9 @@ _UNCHECKED_LICENSE_TEXT: Final = (
 )
 
 
-def faults_of_account(row: ImportedAccount, roles: Roles, today: date) -> list[FieldFault]:
+def find_account_errors(row: ImportedAccount, roles: Roles, today: date) -> list[FieldFault]:
     """Return the validation errors that can be found without the database. A closed account needs no complete form."""
-    role = roles.find_alike(row.role)
+    role = roles.find_ignoring_punctuation(row.role)
     if role is None:
         return [FieldFault("role", "not_valid", "is no role here. `pmp roles` lists them, and --columns maps yours")]
     errors = _find_missing_essentials(row, role, today)
@@ -75,7 +75,7 @@ def _find_missing_essentials(row: ImportedAccount, role: Role, today: date) -> d
     if row.state not in _OPEN_STATES:
         return {}
     cleaned_row, impossible = _drop_impossible_values(row, today)
-    unreadable = left_out_of(row)
+    unreadable = list_dropped_cells(row)
     reasons = {fault.field: fault.text for fault in (*unreadable, *impossible)}
     errors = {}
     for group in _ESSENTIAL_FIELD_GROUPS:
@@ -87,14 +87,14 @@ def _find_missing_essentials(row: ImportedAccount, role: Role, today: date) -> d
     return errors
 
 
-def warnings_of_account(row: ImportedAccount, roles: Roles, today: date) -> list[FieldFault]:
+def list_account_warnings(row: ImportedAccount, roles: Roles, today: date) -> list[FieldFault]:
     """Return the warnings that can be found without the database: impossible values, and missing fields of the role's form."""
     cleaned_row, impossible = _drop_impossible_values(row, today)
-    unreadable = left_out_of(row)
+    unreadable = list_dropped_cells(row)
     already_reported = {fault.field for fault in (*unreadable, *impossible)}
-    role = roles.find_alike(row.role)
+    role = roles.find_ignoring_punctuation(row.role)
     missing_fields = role.missing(cleaned_row) if role and row.state in _OPEN_STATES else ()
-    warnings = [left_out_warning(fault) for fault in impossible]
+    warnings = [build_dropped_cell_warning(fault) for fault in impossible]
     for name in missing_fields:
         if name not in already_reported:
             warnings.append(FieldFault(name, "missing", "is lacking, although this role asks for it"))
@@ -103,10 +103,10 @@ def warnings_of_account(row: ImportedAccount, roles: Roles, today: date) -> list
 
 def _drop_impossible_values(row: ImportedAccount, today: date) -> tuple[ImportedAccount, list[FieldFault]]:
     """Return the row without the values that nobody can have, and what is wrong with each."""
-    reasons = dict(impossible_values(row, today))
+    reasons = dict(find_impossible_values(row, today))
     if row.trained_on is not None and row.trained_on > today:
         reasons["trained_on"] = "is in the future"
-    if plain_number(row.institution_dea_suffix or "") in _PLACEHOLDER_SUFFIXES:
+    if normalize_identifier(row.institution_dea_suffix or "") in _PLACEHOLDER_SUFFIXES:
         reasons["institution_dea_suffix"] = "is a word for no suffix"
     if is_placeholder(row.middle_name or ""):
         reasons["middle_name"] = _PLACEHOLDER_NAME_TEXT
@@ -120,7 +120,7 @@ async def import_accounts(contexts: Sequence[HandlerContext[ImportAccounts]]) ->
     """Store each account with its old id, state and dates. It has no password (rule 130)."""
     await numbers.lock(contexts[0].tx)  # No other transaction may give out a license or DEA number in the meantime.
     # The lambda names what a stored row provides, so that messages that are waiting for this account are retried.
-    return await row_by_row(
+    return await store_row_by_row(
         contexts, _store_account, lambda row: [f"account_id:{row.account_id}"], finish=_find_account_warnings
     )
 
@@ -131,12 +131,12 @@ async def _find_account_warnings(context: AnyContext, rows: Mapping[int, Importe
     roles = context.programme.roles
     has_licenses = await imports.has_licenses(tx)
     for position, row in rows.items():
-        for warning in warnings_of_account(row, roles, context.today):
+        for warning in list_account_warnings(row, roles, context.today):
             yield position, warning
         account = await accounts.get(tx, row.account_id)
         if account is None or account.state not in _OPEN_STATES:
             continue
-        held_kinds = {credential.kind for credential in await credentials.of_account(tx, row.account_id)}
+        held_kinds = {credential.kind for credential in await credentials.list_for_account(tx, row.account_id)}
         if "csp" in roles.named(account.role).credentials and "csp" not in held_kinds:
             text = _UNMATCHED_LICENSE_TEXT if has_licenses else _UNCHECKED_LICENSE_TEXT
             yield position, FieldFault("csp_number", "unmatched", text)
@@ -146,9 +146,9 @@ async def _find_account_warnings(context: AnyContext, rows: Mapping[int, Importe
 
 async def _describe_state_change(context: AnyContext, row: ImportedAccount, current_state: str) -> FieldFault:
     """Return the warning that an account has another state than its row, naming a lapsed credential if that is the cause."""
-    suspension_causes = await suspensions.causes(context.tx, row.account_id)
-    # ``CAUSES`` maps each kind of credential to its cause of suspension, and ``CREDENTIALS`` to its display name.
-    lapsed_names = [CREDENTIALS[kind] for kind, cause in CAUSES.items() if cause in suspension_causes]
+    suspension_causes = await suspensions.list_causes(context.tx, row.account_id)
+    # ``CREDENTIAL_CAUSES`` maps each kind of credential to its cause of suspension, and ``CREDENTIAL_NAMES`` to its display name.
+    lapsed_names = [CREDENTIAL_NAMES[kind] for kind, cause in CREDENTIAL_CAUSES.items() if cause in suspension_causes]
     reason = f", because its {lapsed_names[0]} has ended or is past its date" if lapsed_names else ""
     return FieldFault("state", "changed", f"is {row.state}, but the account is {current_state} here{reason}")
 
@@ -164,10 +164,10 @@ async def _store_account(context: AnyContext, row: ImportedAccount) -> bool:
     if registration is not None:
         await _check_is_repetition(context, row, registration)
         return False
-    if errors := faults_of_account(row, context.programme.roles, context.today):
+    if errors := find_account_errors(row, context.programme.roles, context.today):
         raise RowRefused(errors[0].field, errors[0].text)
     row, _ = _drop_impossible_values(row, context.today)
-    role = context.programme.roles.find_alike(row.role)
+    role = context.programme.roles.find_ignoring_punctuation(row.role)
     assert role is not None  # An unknown role was rejected above.
     is_open = row.state in _OPEN_STATES
     if is_open and await registrations.address_in_use(tx, row.email):
@@ -183,24 +183,26 @@ async def _store_account(context: AnyContext, row: ImportedAccount) -> bool:
     for number in additional_numbers:
         await add_dea_number(tx, account_id, number, field="further_dea_numbers")
     if row.trained_on is not None:
-        await agencies.train(tx, account_id, trained_on=row.trained_on, by=IMPORT, now=context.now)
+        await agencies.record_training(tx, account_id, trained_on=row.trained_on, by=IMPORT, now=context.now)
     if row.state != "active":
         await _store_inactive_state(context, row, approved_at)
-    await apply_silently(context, await credentials.of_account(tx, account_id))
+    await apply_silently(context, await credentials.list_for_account(tx, account_id))
     return True
 
 
 async def _check_numbers_unused(context: AnyContext, dea_numbers: Iterable[str]) -> None:
     """Reject the row if another open account has one of its additional DEA numbers."""
     for number in dea_numbers:
-        holders = await numbers.holders(context.tx, number)
+        holders = await numbers.find_holders(context.tx, number)
         if any(holder.is_open for holder in holders):
             raise RowRefused("further_dea_numbers", "has a number that belongs to another open account")
 
 
 async def _store_inactive_state(context: AnyContext, row: ImportedAccount, approved_at: datetime) -> None:
     """Add a suspended or closed state to the account's history, and store the suspension."""
-    await record(context, row.account_id, row.state, ground="other", actor=IMPORT, reason="As in the earlier system.")
+    await record_account_change(
+        context, row.account_id, row.state, ground="other", actor=IMPORT, reason="As in the earlier system."
+    )
     if row.state == "suspended":
         # Its start is unknown. With today's date, the administrators' digest would report it as news.
         cause = row.suspended_for or "administrator"
@@ -211,8 +213,8 @@ async def _store_inactive_state(context: AnyContext, row: ImportedAccount, appro
 async def _check_is_repetition(context: AnyContext, row: ImportedAccount, registration: Registration) -> None:
     """Reject a row that has the ID of an existing account, but is another person's or says that access has ended."""
     account = await accounts.get(context.tx, row.account_id)
-    if account is None or normalise_address(row.email) not in map(
-        normalise_address, (account.email, registration.email)
+    if account is None or normalize_address(row.email) not in map(
+        normalize_address, (account.email, registration.email)
     ):
         raise RowRefused("account_id", "exists here with another address. An import changes no account")
     if account.state == "active" and row.state != "active":
@@ -224,7 +226,7 @@ async def _build_registration_form(context: AnyContext, row: ImportedAccount, ro
     form = Applicant.model_construct(**{name: getattr(row, name) for name in Applicant.model_fields})
     role_without_required_fields = role.model_copy(update={"fields": ()})
     try:
-        return await accepted_form(context, form, role_without_required_fields)
+        return await validate_form(context, form, role_without_required_fields)
     except Refuse as refusal:
         field = refusal.faults[0].field.removeprefix("applicant.")
         if row.state in _OPEN_STATES:
@@ -251,13 +253,13 @@ async def apply_silently(context: Context, held: Iterable[HeldCredential]) -> No
         has_lapsed = credential.lapses_on <= context.today
         effective_at = context.policy.day_begins(credential.lapses_on) if has_lapsed else context.now
         silent_context = _SilentContext(tx=context.tx, programme=context.programme, now=effective_at, seq=context.seq)
-        await apply_credentials(silent_context, [credential])
+        await update_credential_suspensions(silent_context, [credential])
 
 
 @handles(ImportDelegates, bulk=True)
 async def import_delegates(contexts: Sequence[HandlerContext[ImportDelegates]]) -> list[Outcome]:
     """Store each link as approved on its old day. The days until the supervisor's next confirmation begin now (rule 23)."""
-    return await row_by_row(contexts, _store_link, finish=_find_link_warnings)
+    return await store_row_by_row(contexts, _store_link, finish=_find_link_warnings)
 
 
 async def _find_link_warnings(context: AnyContext, rows: Mapping[int, ImportedLink]) -> Warnings:
@@ -271,10 +273,10 @@ async def _find_link_warnings(context: AnyContext, rows: Mapping[int, ImportedLi
 
 async def _store_link(context: AnyContext, row: ImportedLink) -> bool:
     """Validate and store one link. Return False if the two accounts have or had one."""
-    delegate_role = await role_of(context, row.delegate_id, field="delegate_id")
+    delegate_role = await load_account_role(context, row.delegate_id, field="delegate_id")
     if not delegate_role.is_delegate:
         raise RowRefused("delegate_id", "is not the account of a delegate")
-    supervisor_role = await role_of(context, row.supervisor_id, field="supervisor_id")
+    supervisor_role = await load_account_role(context, row.supervisor_id, field="supervisor_id")
     if not supervisor_role.delegates:
         raise RowRefused("supervisor_id", "has a role without delegates. The roles file can change that")
     if row.linked_on > context.today:
@@ -285,7 +287,7 @@ async def _store_link(context: AnyContext, row: ImportedLink) -> bool:
     )
 
 
-async def role_of(context: AnyContext, account_id: str, *, field: str) -> Role:
+async def load_account_role(context: AnyContext, account_id: str, *, field: str) -> Role:
     """Return the role of an account in any state. If there is no such account, reject the row because of ``field``."""
     account = await accounts.get(context.tx, account_id)
     if account is None:

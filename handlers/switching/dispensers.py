@@ -14,7 +14,7 @@ from handlers.context import AnyContext, HandlerContext
 from handlers.dispensing.contact_changes import track_contacts
 from handlers.outcomes import Outcome
 from handlers.registry import handles
-from handlers.switching.tally import RowRefused, Warnings, row_by_row
+from handlers.switching.tally import RowRefused, Warnings, store_row_by_row
 from messages.errors import FieldFault
 from messages.import_ import ImportDispensers, ImportedDispenser
 from store.dispensing import dispensers
@@ -29,7 +29,7 @@ async def import_dispensers(contexts: Sequence[HandlerContext[ImportDispensers]]
     for context in contexts:
         # ``track_contacts`` records in each dispenser's history how the batch changed its contacts.
         async with track_contacts(context, await _find_affected_keys(context)):
-            outcomes += await row_by_row(
+            outcomes += await store_row_by_row(
                 [context], _store_dispenser, _list_prerequisites, finish=_warn_of_missing_email
             )
     return outcomes
@@ -40,7 +40,7 @@ async def _find_affected_keys(context: HandlerContext[ImportDispensers]) -> set[
     numbers: set[str] = set()
     for row in context.message.rows:
         numbers.update(_list_numbers(row))
-    registered = await dispensers.by_number(context.tx, numbers) or {}
+    registered = await dispensers.load_by_number(context.tx, numbers) or {}
     return numbers | {dispenser.dispenser for dispenser in registered.values()}
 
 
@@ -79,7 +79,7 @@ async def _store_dispenser(context: AnyContext, row: ImportedDispenser) -> bool:
         is_changed = dispenser != existing or closed_on != details.closed_on
     key = dispenser.dispenser
     if is_changed:
-        await dispensers.register(tx, dispenser, on=context.today, seq=context.seq)
+        await dispensers.register_dispenser(tx, dispenser, on=context.today, seq=context.seq)
         if closed_on is not None:
             await dispensers.close(tx, key, closed_on=closed_on, today=context.today)
     if row.exemption and row.exempt_from_on and not _has_exemption(dispenser, row.exemption, row.exempt_from_on):
@@ -92,7 +92,7 @@ async def _store_dispenser(context: AnyContext, row: ImportedDispenser) -> bool:
 
 async def _find_existing(context: AnyContext, row: ImportedDispenser) -> Dispenser | None:
     """Return the registered dispenser that has one of the row's numbers. Reject the row if its numbers conflict."""
-    by_number = await dispensers.by_number(context.tx, _list_numbers(row)) or {}
+    by_number = await dispensers.load_by_number(context.tx, _list_numbers(row)) or {}
     by_key = {dispenser.dispenser: dispenser for dispenser in by_number.values()}
     if len(by_key) > 1:
         raise RowRefused("", "Its numbers belong to more than one dispenser")

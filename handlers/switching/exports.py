@@ -18,16 +18,16 @@ from typing import Any, Final
 from handlers.dispensing.fill_cells import build_cells
 from handlers.program.policy import Policy
 from handlers.switching.licenses import UNDATED
-from handlers.switching.patient_names import patients_named
+from handlers.switching.patient_names import load_patient_details
 from messages import fill_columns
-from messages.files.formulas import escaped
+from messages.files.formulas import escape_formula
 from messages.import_ import ImportedDocument
 from messages.patient import IdentifyingFacts
 from messages.sheets import tables
-from messages.sheets.cells import text_of
+from messages.sheets.cells import format_cell
 from messages.sheets.sheet import Sheet
-from messages.values.typed import plain_number
-from store.contract import Row, Transaction, as_moment
+from messages.values.typed import normalize_identifier
+from store.contract import Row, Transaction, parse_timestamp
 from store.dispensing import dispensers, registrants
 from store.reviews import additional_dea_numbers
 from store.switching import exports
@@ -77,17 +77,17 @@ class Table:
 def _format_line(sheet: Sheet, /, **values: Any) -> list[str]:
     """Return the cells of one row of a sheet. Fields without a value are empty."""
     empty_fields = dict.fromkeys(sheet.row.model_fields)
-    return sheet.cells_of(sheet.row.model_construct(**empty_fields | values))
+    return sheet.format_row(sheet.row.model_construct(**empty_fields | values))
 
 
 def _format_cells(values: Iterable[object]) -> list[str]:
-    return [escaped(text_of(value)) for value in values]
+    return [escape_formula(format_cell(value)) for value in values]
 
 
 async def _export_dispensers(tx: Transaction, rows: Sequence[Row], _: Policy) -> Lines:
     """Return one line for each exemption of a dispenser, or a single line if it has none."""
     numbers = [row["dea"] or row["npi"] or row["ncpdp"] for row in rows]
-    registered = await dispensers.by_number(tx, numbers) or {}
+    registered = await dispensers.load_by_number(tx, numbers) or {}
     lines = []
     for row, number in zip(rows, numbers, strict=True):
         for reason, from_on, to_on in registered[number].exemptions or [_NO_EXEMPTION]:
@@ -119,7 +119,7 @@ async def _export_licenses(_: Transaction, rows: Sequence[Row], __: Policy) -> L
             npi=row["npi"],
             status=row["status"],
             expires_on=_format_end_date(row["lapses_on"]),
-            as_of="" if as_moment(row["as_of"]) == UNDATED else row["as_of"],
+            as_of="" if parse_timestamp(row["as_of"]) == UNDATED else row["as_of"],
         )
         for row in rows
     ]
@@ -138,22 +138,24 @@ async def _export_account(tx: Transaction, row: Row, policy: Policy) -> list[str
     values["employer_name"] = row["facility"] or values.get("employer_name")
 
     # Current numbers are stored without punctuation. The form's spelling is kept as long as it is the same number.
-    current_numbers = await exports.numbers_of(tx, account_id)
+    current_numbers = await exports.load_credential_numbers(tx, account_id)
     for credential, number in current_numbers.items():
         field = f"{credential}_number"
-        if number != plain_number(values.get(field) or ""):
+        if number != normalize_identifier(values.get(field) or ""):
             values[field] = number
-    main_number = plain_number(values.get("dea_number") or "")
-    additional_numbers = await additional_dea_numbers.of_account(tx, account_id)
-    values["further_dea_numbers"] = [number for number in additional_numbers if plain_number(number) != main_number]
+    main_number = normalize_identifier(values.get("dea_number") or "")
+    additional_numbers = await additional_dea_numbers.load_account_numbers(tx, account_id)
+    values["further_dea_numbers"] = [
+        number for number in additional_numbers if normalize_identifier(number) != main_number
+    ]
 
     if row["state"] == "suspended":
-        values["suspended_for"], values["suspended_until"] = await exports.suspension_of(tx, account_id)
-    documents = await exports.documents_of(tx, account_id)
+        values["suspended_for"], values["suspended_until"] = await exports.load_suspension(tx, account_id)
+    documents = await exports.load_documents(tx, account_id)
     for name, document in documents.items():
         document_fields = {field: document[field] for field in ImportedDocument.model_fields}
         values[name] = ImportedDocument.model_construct(**document_fields)
-    return _format_line(tables.ACCOUNTS, **values, approved_on=policy.local_date(as_moment(row["approved_at"])))
+    return _format_line(tables.ACCOUNTS, **values, approved_on=policy.local_date(parse_timestamp(row["approved_at"])))
 
 
 async def _export_delegates(_: Transaction, rows: Sequence[Row], policy: Policy) -> Lines:
@@ -162,7 +164,7 @@ async def _export_delegates(_: Transaction, rows: Sequence[Row], policy: Policy)
             tables.DELEGATES,
             delegate_id=row["delegate_id"],
             supervisor_id=row["supervisor_id"],
-            linked_on=policy.local_date(as_moment(row["decided_at"])),
+            linked_on=policy.local_date(parse_timestamp(row["decided_at"])),
         )
         for row in rows
     ]
@@ -171,9 +173,10 @@ async def _export_delegates(_: Transaction, rows: Sequence[Row], policy: Policy)
 async def _export_fills(tx: Transaction, rows: Sequence[Row], _: Policy) -> Lines:
     # The query also returns the fills that are not exported, so that paging advances. Those have no ``original``.
     exported_rows = [row for row in rows if row["original"] is not None]
-    pharmacies = await registrants.among(tx, {row["dispenser"] for row in exported_rows})
+    pharmacies = await registrants.load_registrants(tx, {row["dispenser"] for row in exported_rows})
     return [
-        [cell and escaped(cell) for cell in build_cells(row, pharmacies.get(row["dispenser"]))] for row in exported_rows
+        [cell and escape_formula(cell) for cell in build_cells(row, pharmacies.get(row["dispenser"]))]
+        for row in exported_rows
     ]
 
 
@@ -181,7 +184,7 @@ async def _export_reviews(tx: Transaction, rows: Sequence[Row], _: Policy) -> Li
     """Return a line for each review of a patient's history."""
     # A patient ID is the key plus an optional suffix. ``also_key`` is the same person's key with, or without, a known sex.
     id_pairs = [(row["patient_key"] + row["part"], row["also_key"]) for row in rows]
-    patients = await patients_named(tx, {patient_id for pair in id_pairs for patient_id in pair if patient_id})
+    patients = await load_patient_details(tx, {patient_id for pair in id_pairs for patient_id in pair if patient_id})
     return [
         _export_review(row, patients.get(patient_id) or patients.get(alternate_id))
         for row, (patient_id, alternate_id) in zip(rows, id_pairs, strict=True)
@@ -210,7 +213,9 @@ def _list_patient_values(patient_id: str, patients: Mapping[str, IdentifyingFact
 
 async def _export_merges(tx: Transaction, rows: Sequence[Row], _: Policy) -> Lines:
     """Return a line for each decision to merge or split patients."""
-    patients = await patients_named(tx, {row[column] for row in rows for column in ("patient_key", "to_patient_id")})
+    patients = await load_patient_details(
+        tx, {row[column] for row in rows for column in ("patient_key", "to_patient_id")}
+    )
     lines = []
     for row in rows:
         is_undone = row["undone_seq"] is not None
@@ -223,7 +228,7 @@ async def _export_merges(tx: Transaction, rows: Sequence[Row], _: Policy) -> Lin
 
 async def _export_lookups(tx: Transaction, rows: Sequence[Row], _: Policy) -> Lines:
     """Return a line for each time that a user accessed a patient's record."""
-    patients = await patients_named(tx, {row["patient_id"] for row in rows})
+    patients = await load_patient_details(tx, {row["patient_id"] for row in rows})
     lines = []
     for row in rows:
         values = [row[column] for column in _LOOKUP_COLUMNS]

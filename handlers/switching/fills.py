@@ -39,22 +39,22 @@ from messages.asap.frame import Frame
 from messages.asap.records import Patient, RecordReader
 from messages.asap.severities import CheckRules
 from messages.asap.stream import OLD_VERSION
-from messages.asap.validation_errors import Finding, Ledger
-from messages.asap.values import NUMBER_MAX, Memo, Pharmacy, Record
+from messages.asap.validation_errors import ErrorCollector, Finding
+from messages.asap.values import IDENTIFIER_CHARS_MAX, Memo, Pharmacy, Record
 from messages.files.text import UTF_8
 from messages.import_ import FillsContained, ImportFills, RefusedRow, joined_periods
 from messages.record_layout import JSON_NAMES
 from messages.values.person_names import placeholder_names
-from store.contract import as_moment
+from store.contract import parse_timestamp
 from store.dispensing import dispensations, other_numbers, registrants, unprojected_patients
-from store.dispensing.dispensations import Content, with_marks
-from store.dispensing.extracts import IMPORTED, real_time_of, said_at_of
-from store.dispensing.registrants import Registrant, registrant_of
+from store.dispensing.dispensations import Content, copy_with_flags
+from store.dispensing.extracts import IMPORTED, backdate_extract_time, restore_real_time
+from store.dispensing.registrants import Registrant, read_registrant
 
 _REQUIRED_FIELD_RULES: Mapping[str, str] = MappingProxyType(
     {
         "DSP01": "must be new, revise or void",
-        "DSP02": f"must have 1 to {NUMBER_MAX} characters on one line",
+        "DSP02": f"must have 1 to {IDENTIFIER_CHARS_MAX} characters on one line",
         "DSP05": "must be a real day that is not in the future, with a year of four digits, "
         "like 2021-01-31 or in the date_format of --columns",
         "DSP06": "must be a whole number from 0 to 99",
@@ -73,7 +73,7 @@ _STATUS: Final = 1  # DSP01
 
 
 @dataclass(frozen=True, slots=True)
-class ReadFills:
+class ParsedFills:
     """A batch that has been parsed and checked, but not stored yet."""
 
     said_at: str
@@ -83,29 +83,29 @@ class ReadFills:
     """The valid records, in groups of one pharmacy and status. The ``lines`` of a run are positions in the batch."""
     refused: Sequence[RefusedRow]
     """The rejected rows."""
-    patients: unprojected_patients.Packed = ()
+    patients: unprojected_patients.PackedRows = ()
     """The batch's patients by the sound of their names, so that searches find them at once."""
 
 
-def read_fills(message: ImportFills, now: datetime, policy: Policy) -> ReadFills:
+def read_fills(message: ImportFills, now: datetime, policy: Policy) -> ParsedFills:
     """Parse and check a batch. This does not need the database."""
     rules = _build_check_rules(now, policy)
-    said_at = said_at_of(min(message.extracted_at or now, now))
-    reader = _RowReader(message, rules, Ledger(rules))
+    said_at = backdate_extract_time(min(message.extracted_at or now, now))
+    reader = _RowReader(message, rules, ErrorCollector(rules))
     runs = collect_runs(reader.records(), received_on=rules.today.isoformat(), created_at=said_at)
-    return ReadFills(said_at, reader.pharmacies, runs, reader.refused, collect_patients(runs))
+    return ParsedFills(said_at, reader.pharmacies, runs, reader.refused, collect_patients(runs))
 
 
-def check_fills(
-    message: ImportFills, now: datetime, policy: Policy, ledger_of: Callable[[CheckRules], Ledger]
+def check_fill_batch(
+    message: ImportFills, now: datetime, policy: Policy, create_ledger: Callable[[CheckRules], ErrorCollector]
 ) -> tuple[Sequence[Record], Sequence[Pharmacy], Sequence[RefusedRow]]:
     """Check a batch without preparing it for storage, and return its records, its pharmacies and its rejected rows.
 
-    ``ledger_of`` creates the object that collects the validation errors. The ``line`` of a record is its position in the
+    ``create_ledger`` creates the object that collects the validation errors. The ``line`` of a record is its position in the
     batch.
     """
     rules = _build_check_rules(now, policy)
-    reader = _RowReader(message, rules, ledger_of(rules))
+    reader = _RowReader(message, rules, create_ledger(rules))
     return list(reader.records()), reader.pharmacies, reader.refused
 
 
@@ -116,7 +116,7 @@ def _build_check_rules(now: datetime, policy: Policy) -> CheckRules:
 class _RowReader:
     """Parses the rows of a batch, with the same checks as for a pharmacy's file."""
 
-    def __init__(self, message: ImportFills, rules: CheckRules, ledger: Ledger) -> None:
+    def __init__(self, message: ImportFills, rules: CheckRules, ledger: ErrorCollector) -> None:
         self._message = message
         self._ledger = ledger  # It collects the validation errors.
         self._is_old_version = message.version == OLD_VERSION
@@ -172,9 +172,9 @@ class _RowReader:
         return record if record.written_on else record._replace(written_on=record.filled_on)
 
 
-def _read_pharmacy(reader: RecordReader, ledger: Ledger, pharmacies: list[Pharmacy], text: str) -> Pharmacy:
+def _read_pharmacy(reader: RecordReader, ledger: ErrorCollector, pharmacies: list[Pharmacy], text: str) -> Pharmacy:
     """Parse and check a PHA segment, and append the pharmacy to the list."""
-    fields = reader.segments["PHA"].read_plain(text)
+    fields = reader.segments["PHA"].read_normalized(text)
     findings = reader.checks.pharmacy(fields)
     index = len(pharmacies)
     pharmacy = read_pharmacy(fields, findings, index, 0, ledger)  # The segment has no line of its own.
@@ -201,7 +201,7 @@ def _convert_from_old_version(record: Record) -> Record:
 
 def _check_usable(record: Record, *, is_zero: bool) -> None:
     """Reject a record that cannot be identified, or that no search for a patient could find."""
-    if not 0 < len(record.dispenser) <= NUMBER_MAX:
+    if not 0 < len(record.dispenser) <= IDENTIFIER_CHARS_MAX:
         raise RowRefused(JSON_NAMES["PHA03"], "a fill needs the pharmacy's DEA number, NPI or NCPDP number")
     for fault in record.faults:
         field = fault.field or ""
@@ -223,18 +223,18 @@ def _check_usable(record: Record, *, is_zero: bool) -> None:
         )
 
 
-def prepare_fills(message: ImportFills, context: PrepareContext) -> ReadFills:
+def prepare_fills(message: ImportFills, context: PrepareContext) -> ParsedFills:
     """Read and check the rows before any lock is taken."""
     return read_fills(message, context.received_at, context.programme.policy)
 
 
 @handles(ImportFills, bulk=True, prepare=prepare_fills)
-async def import_fills(contexts: Sequence[HandlerContext[ImportFills, ReadFills]]) -> list[Outcome]:
+async def import_fills(contexts: Sequence[HandlerContext[ImportFills, ParsedFills]]) -> list[Outcome]:
     """Store the fills of each batch, and how to reach their pharmacies."""
     return [await _store_batch(context) for context in contexts]
 
 
-async def _store_batch(context: HandlerContext[ImportFills, ReadFills]) -> Outcome:
+async def _store_batch(context: HandlerContext[ImportFills, ParsedFills]) -> Outcome:
     """Store the fills, the patients and the pharmacies' contact details of one batch, and return the counts."""
     batch = context.prepared
     products = {product for run in batch.runs for content in run.contents for product in content.products}
@@ -252,7 +252,9 @@ async def _store_batch(context: HandlerContext[ImportFills, ReadFills]) -> Outco
     contact_details = [
         _build_registrant(pharmacies[index], numbers[index][0], registrations[index]) for index in sorted(pharmacies)
     ]
-    await registrants.update(context.tx, [(registrant, batch.said_at, context.seq) for registrant in contact_details])
+    await registrants.update_registrants(
+        context.tx, [(registrant, batch.said_at, context.seq) for registrant in contact_details]
+    )
 
     tally.contained = _describe_batch(batch, rows, numbers)
     refused_positions = {refusal.row for refusal in tally.refused}
@@ -268,7 +270,7 @@ def _build_rows(run: Run, contents: Iterable[Content], *, dispenser: str) -> Ite
         yield FillRow(position, run.status, renumbered)
 
 
-async def _store_rows(context: HandlerContext[ImportFills, ReadFills], rows: Sequence[FillRow]) -> Tally:
+async def _store_rows(context: HandlerContext[ImportFills, ParsedFills], rows: Sequence[FillRow]) -> Tally:
     """Store the rows, and count each row of the batch as stored, repeated or refused."""
     tx = context.tx
     # A twin is the same fill under another of the pharmacy's numbers. This drops the rows that have a newer twin.
@@ -289,7 +291,9 @@ async def _store_rows(context: HandlerContext[ImportFills, ReadFills], rows: Seq
     )
 
 
-def _describe_batch(batch: ReadFills, rows: Sequence[FillRow], numbers: Mapping[int, Sequence[str]]) -> FillsContained:
+def _describe_batch(
+    batch: ParsedFills, rows: Sequence[FillRow], numbers: Mapping[int, Sequence[str]]
+) -> FillsContained:
     """Return the time, days and pharmacies of a batch. ``numbers`` has all numbers of each pharmacy, by its position."""
     days = map(date.fromisoformat, {row.content.filled_on for row in rows})
     all_numbers: set[str] = set()
@@ -300,7 +304,7 @@ def _describe_batch(batch: ReadFills, rows: Sequence[FillRow], numbers: Mapping[
         if number_in_rows != pharmacy_numbers[0]:
             stored_under[number_in_rows] = pharmacy_numbers[0]
     return FillsContained(
-        extracted_at=as_moment(real_time_of(batch.said_at)),
+        extracted_at=parse_timestamp(restore_real_time(batch.said_at)),
         periods=joined_periods((day, day) for day in days),
         dispensers=tuple(sorted(all_numbers)),
         stored_under=stored_under,
@@ -315,7 +319,7 @@ def _list_pharmacy_numbers(pharmacy: Pharmacy, registration: PharmacyRegistratio
 
 def _build_registrant(pharmacy: Pharmacy, number: str, registration: PharmacyRegistration) -> Registrant:
     """Return a pharmacy's contact details, under the number by which its fills are stored."""
-    registrant = registrant_of(pharmacy.fields)
+    registrant = read_registrant(pharmacy.fields)
     if registration.known is None or number == pharmacy.dispenser:
         return registrant
     return registrant._replace(number=number, dea=registration.known.dea, npi=registration.known.npi)
@@ -342,4 +346,4 @@ def _flag_contents(
             )  # The part after a dot names a variant.
             warnings = " ".join((warnings, *check_ids)).strip()
         flags = f"{IMPORTED} {flag}" if flag and flag != LATE else IMPORTED
-        yield with_marks(content, flags, warnings)
+        yield copy_with_flags(content, flags, warnings)

@@ -28,57 +28,57 @@ async def plan_invitations(contexts: Sequence[HandlerContext[ImportInvitations]]
     for context in contexts:
         step = context.message.step  # "line_up" only fills the queue, "send" only sends, and None does both.
         if step == "send":
-            waiting = await invitations.count_in_line(context.tx)
+            waiting = await invitations.count_queued(context.tx)
         else:
-            waiting = await invitations.line_up(context.tx, context.message.per_day)
+            waiting = await invitations.fill_queue(context.tx, context.message.per_day)
         sent = 0
         if step != "line_up":
             limit = _SENT_A_STEP if step == "send" else INVITATIONS_MAX
-            sent = await invite_next(context, limit)
+            sent = await invite_next_users(context, limit)
         outcomes.append(Done(PlannedInvitations(sent=sent, waiting=waiting - sent).as_json()))
     return outcomes
 
 
-async def invite_next(context: Context, most: int = INVITATIONS_MAX) -> int:
+async def invite_next_users(context: Context, limit: int = INVITATIONS_MAX) -> int:
     """Invite the next users in the queue, until the daily limit or the given limit is reached. Return how many were invited."""
-    share = await todays_share(context, most)
+    share = await load_todays_invitees(context, limit)
     if share is None:
         # Anybody who is still queued has set a password or lost access.
-        await invitations.forget_waiting(context.tx)
+        await invitations.clear_queue(context.tx)
         return 0
     sent = 0
     for invitee in share:
-        if await invite(context, invitee):
+        if await send_invitation(context, invitee):
             sent += 1
     return sent
 
 
-async def todays_share(context: Context, most: int = INVITATIONS_MAX) -> Sequence[Invitee] | None:
+async def load_todays_invitees(context: Context, limit: int = INVITATIONS_MAX) -> Sequence[Invitee] | None:
     """Return the next users in the queue who may still be invited today, or None if nobody needs an invitation."""
-    head_of_queue = await invitations.waiting(context.tx, limit=1)
+    head_of_queue = await invitations.load_next_invitees(context.tx, limit=1)
     if not head_of_queue:
         return None
     daily_limit = head_of_queue[0].per_day
     while True:
-        invited_today = await invitations.count_on(context.tx, context.today)
+        invited_today = await invitations.count_invited(context.tx, context.today)
         remaining_today = max(daily_limit - invited_today, 0)
-        share = await invitations.waiting(context.tx, limit=min(remaining_today, most))
+        share = await invitations.load_next_invitees(context.tx, limit=min(remaining_today, limit))
         # If another machine has invited some users in the meantime, the share is too large, so it is read again.
-        if invited_today == await invitations.count_on(context.tx, context.today):
+        if invited_today == await invitations.count_invited(context.tx, context.today):
             return share
 
 
-async def invite(context: Context, one: Invitee) -> bool:
+async def send_invitation(context: Context, invitee: Invitee) -> bool:
     """Email an invitation to a user. Return False if the user is no longer in the queue."""
     # The daily job may not have suspended the account for a lapsed license yet, for example right after an upgrade.
-    held_credentials = await credentials.of_account(context.tx, one.account_id)
+    held_credentials = await credentials.list_for_account(context.tx, invitee.account_id)
     await apply_silently(
         context, [credential for credential in held_credentials if credential.lapses_on <= context.today]
     )
-    if not await invitations.mark(context.tx, one.account_id, context.today):
+    if not await invitations.mark_invited(context.tx, invitee.account_id, context.today):
         return False
     # The email names the day on which this system takes over, if that is still to come.
     begins_on = context.policy.first_day.isoformat() if context.today < context.policy.first_day else None
-    variables = {"name": f"{one.first_name} {one.last_name}", "begins_on": begins_on}
-    context.notify("account.invited", one.email, variables, occasion=one.account_id, is_per_address=False)
+    variables = {"name": f"{invitee.first_name} {invitee.last_name}", "begins_on": begins_on}
+    context.notify("account.invited", invitee.email, variables, occasion=invitee.account_id, is_per_address=False)
     return True

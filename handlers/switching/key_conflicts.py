@@ -2,7 +2,7 @@
 
 An extract is a file of fills from the state's previous system, which is imported in batches. A record's key is the
 pharmacy, prescription number, date filled, fill number, quantity and partial fill. All rows of an extract have the same
-time, ``said_at``. A ``Said`` is such a time (``at``) together with the sequence number of a batch (``seq``).
+time, ``said_at``. A ``MessageStamp`` is such a time (``at``) together with the sequence number of a batch (``seq``).
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from messages.asap.values import Status
 from messages.import_ import BatchRange, RefusedRow
 from store.contract import Transaction
 from store.dispensing.dispensations import Content
-from store.dispensing.order import Said
+from store.dispensing.order import MessageStamp
 from store.switching import imports
 from store.switching.imports import FillVersion
 
@@ -58,7 +58,7 @@ class KeyConflicts:
     warnings: list[RefusedRow] = field(default_factory=list)
     """The rows that replaced an earlier row for the same drug and patient."""
 
-    async def may_replace(self, index: int, last_message: Said) -> bool:
+    async def may_replace(self, index: int, last_message: MessageStamp) -> bool:
         """Return whether a row may replace the active fill with its key, which ``last_message`` last contained."""
         row = self.rows[index]
         if row.status != "new" or not self._is_same_extract(row.content, last_message):
@@ -73,7 +73,7 @@ class KeyConflicts:
             self.refused.append(RefusedRow(row=row.position, field=_COLUMN, text=conflict))
         return False
 
-    def _is_same_extract(self, content: Content, message: Said) -> bool:
+    def _is_same_extract(self, content: Content, message: MessageStamp) -> bool:
         if message.at == content.said_at:
             return True
         return any(batches.first_seq <= message.seq <= batches.last_seq for batches in self.earlier_batches)

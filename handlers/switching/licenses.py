@@ -10,12 +10,12 @@ from collections.abc import Mapping, Sequence
 from datetime import UTC, datetime
 from typing import Final
 
-from handlers.accounts.states import lapses_on
+from handlers.accounts.states import compute_lapse_date
 from handlers.context import AnyContext, HandlerContext
 from handlers.outcomes import Outcome
 from handlers.registry import handles
 from handlers.switching.accounts import apply_silently
-from handlers.switching.tally import Warnings, row_by_row
+from handlers.switching.tally import Warnings, store_row_by_row
 from messages.errors import FieldFault
 from messages.import_ import ImportedLicense, ImportLicenses
 from store.accounts import accounts, credentials
@@ -32,7 +32,7 @@ Exports of releases up to 0.4.0 contain it as a date.
 @handles(ImportLicenses, bulk=True)
 async def import_licenses(contexts: Sequence[HandlerContext[ImportLicenses]]) -> list[Outcome]:
     """Store the status of each registration, and apply it to the accounts that need it."""
-    return await row_by_row(contexts, _store_license, finish=_apply_to_accounts)
+    return await store_row_by_row(contexts, _store_license, finish=_apply_to_accounts)
 
 
 async def _apply_to_accounts(context: AnyContext, rows: Mapping[int, ImportedLicense]) -> Warnings:
@@ -46,7 +46,7 @@ async def _apply_to_accounts(context: AnyContext, rows: Mapping[int, ImportedLic
             await apply_silently(context, [credential])
             after = await accounts.get(tx, credential.account_id)
             if before and after and before.state != after.state:
-                number = await credentials.number_of(tx, credential.account_id, "csp")
+                number = await credentials.get_number(tx, credential.account_id, "csp")
                 position = position_by_number[credentials.match_key("csp", number or "")]
                 yield position, _describe_state_change(rows[position], is_suspended=after.state == "suspended")
 
@@ -68,7 +68,7 @@ async def _store_license(context: AnyContext, row: ImportedLicense) -> bool:
         kind="csp",
         number=row.csp_number,
         status=row.status,
-        lapses_on=lapses_on(row.status, row.expires_on, reported_on),
+        lapses_on=compute_lapse_date(row.status, row.expires_on, reported_on),
         as_of=as_of,
         holder_name=row.name or "",
         holder_email=row.email or "",

@@ -21,12 +21,12 @@ _GENDERS: Final[Mapping[str, Literal["F", "M"]]] = {"F": "F", "M": "M"}
 """Every other value is exported as U, for unknown."""
 
 
-async def patients_named(tx: Transaction, patient_ids: Collection[str]) -> Mapping[str, IdentifyingFacts]:
+async def load_patient_details(tx: Transaction, patient_ids: Collection[str]) -> Mapping[str, IdentifyingFacts]:
     """Return the details of each patient as the newest active fill has them. A patient without such a fill is left out."""
     key_by_id = {}
     for patient_id in patient_ids:
         key_by_id[patient_id], _suffix = split_patient_id(patient_id)
-    rows = await fills.newest(tx, set(key_by_id.values()))
+    rows = await fills.load_newest_by_variant(tx, set(key_by_id.values()))
 
     details_by_id: dict[str, IdentifyingFacts] = {}
     for row in sorted(rows, key=lambda row: str(row["filled_on"])):  # Newer fills overwrite older ones.

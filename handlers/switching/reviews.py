@@ -14,8 +14,8 @@ from handlers.outcomes import Outcome
 from handlers.patients.lookup import build_person, resolve_patient
 from handlers.registry import handles
 from handlers.reviews.reviews import find_alternate_key
-from handlers.switching.accounts import role_of
-from handlers.switching.tally import RowRefused, row_by_row
+from handlers.switching.accounts import load_account_role
+from handlers.switching.tally import RowRefused, store_row_by_row
 from messages.import_ import ImportedReview, ImportReviews
 from messages.patient import NamedPatient
 from store.reviews import reviews
@@ -25,7 +25,7 @@ from store.switching import imports
 @handles(ImportReviews, bulk=True)
 async def import_reviews(contexts: Sequence[HandlerContext[ImportReviews]]) -> list[Outcome]:
     """Store each review for its prescriber, whatever has become of the account or the link since."""
-    return await row_by_row(contexts, _store_review)
+    return await store_row_by_row(contexts, _store_review)
 
 
 async def _store_review(context: AnyContext, row: ImportedReview) -> bool:
@@ -47,7 +47,7 @@ async def _store_review(context: AnyContext, row: ImportedReview) -> bool:
     )
     if is_stored:
         return False
-    prescriber_numbers = await reviews.numbers_of(tx, prescriber_id)
+    prescriber_numbers = await reviews.load_prescriber_numbers(tx, prescriber_id)
     # The same person may have fills under a second key, with or without a known sex. The review counts for those too.
     alternate_key = await find_alternate_key(tx, build_person(row.patient))
     await reviews.insert(
@@ -67,7 +67,7 @@ async def _store_review(context: AnyContext, row: ImportedReview) -> bool:
 
 async def _find_prescriber_id(context: AnyContext, row: ImportedReview) -> str:
     """Return the account for which a review counts: the reviewer's own, or the supervisor's if the reviewer is a delegate."""
-    role = await role_of(context, row.reviewer, field="reviewer")
+    role = await load_account_role(context, row.reviewer, field="reviewer")
     if not role.is_delegate:
         if role.queries != "yes":
             raise RowRefused("reviewer", "has a role that reviews no patients")
@@ -76,7 +76,7 @@ async def _find_prescriber_id(context: AnyContext, row: ImportedReview) -> str:
         return row.reviewer
     if row.on_behalf_of is None:
         raise RowRefused("on_behalf_of", "is required for the review of a delegate")
-    supervisor_role = await role_of(context, row.on_behalf_of, field="on_behalf_of")
+    supervisor_role = await load_account_role(context, row.on_behalf_of, field="on_behalf_of")
     if not supervisor_role.delegates:
         raise RowRefused("on_behalf_of", "has a role without delegates")
     return row.on_behalf_of

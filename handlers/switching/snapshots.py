@@ -16,7 +16,7 @@ from store.switching import snapshots
 @handles(ImportComparison, reply=ReplyPolicy.read_only())
 async def compare_fills(context: HandlerContext[ImportComparison]) -> Done:
     """Count one page of imported fills."""
-    counts = await snapshots.compare(context.tx, context.message, seq=context.seq)
+    counts = await snapshots.compare_extract(context.tx, context.message, seq=context.seq)
     return Done(counts.as_json())
 
 
@@ -26,7 +26,7 @@ async def withdraw_fills(context: HandlerContext[ImportWithdrawal]) -> Done:
     message = context.message
     if message.extracted_at > context.received_at:
         raise Refuse("extract_in_future", "The time of the extract has not come yet.", field="extracted_at")
-    result = await snapshots.withdraw(context.tx, message, now=context.now, seq=context.seq)
+    result = await snapshots.withdraw_missing(context.tx, message, now=context.now, seq=context.seq)
     audit_text = (
         f"{result.withdrawn} fills of {message.period} that the extract of {message.extracted_at.isoformat()} lacks"
     )

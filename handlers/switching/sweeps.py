@@ -10,19 +10,19 @@ from functools import partial
 
 from handlers.context import Context
 from handlers.sweeps import change, daily
-from handlers.switching.invitations import invite, todays_share
-from store.switching.invitations import forget_if_needless, in_line
+from handlers.switching.invitations import load_todays_invitees, send_invitation
+from store.switching.invitations import page_queue, remove_if_needless
 
 
 # The staff has requested these emails, so they are sent even before the program's first day of operation.
 @daily("08:00", is_for_staff=True)
 async def invitations(context: Context) -> AsyncIterator[None]:
     """Invite the next imported users, after `pmp import invite` (rule 130)."""
-    share = await todays_share(context)
+    share = await load_todays_invitees(context)
     for invitee in share or ():
-        await change(context, partial(invite, one=invitee))
+        await change(context, partial(send_invitation, invitee=invitee))
     if share is None:  # Nobody needs an invitation. Remove the users who have set a password or lost access.
-        async for page in in_line(context.tx):
+        async for page in page_queue(context.tx):
             for account_id in page:
                 await change(context, partial(_remove_from_queue, account_id=account_id))
             yield
@@ -30,4 +30,4 @@ async def invitations(context: Context) -> AsyncIterator[None]:
 
 
 async def _remove_from_queue(context: Context, account_id: str) -> None:
-    await forget_if_needless(context.tx, account_id)
+    await remove_if_needless(context.tx, account_id)

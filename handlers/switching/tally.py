@@ -15,7 +15,7 @@ from handlers.outcomes import Done, Outcome
 from handlers.registry import handles
 from messages.errors import FieldFault
 from messages.import_ import FillsContained, ImportedRows, ImportStarted, RefusedRow, StartedImport
-from messages.sheets.left_out import left_out_of, left_out_warning
+from messages.sheets.left_out import build_dropped_cell_warning, list_dropped_cells
 
 Warnings = AsyncIterator[tuple[int, FieldFault]]
 """Each warning with the position of its row in the batch."""
@@ -65,10 +65,10 @@ class Tally:
         return Done(result.as_json(), tuple(brings), status="partly_accepted" if self.refused else "accepted")
 
 
-async def row_by_row(
+async def store_row_by_row(
     contexts: Sequence[AnyContext],
     store: Callable[[AnyContext, Any], Awaitable[bool]],
-    brings: Callable[[Any], Sequence[str]] = lambda _: (),
+    provides: Callable[[Any], Sequence[str]] = lambda _: (),
     *,
     finish: Callable[[AnyContext, Mapping[int, Any]], Warnings] | None = None,
 ) -> list[Outcome]:
@@ -77,7 +77,7 @@ async def row_by_row(
     Args:
         contexts: The batches.
         store: Stores one row. It returns False if that changes nothing, and raises ``RowRefused`` to reject the row.
-        brings: Names what a stored row provides, such as an account, so that messages that are waiting for it are retried.
+        provides: Names what a stored row provides, such as an account, so that messages that are waiting for it are retried.
         finish: Runs when a batch is stored. It gets the accepted rows by position, and yields warnings about them.
     """
     outcomes: list[Outcome] = []
@@ -89,15 +89,15 @@ async def row_by_row(
             try:
                 if await store(context, row):
                     tally.stored += 1
-                    provided += brings(row)
+                    provided += provides(row)
                 else:
                     tally.repeated += 1
             except RowRefused as refusal:
                 tally.refuse(position, refusal.field, refusal.text)
                 continue
             accepted_rows[position] = row
-            for unreadable_cell in left_out_of(row):  # The row was stored without these cells.
-                warning = left_out_warning(unreadable_cell)
+            for unreadable_cell in list_dropped_cells(row):  # The row was stored without these cells.
+                warning = build_dropped_cell_warning(unreadable_cell)
                 tally.warn(position, warning.field, warning.text)
         if finish is not None:
             async for position, warning in finish(context, accepted_rows):

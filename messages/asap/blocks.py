@@ -5,7 +5,7 @@ segment with the PAT (patient) before it and the PRE (prescriber), CDI (ingredie
 segments after it. A zero report states that a pharmacy dispensed nothing in a period. It is written as a record for the
 patient "REPORT ZERO".
 
-A ``Finding`` names a failed check of ``checks.csv``. The ``Ledger`` collects findings for the file status report.
+A ``Finding`` names a failed check of ``checks.csv``. The ``ErrorCollector`` collects findings for the file status report.
 Throughout, ``line`` is the number of a segment in the file.
 """
 
@@ -23,7 +23,7 @@ from messages.asap.positions import DSP_DATE_FILLED, DSP_STATUS, PHA_DEA, PHA_NA
 from messages.asap.records import Patient, RecordReader
 from messages.asap.report import PharmacyCounts
 from messages.asap.severities import CheckRules
-from messages.asap.validation_errors import Finding, Ledger, pharmacy_label, printable
+from messages.asap.validation_errors import ErrorCollector, Finding, pharmacy_label, sanitize_identifier
 from messages.asap.values import Header, Memo, Pharmacy, Record, ZeroReport
 
 _PERIOD = re.compile(r"\s*#([0-9]{8})#-#([0-9]{8})#")
@@ -40,19 +40,19 @@ class Period(NamedTuple):
     counts: bool
 
 
-class ZeroReports:
+class ZeroReportReader:
     """Read the zero reports of one file (rule 42).
 
     The sender's message (IS03) can state a period, as in ``#20260101#-#20260107#``. It applies to every pharmacy below
     that IS segment, and is checked only once.
     """
 
-    def __init__(self, rules: CheckRules, ledger: Ledger, dates: Memo[str]) -> None:
+    def __init__(self, rules: CheckRules, ledger: ErrorCollector, dates: Memo[str]) -> None:
         self._today, self._ledger, self._dates = rules.today.isoformat(), ledger, dates
         self._message, self._message_line = "", 0
         self._message_period: Period | None = None
 
-    def under(self, message: str, line: int) -> None:
+    def set_message(self, message: str, line: int) -> None:
         """Set the sender's message (IS03) that applies to the following zero reports."""
         self._message, self._message_line, self._message_period = message, line, None
 
@@ -117,12 +117,12 @@ class Tally:
     with_errors: int = 0
     with_warnings: int = 0
 
-    def counts_of(self, pharmacy: Pharmacy) -> PharmacyCounts:
+    def build_counts(self, pharmacy: Pharmacy) -> PharmacyCounts:
         """Return the counts of this pharmacy for a report."""
         return PharmacyCounts(
-            dea=printable(pharmacy.dea) or "",
-            ncpdp=printable(pharmacy.ncpdp) or "",
-            npi=printable(pharmacy.npi) or "",
+            dea=sanitize_identifier(pharmacy.dea) or "",
+            ncpdp=sanitize_identifier(pharmacy.ncpdp) or "",
+            npi=sanitize_identifier(pharmacy.npi) or "",
             total=self.total,
             valid=self.total - self.with_errors,
             with_warnings=self.with_warnings,
@@ -130,7 +130,9 @@ class Tally:
         )
 
 
-def read_pharmacy(pha: Sequence[str], findings: Sequence[Finding], index: int, line: int, ledger: Ledger) -> Pharmacy:
+def read_pharmacy(
+    pha: Sequence[str], findings: Sequence[Finding], index: int, line: int, ledger: ErrorCollector
+) -> Pharmacy:
     """Return the pharmacy of a PHA segment, and add its findings to the ledger."""
     npi = pha[PHA_NPI].strip()
     ncpdp = pha[PHA_NCPDP].strip()
@@ -153,7 +155,7 @@ def read_pharmacy(pha: Sequence[str], findings: Sequence[Finding], index: int, l
     )
 
 
-class Blocks:
+class BlockReader:
     """Assemble records and zero reports in one pass over the segments that ``frame`` yields.
 
     ``may_be_padded`` is False if the first pass saw no field with surrounding spaces, which saves a search in every
@@ -161,11 +163,11 @@ class Blocks:
     """
 
     def __init__(
-        self, frame: Frame, header: Header, rules: CheckRules, ledger: Ledger, *, may_be_padded: bool = True
+        self, frame: Frame, header: Header, rules: CheckRules, ledger: ErrorCollector, *, may_be_padded: bool = True
     ) -> None:
         self._frame, self._ledger = frame, ledger
         self._reader = RecordReader(frame, header.version, rules, ledger, may_be_padded=may_be_padded)
-        self._zero_reader = ZeroReports(rules, ledger, self._reader.dates)
+        self._zero_reader = ZeroReportReader(rules, ledger, self._reader.dates)
         # The DSP fields, DSP line and PAT line of each zero report in the current block.
         self._pending_zero_reports: list[tuple[Sequence[str], int, int]] = []
         self.pharmacies: list[Pharmacy] = []
@@ -230,14 +232,14 @@ class Blocks:
     def _read_header_segment(self, name: str, text: str, line: int) -> None:
         if name not in {"TH", "IS", "PHA"}:  # an unknown segment that a setting allows (check F06)
             return
-        fields = self._reader.segments[name].read_plain(text)
+        fields = self._reader.segments[name].read_normalized(text)
         if name == "PHA":
             findings = self._reader.checks.pharmacy(fields)
             self.pharmacies.append(read_pharmacy(fields, findings, len(self.pharmacies), line, self._ledger))
             self.tallies.append(Tally())
             return
         if name == "IS":
-            self._zero_reader.under(message=fields[3], line=line)
+            self._zero_reader.set_message(message=fields[3], line=line)
         for finding in self._reader.checks.segment(name, fields):
             self._ledger.note(finding, line, of="header")
 

@@ -36,9 +36,9 @@ from messages.asap.positions import (
     PAT_DATE_OF_BIRTH,
 )
 from messages.asap.severities import CheckRules
-from messages.asap.validation_errors import Finding, described, shown_code
-from messages.asap.values import NUMBER_MAX, Memo, canonical_quantity
-from messages.values.identifiers import is_digits, normalise_ndc
+from messages.asap.validation_errors import Finding, describe_value, show_code_or_describe
+from messages.asap.values import IDENTIFIER_CHARS_MAX, Memo, canonical_quantity
+from messages.values.identifiers import is_digits, normalize_ndc
 
 # The types of product ID (DSP07 and CDI02).
 NDC = "01"
@@ -73,7 +73,7 @@ class DispensingChecks:
     def __init__(self, version: str, rules: CheckRules, fields: FieldChecks, dates: Memo[str]) -> None:
         self._version, self._rules, self._fields, self._dates = version, rules, fields, dates
         self.quantities = Memo(canonical_quantity)
-        self.ndcs = Memo(lambda text: normalise_ndc(text, rules.ndc_digits) or "")
+        self.ndcs = Memo(lambda text: normalize_ndc(text, rules.ndc_digits) or "")
 
     def dispensation(self, dsp: Sequence[str], ingredients: int) -> tuple[Finding, ...]:
         """Return the findings in a DSP segment. ``ingredients`` is the number of the record's CDI segments."""
@@ -86,7 +86,7 @@ class DispensingChecks:
         self._check_pairs(dsp, findings)
         self._check_ingredient_count(dsp, ingredients, findings)
         if dsp[DSP_PHARMACIST_NPI] and not self._fields.npi[dsp[DSP_PHARMACIST_NPI].strip()]:
-            findings.append(Finding("R19.pharmacist", "DSP14", described(dsp[DSP_PHARMACIST_NPI])))
+            findings.append(Finding("R19.pharmacist", "DSP14", describe_value(dsp[DSP_PHARMACIST_NPI])))
         return tuple(findings)
 
     def void(self, dsp: Sequence[str]) -> tuple[Finding, ...]:
@@ -118,11 +118,11 @@ class DispensingChecks:
         if dsp[DSP_STATUS] not in _STATUSES and (
             dsp[DSP_STATUS] or self._version != "4.2"
         ):  # Only 4.2 allows an empty status.
-            findings.append(Finding("R01", "DSP01", shown_code(dsp[DSP_STATUS])))
+            findings.append(Finding("R01", "DSP01", show_code_or_describe(dsp[DSP_STATUS])))
         if (
             not dsp[DSP_PRESCRIPTION_NUMBER].strip()
             or _CONTROL.search(dsp[DSP_PRESCRIPTION_NUMBER])
-            or len(dsp[DSP_PRESCRIPTION_NUMBER]) > NUMBER_MAX
+            or len(dsp[DSP_PRESCRIPTION_NUMBER]) > IDENTIFIER_CHARS_MAX
         ):
             findings.append(Finding("R02", "DSP02"))
         elif len(dsp[DSP_PRESCRIPTION_NUMBER]) > _PRESCRIPTION_NUMBER_CHARS:
@@ -154,28 +154,28 @@ class DispensingChecks:
         return ()
 
     def _check_amounts(self, dsp: Sequence[str], findings: list[Finding]) -> None:
-        refills = small_number(dsp[DSP_REFILLS_AUTHORIZED], greatest=99)
-        fill = small_number(dsp[DSP_FILL_NUMBER], greatest=99)
+        refills = parse_small_number(dsp[DSP_REFILLS_AUTHORIZED], maximum=99)
+        fill = parse_small_number(dsp[DSP_FILL_NUMBER], maximum=99)
         for name, text, number in (
             ("DSP04", dsp[DSP_REFILLS_AUTHORIZED], refills),
             ("DSP06", dsp[DSP_FILL_NUMBER], fill),
         ):
             if text.strip() and number is None:
-                findings.append(Finding("R08", name, shown_code(text)))
+                findings.append(Finding("R08", name, show_code_or_describe(text)))
         if refills is not None and fill is not None and fill > refills:
             findings.append(Finding("R08.refills", "DSP06"))
         if dsp[DSP_QUANTITY].strip() and not self.quantities[dsp[DSP_QUANTITY]]:
             findings.append(Finding("R11", "DSP09", _describe_quantity(dsp[DSP_QUANTITY])))
-        days = small_number(dsp[DSP_DAYS_SUPPLY], greatest=999)
+        days = parse_small_number(dsp[DSP_DAYS_SUPPLY], maximum=999)
         if days is not None and days > 365:
             findings.append(Finding("R12.year", "DSP10", days))
         elif dsp[DSP_DAYS_SUPPLY].strip() and not days:
-            findings.append(Finding("R12", "DSP10", shown_code(dsp[DSP_DAYS_SUPPLY])))
+            findings.append(Finding("R12", "DSP10", show_code_or_describe(dsp[DSP_DAYS_SUPPLY])))
 
     def _check_partial_fill(self, dsp: Sequence[str], findings: list[Finding]) -> None:
         # The field is optional, but it identifies the record (rule 48). An unreadable value must not count as a complete fill.
-        if dsp[DSP_PARTIAL_FILL].strip() and small_number(dsp[DSP_PARTIAL_FILL], greatest=99) is None:
-            findings.append(Finding("R13.identity", "DSP13", shown_code(dsp[DSP_PARTIAL_FILL])))
+        if dsp[DSP_PARTIAL_FILL].strip() and parse_small_number(dsp[DSP_PARTIAL_FILL], maximum=99) is None:
+            findings.append(Finding("R13.identity", "DSP13", show_code_or_describe(dsp[DSP_PARTIAL_FILL])))
 
     def _check_product(self, dsp: Sequence[str], findings: list[Finding]) -> None:
         qualifier, product = dsp[DSP_PRODUCT_ID_TYPE], dsp[DSP_PRODUCT_ID]
@@ -205,7 +205,7 @@ class DispensingChecks:
             findings.append(self._build_ndc_finding("R09.hyphens", name, product))
 
     def _build_ndc_finding(self, check: str, name: str, product: str) -> Finding:
-        return Finding(check, name, described(product), self._rules.ndc_digits)
+        return Finding(check, name, describe_value(product), self._rules.ndc_digits)
 
     def _check_ingredient_count(self, dsp: Sequence[str], ingredients: int, findings: list[Finding]) -> None:
         if dsp[DSP_PRODUCT_ID_TYPE] == COMPOUND and not ingredients:
@@ -214,13 +214,13 @@ class DispensingChecks:
             findings.append(Finding("R10.ingredients", "DSP07"))
 
 
-def small_number(text: str, greatest: int) -> int | None:
-    """Return the whole number in the text, or None if there is none or it exceeds ``greatest``."""
+def parse_small_number(text: str, maximum: int) -> int | None:
+    """Return the whole number in the text, or None if there is none or it exceeds ``maximum``."""
     if len(text) > 4 or not is_digits(text):
         return None
     number = int(text)
-    return number if number <= greatest else None
+    return number if number <= maximum else None
 
 
 def _describe_quantity(text: str) -> str:
-    return "0" if set(text) <= set("0.") else described(text)
+    return "0" if set(text) <= set("0.") else describe_value(text)

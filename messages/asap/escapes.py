@@ -14,10 +14,10 @@ from typing import Final
 from messages.files.text import encode
 
 ESCAPE: Final = "^"
-HIDDEN: Final = "\0"
+PLACEHOLDER_PREFIX: Final = "\0"
 """The first character of a placeholder."""
-_SEPARATOR: Final = f"{HIDDEN}s"
-_TERMINATOR: Final = f"{HIDDEN}t"
+_SEPARATOR: Final = f"{PLACEHOLDER_PREFIX}s"
+_TERMINATOR: Final = f"{PLACEHOLDER_PREFIX}t"
 
 
 @dataclass(frozen=True, slots=True)
@@ -38,7 +38,7 @@ class Escapes:
         escaped = re.escape(encode(ESCAPE + self.terminator, encoding)) + rb"(?![\r\n])"
         return re.sub(escaped, _TERMINATOR.encode(), raw)
 
-    def meant(self, text: str) -> str:
+    def unescape(self, text: str) -> str:
         """Replace each placeholder in a value with the delimiter that it stands for."""
         return text.replace(_SEPARATOR, self.separator).replace(_TERMINATOR, self.terminator)
 

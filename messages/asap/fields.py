@@ -40,9 +40,9 @@ from messages.asap.positions import (
     PRE_LAST_NAME,
     PRE_NPI,
 )
-from messages.asap.table import Field, table
-from messages.asap.validation_errors import Finding, described, shown, shown_code
-from messages.asap.values import NUMBER_MAX, Memo, is_time
+from messages.asap.table import Field, get_segment_fields
+from messages.asap.validation_errors import Finding, describe_value, show_code_or_describe, show_number_or_describe
+from messages.asap.values import IDENTIFIER_CHARS_MAX, Memo, is_time
 from messages.values.animal_names import is_animal_name
 from messages.values.identifiers import dea_is_valid, ncpdp_is_valid, npi_is_valid
 from messages.values.patient_codes import species_code
@@ -63,7 +63,7 @@ ANIMAL = "02"
 _NO_DEA_OR_NPI = Finding("R23", "PRE02")
 
 
-def species_of(code: str, animal_name: str, own_names: Iterable[str] = ()) -> str:
+def resolve_species(code: str, animal_name: str, own_names: Iterable[str] = ()) -> str:
     """Return the species code to store, given the species (PAT20), the animal's name (PAT23) and the person's names.
 
     Every result except ``ANIMAL`` is treated as a person. A stated species takes precedence. Without one, a real animal
@@ -78,7 +78,7 @@ def species_of(code: str, animal_name: str, own_names: Iterable[str] = ()) -> st
     return understood_code or code
 
 
-def for_patient(findings: Sequence[Finding], species: str, license_number: str) -> tuple[Finding, ...]:
+def filter_prescriber_findings(findings: Sequence[Finding], species: str, license_number: str) -> tuple[Finding, ...]:
     """Return the prescriber's findings that apply to a patient of this species.
 
     Veterinarians cannot get an NPI, so for an animal a state license satisfies check R23. Check R22 still requires a DEA
@@ -96,7 +96,7 @@ class FieldChecks:
     """
 
     def __init__(self, version: str, today: date, dates: Memo[str]) -> None:
-        self._table: Mapping[str, tuple[Field, ...]] = MappingProxyType(dict(table(version)))
+        self._table: Mapping[str, tuple[Field, ...]] = MappingProxyType(dict(get_segment_fields(version)))
         self._today, self._is_version_5 = today.isoformat(), version == "5.0"
         self._dates = dates
         self.npi = Memo(npi_is_valid)
@@ -128,13 +128,13 @@ class FieldChecks:
             return None
         if field.codes and value not in field.codes:
             is_personal = field.name.startswith(("PAT", "AIR"))
-            description = described(value) if is_personal else shown_code(value)
+            description = describe_value(value) if is_personal else show_code_or_describe(value)
             check = "R13" if field.required else "R13.optional"
             return Finding(check, field.name, found=description, expected=", ".join(sorted(field.codes)))
         if field.type == "DT":
             return self._check_date(field.name, value)
         if field.type == "TM" and not is_time(value):
-            return Finding("R03.time", field.name, described(value))
+            return Finding("R03.time", field.name, describe_value(value))
         if len(value) > field.max_length:
             return Finding("R15", field.name, len(value), field.max_length)
         return None
@@ -142,7 +142,7 @@ class FieldChecks:
     def _check_date(self, name: str, value: str) -> Finding | None:
         day = self._dates[value]
         if not day:
-            return Finding("R03", name, described(value))
+            return Finding("R03", name, describe_value(value))
         if day > self._today:
             return Finding("R04", name)
         return None
@@ -154,14 +154,14 @@ class FieldChecks:
         # The first of these numbers that is present identifies the pharmacy in the database.
         identifiers = [(field, text) for field, text in (("PHA03", dea), ("PHA01", npi), ("PHA02", ncpdp)) if text]
         id_field, identifier = identifiers[0] if identifiers else ("PHA03", "")
-        if not identifier or len(identifier) > NUMBER_MAX:
+        if not identifier or len(identifier) > IDENTIFIER_CHARS_MAX:
             findings.append(Finding("R18", id_field))
         if dea and not self.dea[dea.upper()]:
-            findings.append(Finding("R17", "PHA03", shown(dea)))
+            findings.append(Finding("R17", "PHA03", show_number_or_describe(dea)))
         if npi and not self.npi[npi]:
-            findings.append(Finding("R19", "PHA01", shown(npi)))
+            findings.append(Finding("R19", "PHA01", show_number_or_describe(npi)))
         if ncpdp and not ncpdp_is_valid(ncpdp):
-            findings.append(Finding("R20", "PHA02", shown(ncpdp)))
+            findings.append(Finding("R20", "PHA02", show_number_or_describe(ncpdp)))
         return tuple(findings)
 
     def patient(self, pat: Sequence[str]) -> tuple[Finding, ...]:
@@ -189,9 +189,9 @@ class FieldChecks:
         if pre[PRE_DEA_SUFFIX] and not dea:
             findings.append(Finding("R24.pairs", "PRE03"))
         if dea and not self.dea[dea.upper()]:
-            findings.append(Finding("R17.prescriber", "PRE02", described(dea)))
+            findings.append(Finding("R17.prescriber", "PRE02", describe_value(dea)))
         if npi and not self.npi[npi]:
-            findings.append(Finding("R19", "PRE01", described(npi)))
+            findings.append(Finding("R19", "PRE01", describe_value(npi)))
         return (*findings, *_find_placeholder_names("PRE", (PRE_LAST_NAME, PRE_FIRST_NAME), pre))
 
     def additional(self, air: Sequence[str]) -> tuple[Finding, ...]:
@@ -219,7 +219,7 @@ def _add_species_findings(
     others = [finding for finding in findings if finding.field != "PAT20"]
     if species_code(code) is None:
         return [*others, Finding("R26.unknown", "PAT20")]
-    if species_of(code, animal_name, own_names) != ANIMAL:
+    if resolve_species(code, animal_name, own_names) != ANIMAL:
         return [*findings, Finding("R26.human", "PAT23")] if is_animal_name(animal_name, own_names) else findings
     if code != ANIMAL:
         findings = [*others, Finding("R26.species", "PAT20")]

@@ -35,7 +35,7 @@ class _Fault(Protocol):
     def message(self) -> str: ...
 
 
-def words_of(fault: _Fault) -> str:
+def format_form_error(fault: _Fault) -> str:
     """Return the message for the form. By default it is the first sentence, because the rest is advice about files."""
     if fault.message.startswith(CHECKS["R32.revised"].problem):
         return fault.message  # It names the record to void, and says nothing about files.

@@ -3,7 +3,7 @@
 The first segment, TH, defines both delimiters. In ``TH*4.2*1*01**20260131*1200*P**~~``, the character after TH is the
 field separator, and the value of the ninth field (TH09) is the segment terminator.
 
-A ``Finding`` names a failed check of ``checks.csv``. The ``Ledger`` collects findings for the file status report.
+A ``Finding`` names a failed check of ``checks.csv``. The ``ErrorCollector`` collects findings for the file status report.
 """
 
 from __future__ import annotations
@@ -16,7 +16,13 @@ from datetime import UTC, timedelta
 from messages.asap.escapes import ESCAPE, Escapes
 from messages.asap.severities import CheckRules
 from messages.asap.table import VERSIONS
-from messages.asap.validation_errors import Finding, Ledger, described, shown, shown_code
+from messages.asap.validation_errors import (
+    ErrorCollector,
+    Finding,
+    describe_value,
+    show_code_or_describe,
+    show_number_or_describe,
+)
 from messages.asap.values import Header, is_time, iso_date
 from messages.files.text import UTF_8, WINDOWS_1252, decode, encode
 
@@ -159,7 +165,7 @@ _ONE_DAY = timedelta(days=1)
 _SEND, _VOID = "01", "04"  # TH03
 
 
-def read_header(frame: Frame, rules: CheckRules, ledger: Ledger) -> Header:
+def read_header(frame: Frame, rules: CheckRules, ledger: ErrorCollector) -> Header:
     """Return the transaction header, and add its findings to the ledger (checks F02, F12, F14)."""
     fields = [text.strip() for text in frame.first.split(frame.separator)]
     fields += [""] * (_TH_FIELDS + 1 - len(fields))
@@ -175,7 +181,7 @@ def read_header(frame: Frame, rules: CheckRules, ledger: Ledger) -> Header:
     )
     if version not in rules.versions:
         accepted = ", ".join(supported for supported in VERSIONS if supported in rules.versions)
-        ledger.note(Finding("F02", "TH01", shown(version), accepted), line=1)
+        ledger.note(Finding("F02", "TH01", show_number_or_describe(version), accepted), line=1)
     for finding in (
         *_check_transaction_type(transaction_type),
         *_check_creation_time(header, rules),
@@ -189,7 +195,7 @@ def read_header(frame: Frame, rules: CheckRules, ledger: Ledger) -> Header:
 
 def _check_transaction_type(code: str) -> Iterator[Finding]:
     if code and code.zfill(2) not in (_SEND, _VOID):
-        yield Finding("F12", "TH03", shown_code(code), "01 (send) or 04 (void)")
+        yield Finding("F12", "TH03", show_code_or_describe(code), "01 (send) or 04 (void)")
 
 
 def _check_creation_time(header: Header, rules: CheckRules) -> Iterator[Finding]:
@@ -197,7 +203,7 @@ def _check_creation_time(header: Header, rules: CheckRules) -> Iterator[Finding]
     # In the evening, a header in UTC has tomorrow's date, whether or not its time ends with Z.
     tomorrow = rules.today + _ONE_DAY
     if not created_on:
-        yield Finding("F12", "TH05", described(header.created_on), "a real date, CCYYMMDD")
+        yield Finding("F12", "TH05", describe_value(header.created_on), "a real date, CCYYMMDD")
     elif created_on > tomorrow.isoformat():
         yield Finding("F12", "TH05", "a date after today", "today or earlier")
     elif rules.now is not None:
@@ -206,10 +212,10 @@ def _check_creation_time(header: Header, rules: CheckRules) -> Iterator[Finding]
             zone = "UTC" if header.created_time.endswith("Z") else f"the program's local time ({rules.now:%Z})"
             yield Finding("F12.clock", "TH06", expected=zone)
     if not is_time(header.created_time):
-        yield Finding("F12", "TH06", described(header.created_time), "a time, HHMMSS or HHMM")
+        yield Finding("F12", "TH06", describe_value(header.created_time), "a time, HHMMSS or HHMM")
 
 
 def _check_file_type(code: str) -> Iterator[Finding]:
     # Check R14 reports an empty one.
     if code and code.upper() not in ("P", "T"):
-        yield Finding("F12", "TH07", shown_code(code), "P (production) or T (test)")
+        yield Finding("F12", "TH07", show_code_or_describe(code), "P (production) or T (test)")

@@ -15,9 +15,9 @@ from typing import Final
 
 from messages.asap.fields import ANIMAL
 from messages.asap.positions import PRE_DEA, PRE_DEA_SUFFIX
-from messages.asap.table import named
+from messages.asap.table import get_field
 from messages.values.identifiers import dea_is_valid, ncpdp_is_valid, npi_is_valid
-from messages.values.typed import plain_number, plain_zip, split_dea
+from messages.values.typed import normalize_identifier, normalize_zip, split_dea
 
 BLANKS: Final = " \t\u00a0"
 _INTEGER_WITH_DECIMALS: Final = re.compile(r"([0-9]+)\.0+")
@@ -27,7 +27,7 @@ Fold = Callable[[str], str]
 """A function that normalizes one value."""
 
 
-def plain_value(field: str, text: str) -> str:
+def normalize_value(field: str, text: str) -> str:
     """Return the normalized value of a field, such as ``DSP16``."""
     value = text.strip(BLANKS)
     if value and (normalize := _get_normalizer(field)):
@@ -36,29 +36,29 @@ def plain_value(field: str, text: str) -> str:
     return text if field == "PAT20" and value == ANIMAL else value
 
 
-def plain_fields(fields: Sequence[str]) -> list[str]:
+def normalize_fields(fields: Sequence[str]) -> list[str]:
     """Return the normalized fields of a segment. ``fields`` must begin with the segment's ID and have its full width."""
     segment = fields[0]
-    normalized = [text and plain_value(f"{segment}{position:02}", text) for position, text in enumerate(fields)]
+    normalized = [text and normalize_value(f"{segment}{position:02}", text) for position, text in enumerate(fields)]
     if segment == "PRE":
-        normalized[PRE_DEA], normalized[PRE_DEA_SUFFIX] = with_suffix_apart(
+        normalized[PRE_DEA], normalized[PRE_DEA_SUFFIX] = split_dea_suffix(
             normalized[PRE_DEA], normalized[PRE_DEA_SUFFIX]
         )
     return normalized
 
 
-def with_suffix_apart(dea: str, suffix: str) -> tuple[str, str]:
+def split_dea_suffix(dea: str, suffix: str) -> tuple[str, str]:
     """Split a DEA number such as ``AS1234563-012`` into the number (PRE02) and its suffix (PRE03).
 
     If ``suffix`` contradicts the attached one, both values are left unchanged, and fail check R17.
     """
     number, attached = split_dea(dea)
-    if attached and dea_is_valid(number) and plain_number(suffix) in ("", attached):
+    if attached and dea_is_valid(number) and normalize_identifier(suffix) in ("", attached):
         return number, attached
     return dea, suffix
 
 
-def padding(separator: str) -> re.Pattern[str]:
+def compile_padding_pattern(separator: str) -> re.Pattern[str]:
     """Return the pattern that finds a blank at either end of a field."""
     escaped_separator = re.escape(separator)
     blank = f"[{BLANKS.replace(separator, '')}]"
@@ -81,7 +81,7 @@ def _build_identifier_normalizer(is_valid: Callable[[str], bool]) -> Fold:
     """Return a function that removes punctuation from an identifier, but only if the result is valid."""
 
     def normalize(text: str) -> str:
-        number = plain_number(text)
+        number = normalize_identifier(text)
         return number if is_valid(number) else text
 
     return normalize
@@ -95,7 +95,7 @@ _NORMALIZERS: Final[Mapping[str, Fold]] = MappingProxyType(
             ("PHA01 PRE01 DSP14", _build_identifier_normalizer(npi_is_valid)),
             ("PHA02", _build_identifier_normalizer(ncpdp_is_valid)),
             ("PHA08 PAT15", str.upper),
-            ("PHA09 PAT16", plain_zip),
+            ("PHA09 PAT16", normalize_zip),
             ("IS05 PHA10 PAT17 PRE08 AIR18 AIR32", _normalize_phone),
             ("DSP04 DSP06 DSP10 DSP13 CDI01", _normalize_integer),
         )
@@ -107,6 +107,6 @@ _NORMALIZERS: Final[Mapping[str, Fold]] = MappingProxyType(
 
 @cache
 def _get_normalizer(name: str) -> Fold | None:
-    field = named(name)
+    field = get_field(name)
     has_code_list = field is not None and bool(field.codes)
     return _NORMALIZERS.get(name, _normalize_code if has_code_list else None)

@@ -1,6 +1,6 @@
 """Read a pharmacy's ASAP file in two passes: check its structure, and then read its records in chunks (rules 45, 46).
 
-A ``Finding`` names a failed check of ``checks.csv``. The ``Ledger`` turns findings into validation errors (``Fault``) for
+A ``Finding`` names a failed check of ``checks.csv``. The ``ErrorCollector`` turns findings into validation errors (``Fault``) for
 the file status report. A zero report states that a pharmacy dispensed nothing in a period.
 """
 
@@ -9,19 +9,19 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from itertools import islice
 
-from messages.asap.blocks import Blocks
+from messages.asap.blocks import BlockReader
 from messages.asap.frame import Frame, open_frame, read_header
 from messages.asap.report import FileReport, Form
 from messages.asap.severities import CheckRules
-from messages.asap.structure import Structure
-from messages.asap.validation_errors import Fault, Finding, Ledger, printable
+from messages.asap.structure import StructureChecker
+from messages.asap.validation_errors import ErrorCollector, Fault, Finding, sanitize_identifier
 from messages.asap.values import Header, Pharmacy, Record, ZeroReport
 from messages.errors import Malformed
-from messages.files.archives import ArchiveLimits, only_file_of
-from messages.files.text import without_utf_16
+from messages.files.archives import ArchiveLimits, unpack_single_file
+from messages.files.text import convert_utf16_to_utf8
 
 
-class Reading:
+class FileReader:
     """Read one file, which may be in UTF-16 or in a ZIP or gzip archive.
 
     The constructor checks the structure, so ``failed`` and ``header`` are final. Then iterate over ``chunks`` once, to its end:
@@ -32,8 +32,8 @@ class Reading:
 
     def __init__(self, body: bytes, rules: CheckRules) -> None:
         self._rules = rules
-        self._ledger = Ledger(rules)
-        self._blocks: Blocks | None = None
+        self._ledger = ErrorCollector(rules)
+        self._blocks: BlockReader | None = None
         self.header: Header | None = None
         self.content_digest = ""  # Recognizes a file that is sent again.
         if len(body) > rules.body_bytes_max:
@@ -47,10 +47,10 @@ class Reading:
             return
         self.header = read_header(frame, rules, self._ledger)
         if self.header.version in rules.versions:  # Other versions may order their segments differently.
-            structure = Structure(frame, self.header, rules, self._ledger)
+            structure = StructureChecker(frame, self.header, rules, self._ledger)
             structure.walk()
             self.content_digest = str(structure.content)
-            self._blocks = Blocks(
+            self._blocks = BlockReader(
                 frame, self.header, rules, self._ledger, may_be_padded=structure.content.may_be_padded
             )
 
@@ -100,13 +100,13 @@ class Reading:
         counts = zip(blocks.pharmacies, blocks.tallies, strict=True) if blocks else ()
         version = transaction = None
         if self.header:
-            version = printable(self.header.version)
-            transaction = printable(self.header.control_number)
+            version = sanitize_identifier(self.header.version)
+            transaction = sanitize_identifier(self.header.control_number)
         return FileReport(
             version=version,
             transaction=transaction,
             form=self.form,
-            pharmacies=tuple(tally.counts_of(pharmacy) for pharmacy, tally in counts),
+            pharmacies=tuple(tally.build_counts(pharmacy) for pharmacy, tally in counts),
             faults=self._ledger.listed,
             faults_total=self._ledger.total,
             zero_reports=len(self.zero_reports),
@@ -117,15 +117,15 @@ class Reading:
 def _unpack_and_open(body: bytes, rules: CheckRules) -> Frame | Finding:
     """Return the frame, which splits the file into segments, or a finding that says why the file is unreadable."""
     try:
-        unpacked = only_file_of(body, ArchiveLimits(rules.body_bytes_max))
-        return open_frame(without_utf_16(unpacked))
+        unpacked = unpack_single_file(body, ArchiveLimits(rules.body_bytes_max))
+        return open_frame(convert_utf16_to_utf8(unpacked))
     except Malformed as error:
         return Finding("F01.packed", "", error.text.removesuffix("."))
 
 
 def check_file(body: bytes, rules: CheckRules) -> FileReport:
     """Validate a file without storing it, and return its status report. Bad content never raises an exception."""
-    reading = Reading(body, rules)
+    reading = FileReader(body, rules)
     for _ in reading.chunks():
         pass
     return reading.report()

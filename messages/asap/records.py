@@ -16,11 +16,18 @@ from datetime import date
 from functools import partial
 from typing import Final, NamedTuple
 
-from messages.asap.dispensing import NDC, VOID, DispensingChecks, small_number
-from messages.asap.escapes import HIDDEN, Escapes
-from messages.asap.fields import ANIMAL, NO_FINDINGS, PLACEHOLDERS, FieldChecks, for_patient, species_of
+from messages.asap.dispensing import NDC, VOID, DispensingChecks, parse_small_number
+from messages.asap.escapes import PLACEHOLDER_PREFIX, Escapes
+from messages.asap.fields import (
+    ANIMAL,
+    NO_FINDINGS,
+    PLACEHOLDERS,
+    FieldChecks,
+    filter_prescriber_findings,
+    resolve_species,
+)
 from messages.asap.frame import Frame
-from messages.asap.normalization import padding, plain_fields
+from messages.asap.normalization import compile_padding_pattern, normalize_fields
 from messages.asap.positions import (
     AIR_PICKUP_ID_JURISDICTION,
     AIR_SERIAL_NUMBER,
@@ -61,8 +68,8 @@ from messages.asap.positions import (
     PRE_NPI,
 )
 from messages.asap.severities import CheckRules
-from messages.asap.table import clean, table
-from messages.asap.validation_errors import Fault, Finding, Ledger, Subject, printable
+from messages.asap.table import compile_segment_pattern, get_segment_fields
+from messages.asap.validation_errors import ErrorCollector, Fault, Finding, Subject, sanitize_identifier
 from messages.asap.values import Memo, Pharmacy, Record, Status, iso_date
 
 _STATUSES: Final[dict[str, Status]] = {"00": "new", "01": "revise", "02": "void"}
@@ -99,9 +106,9 @@ class SegmentReader:
         self, version: str, segment: str, separator: str, terminator: str = "~", *, may_be_padded: bool = True
     ) -> None:
         self._separator, self._escapes = separator, Escapes(separator, terminator)
-        self._is_clean = clean(version, segment, separator).fullmatch
-        self._padding = padding(separator) if may_be_padded else None
-        self.blank = ("",) * (len(table(version)[segment]) + 1)
+        self._is_clean = compile_segment_pattern(version, segment, separator).fullmatch
+        self._padding = compile_padding_pattern(separator) if may_be_padded else None
+        self.blank = ("",) * (len(get_segment_fields(version)[segment]) + 1)
 
     def read(self, text: str) -> tuple[list[str], bool]:
         """Return the normalized fields, and True if the fast path shows that each field is valid by itself."""
@@ -111,15 +118,15 @@ class SegmentReader:
             text += self._separator * len(missing)
         if self._is_clean(text) and not (self._padding and self._padding.search(text)):
             return fields, True
-        return self.read_plain(text), False
+        return self.read_normalized(text), False
 
-    def read_plain(self, text: str) -> list[str]:
+    def read_normalized(self, text: str) -> list[str]:
         """Return the fields, unescaped and normalized."""
         fields = text.split(self._separator)
-        if HIDDEN in text:
+        if PLACEHOLDER_PREFIX in text:
             # HIDDEN begins the placeholder of an escaped delimiter.
-            fields = [self._escapes.meant(field) for field in fields]
-        return plain_fields([*fields, *self.blank[len(fields) :]])
+            fields = [self._escapes.unescape(field) for field in fields]
+        return normalize_fields([*fields, *self.blank[len(fields) :]])
 
 
 class RecordReader:
@@ -130,7 +137,7 @@ class RecordReader:
     """
 
     def __init__(
-        self, frame: Frame, version: str, rules: CheckRules, ledger: Ledger, *, may_be_padded: bool = True
+        self, frame: Frame, version: str, rules: CheckRules, ledger: ErrorCollector, *, may_be_padded: bool = True
     ) -> None:
         self._rules, self._ledger, self._terminator = rules, ledger, frame.terminator
         self._escapes = Escapes(frame.separator, frame.terminator)
@@ -139,11 +146,11 @@ class RecordReader:
         self._dispensing = DispensingChecks(version, rules, self.checks, self.dates)
         self.segments = {
             name: SegmentReader(version, name, frame.separator, frame.terminator, may_be_padded=may_be_padded)
-            for name in table(version)
+            for name in get_segment_fields(version)
         }
-        self._air_dates = tuple(field.position for field in table(version)["AIR"] if field.type == "DT")
+        self._air_dates = tuple(field.position for field in get_segment_fields(version)["AIR"] if field.type == "DT")
         self._prescribers = Memo(partial(_read_prescriber, self.segments["PRE"], self.checks))
-        self._numbers = Memo(lambda text: small_number(text, 999) or 0)
+        self._numbers = Memo(lambda text: parse_small_number(text, 999) or 0)
         self._today = rules.today.strftime("%Y%m%d")
         self._birth_date_cutoff = date(rules.today.year - 120, 12, 31).strftime("%Y%m%d")
 
@@ -193,15 +200,15 @@ class RecordReader:
                 findings_by_line = [(line, self._dispensing.void(dsp))]
             else:
                 findings_by_line = self._run_all_checks(patient, dsp, ingredients, line)
-                species = species_of(pat[PAT_SPECIES], pat[PAT_ANIMAL_NAME], pat[PAT_NAMES])
-                pre_findings = for_patient(pre_findings, species, pre[PRE_LICENSE])
+                species = resolve_species(pat[PAT_SPECIES], pat[PAT_ANIMAL_NAME], pat[PAT_NAMES])
+                pre_findings = filter_prescriber_findings(pre_findings, species, pre[PRE_LICENSE])
                 findings_by_line += [(line + 1, pre_findings), (line + 2 + len(cdi_texts), air_findings)]
             faults = self._add_findings(findings_by_line, dsp, pharmacy)
             is_valid = is_valid and not any(fault.severity == "error" for fault in faults)
         text = self._terminator.join((patient.text, dsp_text, pre_text, *cdi_texts))
         if air_text:
             text += self._terminator + air_text
-        if HIDDEN in text:  # The stored original keeps the sender's escape sequences.
+        if PLACEHOLDER_PREFIX in text:  # The stored original keeps the sender's escape sequences.
             text = self._escapes.as_sent(text)
         return self._assemble(pharmacy, pat, dsp, (pre, cdi, air, text, line, is_valid, faults))
 
@@ -277,7 +284,7 @@ class RecordReader:
         self, findings_by_line: Sequence[tuple[int, tuple[Finding, ...]]], dsp: Sequence[str], pharmacy: Pharmacy
     ) -> tuple[Fault, ...]:
         prescription, filled_on = (
-            printable(dsp[DSP_PRESCRIPTION_NUMBER].strip()),
+            sanitize_identifier(dsp[DSP_PRESCRIPTION_NUMBER].strip()),
             self.dates[dsp[DSP_DATE_FILLED]] or None,
         )
         subject: Subject = "void" if dsp[DSP_STATUS] == VOID else "record"

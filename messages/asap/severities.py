@@ -48,12 +48,12 @@ FIXED = frozenset({"F01", "F02", "F03", "F04", "F05", "F07", "F15"})
 # These checks protect the fields that identify a record (rule 48). So no setting can accept such a record.
 IDENTIFYING = frozenset({"R02", "R03", "R03.zero", "R08", "R11", "R13.identity", "R14.identity", "R18"})
 # These checks run against stored data, for example to find duplicates. No setting can change them (rule 48).
-OF_THE_STORE = frozenset({"F11", "R30", "R32", "R32.revised", "R33", "R33.file", "R34"})
-RECORD_CHECKS = frozenset(check.partition(".")[0] for check in CHECKS if check.startswith("R")) - OF_THE_STORE
+STORAGE_CHECKS = frozenset({"F11", "R30", "R32", "R32.revised", "R33", "R33.file", "R34"})
+RECORD_CHECKS = frozenset(check.partition(".")[0] for check in CHECKS if check.startswith("R")) - STORAGE_CHECKS
 """The checks that can reject a record, either by default or through a setting."""
 
 
-def severity_faults(severities: Mapping[str, object]) -> list[str]:
+def validate_severities(severities: Mapping[str, object]) -> list[str]:
     """Return an error message, without a final period, for each severity setting that is not allowed."""
     return [fault for check, setting in severities.items() if (fault := _explain_invalid_setting(check, setting))]
 
@@ -69,7 +69,7 @@ def _explain_invalid_setting(check: str, setting: object) -> str:
         reason = "always fails the file"
     elif check in IDENTIFYING and setting != "error":
         reason = "always keeps the record out"
-    elif check in OF_THE_STORE and setting != CHECKS[check].severity:
+    elif check in STORAGE_CHECKS and setting != CHECKS[check].severity:
         reason = "is decided by the store and stays as it is"
     elif check.startswith("R") and setting == "file":
         reason = "is about one record and cannot fail the whole file"
@@ -106,7 +106,7 @@ class CheckRules:
 
     def __post_init__(self) -> None:
         """Refuse settings that cannot work."""
-        if faults := severity_faults(self.severities):
+        if faults := validate_severities(self.severities):
             raise Misconfigured("; ".join(faults))
         if unknown := self.versions - set(VERSIONS):
             raise Misconfigured(f"ASAP versions not known here: {', '.join(sorted(unknown))}")

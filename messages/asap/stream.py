@@ -15,14 +15,14 @@ from functools import partial
 from itertools import chain
 from typing import IO, Final, NamedTuple
 
-from messages.asap.escapes import ESCAPE, HIDDEN, Escapes
+from messages.asap.escapes import ESCAPE, PLACEHOLDER_PREFIX, Escapes
 from messages.asap.frame import Frame, open_frame
 from messages.asap.positions import PAT_FIRST_NAME, PAT_LAST_NAME
 from messages.asap.table import VERSIONS
 from messages.asap.validation_errors import Finding
 from messages.asap.values import Header
 from messages.errors import Malformed
-from messages.files.text import decode, encode, encoding_of
+from messages.files.text import decode, detect_encoding, encode
 
 OLD_VERSION: Final = "4.1"
 """Only imports accept this version. Its fields have the same positions as in 4.2."""
@@ -44,7 +44,7 @@ class Transaction(NamedTuple):
     terminator: str
 
 
-class CutRecord(NamedTuple):
+class RawRecord(NamedTuple):
     """The text of one record: PHA, PAT, DSP and the segments that follow them."""
 
     transaction: Transaction
@@ -63,7 +63,7 @@ def is_asap(stream: IO[bytes]) -> bool:
     return text.startswith("TH") and not text[2:3].isalnum() and text[3:4].isdigit()
 
 
-def records_of(stream: IO[bytes]) -> Iterator[CutRecord]:
+def split_records(stream: IO[bytes]) -> Iterator[RawRecord]:
     """Yield the records of a seekable stream. Zero reports, which state that nothing was dispensed, are skipped.
 
     Raises:
@@ -92,7 +92,7 @@ class _RecordSplitter:
         self._record: list[str] = []  # The segments of the record that is being collected.
         self._pha = self._pat = self._pha_fault = self._pat_fault = self._fault = ""
 
-    def split(self, segments: Iterable[str]) -> Iterator[CutRecord]:
+    def split(self, segments: Iterable[str]) -> Iterator[RawRecord]:
         """Yield the records that end in the next segments."""
         for segment in segments:
             self.line += 1
@@ -134,11 +134,11 @@ class _RecordSplitter:
         elif self._pha:
             self._pha_fault = self._describe_unknown_segment()
 
-    def _build_record(self) -> CutRecord:
+    def _build_record(self) -> RawRecord:
         assert self.transaction is not None
         text = self._terminator.join(self._record)
-        text = self._escapes.as_sent(text) if HIDDEN in text else text  # Restore escaped delimiters.
-        return CutRecord(self.transaction, self._record_line, text, self._fault)
+        text = self._escapes.as_sent(text) if PLACEHOLDER_PREFIX in text else text  # Restore escaped delimiters.
+        return RawRecord(self.transaction, self._record_line, text, self._fault)
 
     def _describe_unknown_segment(self) -> str:
         return f"Segment {self.line} is unknown; a value may contain the terminator"
@@ -190,14 +190,14 @@ def _split_segments(blocks: Iterator[bytes], frame: Frame) -> Iterator[list[str]
             raise Malformed(f"A segment has more than {_SEGMENT_BYTES_MAX:,} bytes. Is its terminator missing?")
         segments = (segment.strip(padding) for segment in decode(complete, frame.encoding).split(frame.terminator))
         yield [segment for segment in segments if segment.strip(frame.separator)]
-    last = decode(rest, frame.encoding).strip(padding + HIDDEN)
+    last = decode(rest, frame.encoding).strip(padding + PLACEHOLDER_PREFIX)
     if last.startswith(f"TT{frame.separator}"):
         yield [last]
 
 
 def _read_blocks(stream: IO[bytes]) -> Iterator[bytes]:
     """Yield the stream in blocks of bytes, converting UTF-16 to UTF-8."""
-    encoding = encoding_of(stream.read(4))
+    encoding = detect_encoding(stream.read(4))
     stream.seek(0)
     blocks = iter(partial(stream.read, _BLOCK_BYTES), b"")
     try:

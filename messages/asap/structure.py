@@ -5,7 +5,7 @@ pharmacy's block runs from PHA to the trailer TP, and contains patients (PAT) an
 AIR). Both trailers state a segment count.
 
 A ``Finding`` holds the ID of a failed check in ``checks.csv``, the field, and the found and expected values. The
-``Ledger`` collects findings for the file status report, and ``ledger.failed`` says whether one of them rejects the whole
+``ErrorCollector`` collects findings for the file status report, and ``ledger.failed`` says whether one of them rejects the whole
 file.
 """
 
@@ -18,9 +18,9 @@ from typing import Literal
 
 from messages.asap.frame import Frame
 from messages.asap.severities import CheckRules
-from messages.asap.table import table
-from messages.asap.validation_errors import Finding, Ledger, described, shown
-from messages.asap.values import NUMBER_MAX, ContentDigest, Header
+from messages.asap.table import get_segment_fields
+from messages.asap.validation_errors import ErrorCollector, Finding, describe_value, show_number_or_describe
+from messages.asap.values import IDENTIFIER_CHARS_MAX, ContentDigest, Header
 from messages.values.identifiers import is_digits
 
 # The segments that may follow each segment (TH > IS > PHA > PAT > DSP > PRE, CDI, AIR; TP closes PHA, TT closes TH).
@@ -44,10 +44,10 @@ _OBSOLETE = frozenset({"PLN", "RX", "RPH", "IR", "CSR"})  # segments of ASAP 3.0
 _UNKNOWN_NAMES_MAX = 20
 
 
-class Structure:
+class StructureChecker:
     """Scan the segments once, and report the first cause of a broken order and every wrong count."""
 
-    def __init__(self, frame: Frame, header: Header, rules: CheckRules, ledger: Ledger) -> None:
+    def __init__(self, frame: Frame, header: Header, rules: CheckRules, ledger: ErrorCollector) -> None:
         self._frame, self._header, self._rules, self._ledger = frame, header, rules, ledger
         self.content = ContentDigest(frame.separator)
         self._line = 0  # The number of the current segment, from 1.
@@ -61,7 +61,7 @@ class Structure:
         """Add every structural error to the ledger. If none of them rejects the file, its records can be read."""
         separator = self._frame.separator
         # One empty field too many is common and harmless, so one more is allowed.
-        separators_max = {name: len(fields) + 1 for name, fields in table(self._header.version).items()}
+        separators_max = {name: len(fields) + 1 for name, fields in get_segment_fields(self._header.version).items()}
         followers = dict(FOLLOWERS)
         if self._header.voids:  # A file that voids an earlier one has only a header and a trailer.
             followers["TH"] = frozenset({"TT"})
@@ -140,7 +140,7 @@ class Structure:
         in a name field these two IDs prove nothing by themselves. They do if the next segment (``lost_before``) can
         follow the lost one, or if TP01 later counts one segment more than was seen.
         """
-        fields = table(self._header.version)[name]
+        fields = get_segment_fields(self._header.version)[name]
         for position, value in enumerate(segment.split(self._frame.separator)[1:-1]):
             for candidate in FOLLOWERS[name]:
                 if not value.endswith(candidate):
@@ -184,21 +184,21 @@ class Structure:
             self._ledger.note(Finding("F04", suspected_name), suspected_line)
             self._line += 1  # TT02 also counts the segment that was swallowed.
         elif not self._unknown_names and not _states_count(stated_count, true_count):
-            self._add_finding("F10", "TP01", shown(stated_count), true_count)
+            self._add_finding("F10", "TP01", show_number_or_describe(stated_count), true_count)
 
     def _check_trailer(self, segment: str) -> None:
         control, count = (_get_field(segment, position, self._frame.separator) for position in (1, 2))
         self._check_width("TT", segment)
-        if not 0 < len(self._header.control_number) <= NUMBER_MAX:
+        if not 0 < len(self._header.control_number) <= IDENTIFIER_CHARS_MAX:
             # No setting allows this: check F11 needs the number to recognize the file.
-            self._ledger.note(Finding("F08", "TH02", expected=NUMBER_MAX), line=1, fails=True)
+            self._ledger.note(Finding("F08", "TH02", expected=IDENTIFIER_CHARS_MAX), line=1, fails=True)
         elif control.strip() != self._header.control_number:
-            self._add_finding("F08", "TT01", expected=NUMBER_MAX)
+            self._add_finding("F08", "TT01", expected=IDENTIFIER_CHARS_MAX)
         if not self._unknown_names and not _states_count(count, self._line):
-            self._add_finding("F09", "TT02", shown(count), self._line)
+            self._add_finding("F09", "TT02", show_number_or_describe(count), self._line)
 
     def _check_width(self, name: str, segment: str) -> None:
-        fields, width = segment.split(self._frame.separator), len(table(self._header.version)[name])
+        fields, width = segment.split(self._frame.separator), len(get_segment_fields(self._header.version)[name])
         if any(fields[width + 1 :]):
             self._ledger.note(Finding("R16", name, len(fields) - 1, width), self._line, of="header")
 
@@ -233,7 +233,7 @@ def _describe_unknown_segment(name: str) -> str:
         return "an empty segment (two terminators in a row)"
     if name.upper() in FOLLOWERS or name in _OBSOLETE:
         return name
-    return shown(name) if len(name) <= 3 else described(name)
+    return show_number_or_describe(name) if len(name) <= 3 else describe_value(name)
 
 
 def _get_field(segment: str, position: int, separator: str) -> str:

@@ -37,16 +37,16 @@ class Field:
 
 
 @cache
-def table(version: str) -> Mapping[str, tuple[Field, ...]]:
+def get_segment_fields(version: str) -> Mapping[str, tuple[Field, ...]]:
     """Return the fields of each segment of a version, in order. An unknown version has no segments."""
     return MappingProxyType(_load_fields().get(version, {}))
 
 
 @cache
-def named(field_name: str) -> Field | None:
+def get_field(field_name: str) -> Field | None:
     """Return a field by its ID, such as ``PAT07``. The definition in 4.2B is preferred."""
     for version in ("4.2B", "5.0", "4.2A", "4.2"):
-        for field in table(version).get(field_name[:-2], ()):
+        for field in get_segment_fields(version).get(field_name[:-2], ()):
             if field.name == field_name:
                 return field
     return None
@@ -90,18 +90,18 @@ _SPECIAL_PATTERNS: Mapping[str, str] = MappingProxyType(
 
 
 @lru_cache(maxsize=64)
-def clean(version: str, segment: str, separator: str) -> re.Pattern[str]:
+def compile_segment_pattern(version: str, segment: str, separator: str) -> re.Pattern[str]:
     """Return a pattern that matches a segment only if each of its fields is valid by itself."""
     sep = re.escape(separator)
-    fields = (_build_field_pattern(field, sep) for field in table(version)[segment])
+    fields = (_build_field_pattern(field, sep) for field in get_segment_fields(version)[segment])
     return re.compile(sep.join([segment, *fields]) + f"{sep}?+")
 
 
 @lru_cache(maxsize=64)
-def clean_values(version: str, names: tuple[str, ...], separator: str) -> re.Pattern[str]:
+def compile_values_pattern(version: str, names: tuple[str, ...], separator: str) -> re.Pattern[str]:
     """Return a pattern that matches valid values of these fields, joined by the separator."""
     sep = re.escape(separator)
-    fields = {field.name: field for fields in table(version).values() for field in fields}
+    fields = {field.name: field for fields in get_segment_fields(version).values() for field in fields}
     return re.compile(sep.join(_build_field_pattern(fields[name], sep) for name in names))
 
 

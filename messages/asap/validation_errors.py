@@ -1,6 +1,6 @@
 """Describe the validation errors in a submission: what is wrong, where, and what to do. No patient data appears (rule 47).
 
-A check produces a ``Finding``. The ``Ledger`` applies the configured severity, fills in the message templates of
+A check produces a ``Finding``. The ``ErrorCollector`` applies the configured severity, fills in the message templates of
 ``checks.csv``, and keeps the result as a ``Fault``. The severity ``file`` rejects the whole file, ``error`` one record,
 and ``warning`` nothing.
 """
@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from typing import Final, Literal, NamedTuple
 
 from messages.asap.severities import CHECKS, CheckRules, Setting, Severity
-from messages.asap.table import named
+from messages.asap.table import get_field
 
 Subject = Literal["record", "void", "header"]
 """What an error is in: a record, a void (which withdraws a record), or a header or trailer (TH, IS, TP, TT)."""
@@ -79,7 +79,7 @@ class Fault:
         }
 
 
-class Ledger:
+class ErrorCollector:
     """Collect and count the validation errors of one submission. Once the list is full, errors displace warnings.
 
     Pass ``listed`` and ``total`` to continue an earlier list. ``failed`` says whether the whole file is rejected.
@@ -168,7 +168,7 @@ def _build_messages(
     finding: Finding, severity: Severity, line: int, pharmacy: str | None, subject: Subject
 ) -> tuple[str, str, str]:
     """Return the message, its ending, and the line for the software vendor."""
-    check, field = CHECKS[finding.check], named(finding.field)
+    check, field = CHECKS[finding.check], get_field(finding.field)
     variables = {
         "found": finding.found,
         "expected": finding.expected,
@@ -201,12 +201,12 @@ def _capitalize(sentence: str) -> str:
     return sentence[:1].upper() + sentence[1:]
 
 
-def shape(value: str) -> str:
+def mask_with_length(value: str) -> str:
     """Return the length of a value, and its characters with each digit as 9 and each letter as A."""
     return f"'{_mask(value)}' ({len(value)} long)" if value else "nothing"
 
 
-def described(value: str) -> str:
+def describe_value(value: str) -> str:
     """Describe a value without showing it: ``8 digits``, ``3 letters``, else each digit as 9 and each letter as A."""
     for is_all, kind in ((value.isdigit(), "digit"), (value.isalpha(), "letter")):
         if is_all:
@@ -214,13 +214,13 @@ def described(value: str) -> str:
     return f"'{_mask(value)}' (9 is any digit, A any letter)" if value else "nothing"
 
 
-def shown_code(value: str) -> str:
+def show_code_or_describe(value: str) -> str:
     """Return a short code as it is, because it cannot name a person. Describe anything else."""
     is_code = value.isascii() and (value.isdigit() or len(value) == 1) and len(value) <= 3
-    return value if is_code and value.isalnum() else described(value)
+    return value if is_code and value.isalnum() else describe_value(value)
 
 
-def shown(value: str) -> str:
+def show_number_or_describe(value: str) -> str:
     """Return a version, a count or a number of a pharmacy as it is. Describe anything else.
 
     In a damaged file, any field may hold a name or a date: a name has many letters, and a date has eight digits.
@@ -228,10 +228,10 @@ def shown(value: str) -> str:
     is_number = value.isascii() and value.isalnum() and len(value) != 8 and len(value) <= 10
     is_version = len(value) <= 4 and value.isascii() and value[:1].isdigit() and "." in value
     letters = sum(character.isalpha() for character in value)
-    return value if is_version or (is_number and letters <= 2 and letters < len(value)) else described(value)
+    return value if is_version or (is_number and letters <= 2 and letters < len(value)) else describe_value(value)
 
 
-def printable(value: str) -> str | None:
+def sanitize_identifier(value: str) -> str | None:
     """Return an identifier for a report: control characters replaced, at most 40 characters, None if empty."""
     return "".join(character if character.isprintable() else "?" for character in value[:40]) or None
 
@@ -239,7 +239,7 @@ def printable(value: str) -> str | None:
 def pharmacy_label(dea: str, ncpdp: str, npi: str) -> str | None:
     """Return the first number of a pharmacy, as in ``DEA AB1234563``, or None."""
     numbers = (("DEA", dea), ("NCPDP", ncpdp), ("NPI", npi))
-    return next((f"{name} {printable(number)}" for name, number in numbers if number), None)
+    return next((f"{name} {sanitize_identifier(number)}" for name, number in numbers if number), None)
 
 
 def _mask(value: str) -> str:

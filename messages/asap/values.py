@@ -22,7 +22,7 @@ V = TypeVar("V")
 
 _TIME = re.compile(r"(?:[01][0-9]|2[0-3])[0-5][0-9](?:[0-5][0-9])?")
 MEMO_MAX = 20_000  # more distinct birth dates than living people have, about 2 MB
-NUMBER_MAX = 200
+IDENTIFIER_CHARS_MAX = 200
 """The greatest length of an identifier. A column in an index of PostgreSQL has at most 2704 bytes."""
 _CLOCK_TOLERANCE = timedelta(minutes=10)
 """A sender's clock may be this far ahead of ours, so a file can arrive just before the time in its header."""

@@ -67,7 +67,7 @@ class Member:
 
 
 @contextmanager
-def members_of(file: IO[bytes], limits: ArchiveLimits) -> Iterator[Sequence[Member]]:
+def open_members(file: IO[bytes], limits: ArchiveLimits) -> Iterator[Sequence[Member]]:
     """Open the files in a seekable stream, which may be an archive or a single file. Nothing is extracted to disk.
 
     Raises:
@@ -113,21 +113,21 @@ def is_workbook(file: IO[bytes]) -> bool:
         file.seek(0)
 
 
-def only_file_of(raw: bytes, limits: ArchiveLimits) -> bytes:
+def unpack_single_file(raw: bytes, limits: ArchiveLimits) -> bytes:
     """Return the content of the only file in a ZIP or gzip archive. Any other input is returned unchanged.
 
     Raises:
-        Malformed: as ``members_of``, or the archive has several files.
+        Malformed: as ``open_members``, or the archive has several files.
     """
     if not is_archive(raw):
         return raw
-    with members_of(io.BytesIO(raw), limits) as members:
+    with open_members(io.BytesIO(raw), limits) as members:
         if len(members) > 1:
             raise Malformed(f"The archive has {len(members):,} files. Send each file by itself.")
         return members[0].stream.read(members[0].size)
 
 
-def part_name(name: str) -> str:
+def normalize_part_name(name: str) -> str:
     """Normalize the path of a file inside a workbook. Case is ignored, and some programs write backslashes."""
     return posixpath.normpath(name.replace("\\", "/")).lstrip("/").lower()
 
@@ -145,7 +145,7 @@ def _read_signature(stream: IO[bytes]) -> bytes:
 
 
 def _is_xlsx(archive: zipfile.ZipFile) -> bool:
-    names = set(map(part_name, archive.namelist()))
+    names = set(map(normalize_part_name, archive.namelist()))
     return "xl/workbook.xml" in names or ("_rels/.rels" in names and any(map(_WORKBOOK_XML.search, names)))
 
 
@@ -157,7 +157,7 @@ def _list_entries(archive: zipfile.ZipFile, limits: ArchiveLimits) -> list[zipfi
     if _is_xlsx(archive):
         raise _build_workbook_error("an Excel workbook (.xlsx)")
     for name in archive.namelist():
-        if description := _UNSUPPORTED_WORKBOOKS.get(part_name(name)):
+        if description := _UNSUPPORTED_WORKBOOKS.get(normalize_part_name(name)):
             raise _build_workbook_error(description)
     entries = [entry for entry in archive.infolist() if not entry.is_dir() and not _is_hidden(entry.filename)]
     if not entries:

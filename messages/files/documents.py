@@ -9,7 +9,7 @@ from typing import Any, Final
 
 from messages.errors import Malformed
 from messages.files.archives import is_archive
-from messages.files.text import text_of
+from messages.files.text import decode_file
 
 _JSON_CAUSES: Final = {
     "Illegal trailing comma": "remove the comma",
@@ -24,17 +24,17 @@ _JSON_CAUSES: Final = {
 _TOML_LOCATION: Final = re.compile(r"\((at line \d+, column \d+|at end of document)\)$")
 
 
-def plain_json(raw: bytes) -> bytes:
+def convert_json_to_utf8(raw: bytes) -> bytes:
     """Return JSON in UTF-8 without a byte order mark, as parsers need it. Damaged UTF-16 is left for them to refuse."""
     if raw.isascii() and 0 not in raw[:2]:
         return raw
     try:
-        return text_of(raw).encode()
+        return decode_file(raw).encode()
     except Malformed:
         return raw
 
 
-def not_json(raw: bytes) -> Malformed:
+def build_json_error(raw: bytes) -> Malformed:
     """Return the error for a body that a parser has rejected, with the cause and its location."""
     return Malformed(f"The body is not JSON: {_describe_json_error(raw)}.", field="body", code="not_json")
 
@@ -44,7 +44,7 @@ def _describe_json_error(raw: bytes) -> str:
         return "it is a ZIP or gzip file. Unpack it, or send gzip with the content encoding gzip"
     try:
         # The hook returns nothing and numbers become their lengths, so the parsed body needs no memory.
-        json.loads(text_of(raw), object_pairs_hook=lambda _: None, parse_int=len, parse_float=len)
+        json.loads(decode_file(raw), object_pairs_hook=lambda _: None, parse_int=len, parse_float=len)
     except Malformed:
         return "its UTF-16 text is damaged or cut off"
     except RecursionError:
@@ -68,14 +68,14 @@ def _find_json_error_cause(error: json.JSONDecodeError) -> tuple[str, int]:
     return next(causes, "a value is missing, or lacks its straight double quotes"), error.pos
 
 
-def toml_of(raw: bytes) -> dict[str, Any]:
+def parse_toml(raw: bytes) -> dict[str, Any]:
     """Return the content of a TOML file.
 
     Raises:
         Malformed: it is not TOML.
     """
     try:
-        return tomllib.loads(text_of(raw))
+        return tomllib.loads(decode_file(raw))
     except (ValueError, RecursionError) as error:
         location = _TOML_LOCATION.search(str(error))  # The rest of the text may contain a value.
         raise Malformed(f"It is not TOML: {location[1] if location else 'a value is too large'}.") from None

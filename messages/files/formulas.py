@@ -9,11 +9,11 @@ from typing import Final
 _RISKY: Final = re.compile(r"['\s]*[-=+@\t\r＝＋－＠]")
 
 
-def escaped(text: str) -> str:
+def escape_formula(text: str) -> str:
     """Return the text as a cell: with an apostrophe in front if it could begin a formula."""
     return f"'{text}" if _RISKY.match(text) else text
 
 
-def unescaped(cell: str) -> str:
+def unescape_formula(cell: str) -> str:
     """Undo the escaping of a cell. Any other leading apostrophe is kept, as in the name 't Hart."""
     return cell[1:] if cell.startswith("'") and _RISKY.match(cell, 1) else cell

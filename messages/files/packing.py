@@ -12,7 +12,7 @@ _WORTH_GZIP_BYTES: Final = 64 * 1024
 """For larger files, gzip saves more time than it takes. An ASAP file shrinks to about a tenth."""
 
 
-def wire_form(raw: bytes, *, use_gzip: bool | None = None) -> tuple[bytes, str | None]:
+def compress_for_sending(raw: bytes, *, use_gzip: bool | None = None) -> tuple[bytes, str | None]:
     """Return the bytes to send and their content encoding. Without ``use_gzip``, only a large file is gzipped."""
     if raw.startswith(GZIP_START):
         return raw, "gzip"

@@ -31,7 +31,7 @@ _ROWS_FOR_NEVER_EMPTY: Final = 10
 """A column that is filled in this many rows, without exception, is assumed never to be empty."""
 
 
-class Shape:
+class RowShapeChecker:
     """Learn how many cells the rows of one file have, and flag the rows that deviate.
 
     Args:

@@ -16,7 +16,7 @@ def sync(path: Path) -> None:
         os.close(descriptor)
 
 
-def write_whole(file: Path, content: bytes, *, prefix: str = "tmp", suffix: str = "") -> None:
+def write_atomically(file: Path, content: bytes, *, prefix: str = "tmp", suffix: str = "") -> None:
     """Write a file atomically and durably, readable only by its owner. ``prefix`` and ``suffix`` name the temporary file."""
     handle, temporary_path = tempfile.mkstemp(suffix, prefix, file.parent)
     try:

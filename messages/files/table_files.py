@@ -15,10 +15,10 @@ from pathlib import PurePosixPath
 from typing import IO, Final, NamedTuple
 
 from messages.errors import Malformed, Permanent
-from messages.files.archives import ArchiveLimits, is_workbook, members_of
+from messages.files.archives import ArchiveLimits, is_workbook, open_members
 from messages.files.tables import SEPARATORS, TITLE_ROWS_MAX, Layout, Table
-from messages.files.text import lines_of
-from messages.files.workbooks import worksheets_of
+from messages.files.text import read_lines
+from messages.files.workbooks import open_worksheets
 
 HIDDEN_TABLE: Final = "It has a table. Unhide the sheet if its rows count, or else delete it."
 _TABLE_SUFFIXES: Final = ("", ".txt", ".csv", ".tsv", ".tab", ".psv", ".dat")
@@ -53,7 +53,7 @@ class FoundTable:
 
 
 @contextmanager
-def parts_of(file: IO[bytes], limits: ArchiveLimits, *, with_hidden: bool = False) -> Iterator[Sequence[Part]]:
+def open_parts(file: IO[bytes], limits: ArchiveLimits, *, with_hidden: bool = False) -> Iterator[Sequence[Part]]:
     """Open the parts of a seekable stream that may be tables. A README is skipped, and other file types have no lines.
 
     ``with_hidden`` includes hidden sheets, so that the caller can check whether they have rows.
@@ -64,14 +64,16 @@ def parts_of(file: IO[bytes], limits: ArchiveLimits, *, with_hidden: bool = Fals
     with ExitStack() as stack:
         streams = [("", file)]
         if not is_workbook(file):
-            streams = [(member.name, member.stream) for member in stack.enter_context(members_of(file, limits))]
+            streams = [(member.name, member.stream) for member in stack.enter_context(open_members(file, limits))]
         workbooks = [stream for _, stream in streams if is_workbook(stream)]
         parts, others = [], []
         for name, stream in streams:
             path = PurePosixPath(name.lower())
             if stream in workbooks:
                 prefix = f"{name}, " if name else ""
-                for title, lines, is_hidden in stack.enter_context(worksheets_of(stream, limits, among=len(workbooks))):
+                for title, lines, is_hidden in stack.enter_context(
+                    open_worksheets(stream, limits, workbook_count=len(workbooks))
+                ):
                     sheet = Part(f"{prefix}sheet {title}", lines, may_be_other=True, is_sheet=True)
                     if not is_hidden:
                         parts.append(sheet)
@@ -80,7 +82,7 @@ def parts_of(file: IO[bytes], limits: ArchiveLimits, *, with_hidden: bool = Fals
             elif path.stem == "readme":
                 continue
             elif path.suffix in _TABLE_SUFFIXES:
-                parts.append(Part(name, stack.enter_context(closing(lines_of(stream)))))
+                parts.append(Part(name, stack.enter_context(closing(read_lines(stream)))))
             else:
                 others.append(Part(name, iter(()), may_be_other=True))
         if not parts:
@@ -96,7 +98,7 @@ def open_table(file: IO[bytes], layouts: Sequence[Layout], limits: ArchiveLimits
         Malformed: the file is unreadable, several parts match, or a part that would be skipped has data rows.
         Invalid: no part matches, or, while rows are read, a quoted value is never closed.
     """
-    with parts_of(file, limits, with_hidden=True) as parts:
+    with open_parts(file, limits, with_hidden=True) as parts:
         tables: list[tuple[str, Table]] = []
         non_tables: list[_NonTable] = []
         for part in parts:

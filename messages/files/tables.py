@@ -14,7 +14,7 @@ from itertools import islice
 from typing import Final, NamedTuple
 
 from messages.errors import FieldFault, Invalid
-from messages.files.shapes import Ending, RawRow, Shape
+from messages.files.shapes import Ending, RawRow, RowShapeChecker
 from messages.files.text import LINE_CHARS_MAX
 
 SEPARATORS: Final = ",\t;|"
@@ -94,11 +94,11 @@ class Table:
         layout_names = [_normalize_name(column) for column in self.layout.columns]
         for column, name in zip(self.layout.columns, layout_names, strict=True):
             if names.count(name) > 1:
-                raise fault(header.line, "header", f"has the column {column} twice")
+                raise build_cell_error(header.line, "header", f"has the column {column} twice")
         # An absent column points just past the row's end, where iteration adds an empty cell.
         self._column_indexes = [names.index(name) if name in names else self.width for name in layout_names]
         required_indexes = self._column_indexes[: len(self.layout.required)]
-        self._shape = Shape(header.cells, width_min=max(required_indexes) + 1)  # Detects damaged rows.
+        self._shape = RowShapeChecker(header.cells, width_min=max(required_indexes) + 1)  # Detects damaged rows.
         self._is_sheet, self.separator = is_sheet, header.separator
         self.absent = tuple(column for column in self.layout.optional if _normalize_name(column) not in names)
         self.unknown = tuple(cell.strip() for cell in header.cells if _normalize_name(cell) not in ("", *layout_names))
@@ -159,7 +159,9 @@ class Table:
         except csv.Error:
             if first_line + reader.line_num > line + 1:
                 raise _build_open_quote_error(line) from None
-            raise fault(line, "columns", f"a cell has a line break or over {LINE_CHARS_MAX:,} characters") from None
+            raise build_cell_error(
+                line, "columns", f"a cell has a line break or over {LINE_CHARS_MAX:,} characters"
+            ) from None
 
     def _classify_ending(self, text: str) -> Ending:
         # A caller may have taken the line breaks off all lines.
@@ -178,22 +180,24 @@ class Table:
                 if quoted and (len(quoted) == self.width or len(cells) != self.width):
                     cells = quoted
             if len(cells) < self.width and not text.endswith(_LINE_BREAKS) and text.strip(" \x1a"):
-                raise fault(line, "columns", "the file ends in the middle of this row; download or copy it again")
+                raise build_cell_error(
+                    line, "columns", "the file ends in the middle of this row; download or copy it again"
+                )
             yield line, cells, self._classify_ending(text)
 
 
-def fault(line: int, column: str, text: str) -> Invalid:
+def build_cell_error(line: int, column: str, text: str) -> Invalid:
     """Return the error for one cell."""
     location = f"line {line}, {column}"
     return Invalid(f"{location}: {text}.", faults=(FieldFault(location, "wrong_entry", text),))
 
 
-def not_whole(line: int, width: int) -> Invalid:
+def build_damaged_row_error(line: int, width: int) -> Invalid:
     """Return the error for a row that is truncated or has the wrong number of cells."""
-    return fault(line, "columns", f"must have {width} columns, and end with a line break")
+    return build_cell_error(line, "columns", f"must have {width} columns, and end with a line break")
 
 
-def all_faults(errors: Sequence[Invalid]) -> Invalid:
+def combine_errors(errors: Sequence[Invalid]) -> Invalid:
     """Combine many errors into one. Its text lists only the first ones."""
     text = " ".join(error.text for error in errors[:_FAULTS_LISTED])
     more = f" And {len(errors) - _FAULTS_LISTED} more." if len(errors) > _FAULTS_LISTED else ""
@@ -243,8 +247,8 @@ def _find_header(lines: Iterator[str], layouts: Sequence[Layout]) -> _Header:
 
 def _build_header_error(line: int, text: str, layout: Layout) -> Invalid:
     if not layout.advice:
-        return fault(line, "header", text)
-    return fault(line, "header", f"{text}. Its header needs {', '.join(layout.required)}. {layout.advice}")
+        return build_cell_error(line, "header", text)
+    return build_cell_error(line, "header", f"{text}. Its header needs {', '.join(layout.required)}. {layout.advice}")
 
 
 def _parse_line(text: str, separator: str) -> list[str]:
@@ -260,4 +264,4 @@ def _normalize_name(name: str) -> str:
 
 
 def _build_open_quote_error(line: int) -> Invalid:
-    return fault(line, "columns", "a column has no end; is a quotation mark closed?")
+    return build_cell_error(line, "columns", "a column has no end; is a quotation mark closed?")

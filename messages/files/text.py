@@ -41,35 +41,35 @@ def encode(text: str, encoding: str = UTF_8) -> bytes:
     return bytes(map(_WINDOWS_1252_TABLE.index, text)) if encoding == WINDOWS_1252 else text.encode()
 
 
-def text_of(raw: bytes) -> str:
+def decode_file(raw: bytes) -> str:
     """Return the text of a whole file, without a byte order mark.
 
     Raises:
         Malformed: its UTF-16 is damaged.
     """
-    return decode(without_utf_16(raw).removeprefix(codecs.BOM_UTF8))
+    return decode(convert_utf16_to_utf8(raw).removeprefix(codecs.BOM_UTF8))
 
 
-def without_utf_16(raw: bytes) -> bytes:
+def convert_utf16_to_utf8(raw: bytes) -> bytes:
     """Return UTF-16 as UTF-8 without a byte order mark. Other bytes are returned as they are, at no cost.
 
     Raises:
         Malformed: its UTF-16 is damaged.
     """
-    encoding = encoding_of(raw[:4])
+    encoding = detect_encoding(raw[:4])
     try:
         return raw if encoding == "utf-8-sig" else raw.decode(encoding).encode()
     except UnicodeError:
         raise Malformed(_DAMAGED_UTF_16) from None
 
 
-def lines_of(stream: IO[bytes]) -> Generator[str]:
+def read_lines(stream: IO[bytes]) -> Generator[str]:
     """Yield the lines of a seekable stream, each with its line end, without a byte order mark.
 
     Raises:
         Malformed: it is no text, its UTF-16 is damaged, or a line is longer than ``LINE_CHARS_MAX``.
     """
-    encoding = encoding_of(stream.read(4))
+    encoding = detect_encoding(stream.read(4))
     stream.seek(0)
     errors = "surrogateescape" if encoding == "utf-8-sig" else "strict"
     text, line_number = io.TextIOWrapper(stream, encoding, errors, newline=""), 0
@@ -91,7 +91,7 @@ def lines_of(stream: IO[bytes]) -> Generator[str]:
             text.detach()  # the caller closes the stream
 
 
-def encoding_of(start: bytes) -> str:
+def detect_encoding(start: bytes) -> str:
     """Return the codec that the first four bytes of a file call for: one of UTF-16, or else ``utf-8-sig``."""
     if start.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
         return "utf-16"

@@ -21,7 +21,7 @@ def is_system_file(name: str) -> bool:
     return name.startswith((".", "~$")) or name.lower() in _SYSTEM_NAMES
 
 
-def message_id_of(name: str, content: bytes, *, attempt: str = "") -> str:
+def derive_message_id(name: str, content: bytes, *, attempt: str = "") -> str:
     """Return an ID that is the same for each retry of one attempt to send this file. Other content is a new message."""
     digest = hashlib.sha256(os.fsencode(f"{attempt}/{name}" if attempt else name) + b"\0")
     digest.update(content)

@@ -20,9 +20,9 @@ from string import ascii_uppercase, digits
 from typing import IO, Final, NamedTuple
 
 from messages.errors import Malformed
-from messages.files.archives import ArchiveLimits, part_name
+from messages.files.archives import ArchiveLimits, normalize_part_name
 from messages.files.text import LINE_CHARS_MAX
-from messages.files.xml_stream import Element, TextTooLong, elements_of
+from messages.files.xml_stream import Element, TextTooLong, stream_elements
 
 UNPACKED_BYTES_MAX: Final = 512 * 1024 * 1024
 """About 400,000 rows of 30 columns, which take minutes to read. CSV is many times faster."""
@@ -64,24 +64,29 @@ class _Row(NamedTuple):
 
 
 @contextmanager
-def sheets_of(file: IO[bytes], limits: ArchiveLimits) -> Iterator[Sequence[tuple[str, Iterator[str]]]]:
+def open_visible_sheets(file: IO[bytes], limits: ArchiveLimits) -> Iterator[Sequence[tuple[str, Iterator[str]]]]:
     """Provide the title and the lines of each visible sheet that has any text.
 
     Raises:
         Malformed: the workbook exceeds a limit or is damaged. This can also be raised while reading.
     """
-    with worksheets_of(file, limits) as sheets:
+    with open_worksheets(file, limits) as sheets:
         yield [(sheet.title, sheet.lines) for sheet in sheets if not sheet.is_hidden]
 
 
 @contextmanager
-def worksheets_of(file: IO[bytes], limits: ArchiveLimits, *, among: int = 1) -> Iterator[Sequence[Worksheet]]:
-    """Provide every sheet that has any text, even if hidden. ``among`` is the number of workbooks that share the limits."""
+def open_worksheets(
+    file: IO[bytes], limits: ArchiveLimits, *, workbook_count: int = 1
+) -> Iterator[Sequence[Worksheet]]:
+    """Provide every sheet that has any text, even if hidden.
+
+    ``workbook_count`` is the number of workbooks that share the limits.
+    """
     with ExitStack() as stack:
         with _translate_errors():
             archive = stack.enter_context(zipfile.ZipFile(file))
-            _check_sizes(archive.infolist(), min(limits.bytes_max // among, UNPACKED_BYTES_MAX))
-            book = _Workbook(archive, HELD_BYTES_MAX // among)
+            _check_sizes(archive.infolist(), min(limits.bytes_max // workbook_count, UNPACKED_BYTES_MAX))
+            book = _Workbook(archive, HELD_BYTES_MAX // workbook_count)
             sheets = [
                 Worksheet(title, stack.enter_context(closing(book.lines(part))), is_hidden)
                 for part, (title, is_hidden) in book.sheets.items()
@@ -106,7 +111,7 @@ class _Workbook:
         from messages.files.workbook_cells import CellTexts  # noqa: PLC0415 - openpyxl would slow down every command
 
         self._archive = archive
-        self._entries = {part_name(entry.filename): entry for entry in archive.infolist()}
+        self._entries = {normalize_part_name(entry.filename): entry for entry in archive.infolist()}
         root_parts_by_type = dict(self._read_relationships("").values())
         main_part = root_parts_by_type["officeDocument"]
         relationships = self._read_relationships(main_part)
@@ -247,7 +252,10 @@ class _Workbook:
                     'The workbook is a "Strict Open XML Spreadsheet". In Excel, save it as "Excel Workbook (*.xlsx)", '
                     "and use that file."
                 )
-            related[link["Id"]] = posixpath.basename(link["Type"]), part_name(posixpath.join(folder, link["Target"]))
+            related[link["Id"]] = (
+                posixpath.basename(link["Type"]),
+                normalize_part_name(posixpath.join(folder, link["Target"])),
+            )
         return related
 
     def _read_small_part(self, part: str) -> Iterator[Element]:
@@ -257,7 +265,7 @@ class _Workbook:
 
     def _read_elements(self, part: str) -> Iterator[Element]:
         with self._archive.open(self._entries[part]) as xml:
-            yield from elements_of(xml, LINE_CHARS_MAX)
+            yield from stream_elements(xml, LINE_CHARS_MAX)
 
 
 def _collect_values(

@@ -21,7 +21,7 @@ class TextTooLong(ExpatError):
     """An element has more text than the caller allows."""
 
 
-def elements_of(stream: IO[bytes], text_chars_max: int) -> Iterator[Element]:
+def stream_elements(stream: IO[bytes], text_chars_max: int) -> Iterator[Element]:
     """Yield each element at its end, so children come before their parent.
 
     Raises:

@@ -9,7 +9,7 @@ from messages.envelope import JSON
 from messages.message import Message
 
 
-def sample_of(model: type[Message]) -> str:
+def load_sample(model: type[Message]) -> str:
     """Return a valid body: JSON, or an ASAP file."""
     if model.sample:
         return json.dumps(json.loads(model.sample), indent=2, ensure_ascii=False) + "\n"

@@ -15,9 +15,9 @@ from messages.card import Card, CardNumber
 from messages.errors import Invalid
 from messages.files.archives import ArchiveLimits
 from messages.files.table_files import open_table
-from messages.files.tables import Layout, Row, all_faults, fault
-from messages.sheets.cells import Calendar, identifier
-from messages.values.typed import plain_number
+from messages.files.tables import Layout, Row, build_cell_error, combine_errors
+from messages.sheets.cells import DateParser, parse_identifier
+from messages.values.typed import normalize_identifier
 
 T = TypeVar("T")
 
@@ -56,16 +56,18 @@ def read_cards(content: bytes, *, today: date) -> CardFile:
     Raises:
         Invalid, Malformed: any part of the file cannot be read. The text names line, column and cause, and no value.
     """
-    calendar, errors = Calendar(today=today), list[Invalid]()
+    calendar, errors = DateParser(today=today), list[Invalid]()
     cards_by_number: dict[str, tuple[int, Card]] = {}
     with open_table(BytesIO(content), _LAYOUTS, _LIMITS) as opened:
         layout = opened.table.layout
         for row in opened.table:
             try:
                 card = _parse_card(row, layout, calendar)
-                line, first_card = cards_by_number.setdefault(plain_number(card.number), (row.line, card))
+                line, first_card = cards_by_number.setdefault(normalize_identifier(card.number), (row.line, card))
                 if (first_card.date_of_birth, first_card.valid_until) != (card.date_of_birth, card.valid_until):
-                    raise fault(row.line, layout.columns[0], f"is in line {line} too, with other values. Keep one")
+                    raise build_cell_error(
+                        row.line, layout.columns[0], f"is in line {line} too, with other values. Keep one"
+                    )
             except Invalid as error:
                 errors.append(error)
             if len(errors) == _ERRORS_MAX:
@@ -73,29 +75,31 @@ def read_cards(content: bytes, *, today: date) -> CardFile:
             if len(cards_by_number) > _CARDS_MAX:
                 raise Invalid(f"The file has more than {_CARDS_MAX:,} cards. Split it.")
     if errors:
-        raise all_faults(errors)
+        raise combine_errors(errors)
     if not cards_by_number:
         raise Invalid("The file has a header, but no cards.")
     return CardFile(tuple(card for _, card in cards_by_number.values()), (*opened.table.unknown, *opened.left_out))
 
 
-def _parse_card(row: Row, layout: Layout, calendar: Calendar) -> Card:
+def _parse_card(row: Row, layout: Layout, calendar: DateParser) -> Card:
     if not row.is_whole:
-        raise fault(row.line, "columns", "the row is cut off, or has more or fewer columns than the header")
+        raise build_cell_error(row.line, "columns", "the row is cut off, or has more or fewer columns than the header")
 
     def read_cell(index: int, read: Callable[[str], T]) -> T:
         try:
             return read(row.cells[index])
         except ValueError as error:
-            raise fault(row.line, layout.columns[index], str(error) if row.cells[index] else "is empty") from None
+            raise build_cell_error(
+                row.line, layout.columns[index], str(error) if row.cells[index] else "is empty"
+            ) from None
 
     number, born_on, valid_until = (
         read_cell(0, _parse_card_number),
-        read_cell(1, calendar.date_of),
-        read_cell(2, calendar.date_of),
+        read_cell(1, calendar.parse_date),
+        read_cell(2, calendar.parse_date),
     )
     if born_on > min(calendar.today, valid_until):
-        raise fault(
+        raise build_cell_error(
             row.line, layout.columns[1], "is after today or the card's last day. Check that no columns are swapped"
         )
     status_indexes = range(len(layout.required), len(layout.columns))
@@ -106,7 +110,7 @@ def _parse_card(row: Row, layout: Layout, calendar: Calendar) -> Card:
 
 def _parse_card_number(text: str) -> str:
     try:
-        return _CARD_NUMBER.validate_python(identifier(text))
+        return _CARD_NUMBER.validate_python(parse_identifier(text))
     except ValidationError:
         raise ValueError("must have up to 40 letters, digits, spaces or dashes") from None
 

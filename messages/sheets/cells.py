@@ -27,7 +27,7 @@ LOST_ZEROS: Final = "is too short. A spreadsheet may have dropped its leading ze
 ROUNDED: Final = "was rounded by a spreadsheet, so digits are lost: format the column as text"
 
 
-def text_of(value: object) -> str:
+def format_cell(value: object) -> str:
     """Return the text of a cell for a value, in the standard form that an import reads without a column map."""
     match value:
         case None:
@@ -39,31 +39,31 @@ def text_of(value: object) -> str:
         case Decimal():
             return f"{value:f}"
         case tuple() | list():
-            return ";".join(map(text_of, value))
+            return ";".join(map(format_cell, value))
         case _:
             return str(value)
 
 
-def plain(text: str) -> str:
+def parse_text(text: str) -> str:
     """Return the text on one line. Refuse a long number that a spreadsheet has rounded, such as ``1.23457E+09``."""
     if _ROUNDED.fullmatch(text):
         raise ValueError(ROUNDED)
     return _BREAKS.sub(" ", text)
 
 
-def identifier(text: str) -> str:
+def parse_identifier(text: str) -> str:
     """Return a number without the ``.0`` of a numeric column. Dots are ignored later, so 2016.0 would become 20160."""
-    return re.sub(r"\A([0-9]+)\.0+\Z", r"\1", plain(text))
+    return re.sub(r"\A([0-9]+)\.0+\Z", r"\1", parse_text(text))
 
 
-def whole_number(text: str) -> int:
+def parse_integer(text: str) -> int:
     """Return a whole number. Spreadsheets may write ``30.0``."""
     if not re.fullmatch(r"-?[0-9]{1,18}(\.0*)?", text):
         raise ValueError("must be a whole number")
     return int(text.partition(".")[0])
 
 
-def yes_or_no(text: str) -> bool:
+def parse_boolean(text: str) -> bool:
     """Parse a common word for true or false."""
     word = text.casefold()
     if word not in ("true", "yes", "y", "t", "1", "false", "no", "n", "f", "0"):
@@ -71,7 +71,7 @@ def yes_or_no(text: str) -> bool:
     return word in ("true", "yes", "y", "t", "1")
 
 
-def entries(text: str) -> list[str]:
+def parse_list(text: str) -> list[str]:
     """Return the entries of a list, which semicolons or commas separate."""
     return [entry.strip() for entry in re.split("[;,]", text) if entry.strip()]
 
@@ -82,7 +82,7 @@ def has_day_first(text: str) -> bool:
 
 
 @dataclass(frozen=True, slots=True)
-class Calendar:
+class DateParser:
     """Parses the dates and timestamps of one file. ISO 8601 is always accepted, because workbooks and exports use it.
 
     Args:
@@ -95,21 +95,21 @@ class Calendar:
     zone: tzinfo = UTC
     today: date = field(default_factory=lambda: datetime.now(UTC).date())
 
-    def date_of(self, text: str) -> date:
+    def parse_date(self, text: str) -> date:
         """Parse a date. A two-digit year is the one nearest to today, because an expiration date can be in the future."""
         return self._read_date(text, None)
 
-    def birth_date_of(self, text: str) -> date:
+    def parse_birth_date(self, text: str) -> date:
         """Parse a date of birth. A two-digit year is never read as a future date."""
         return self._read_date(text, self.today)
 
     def birth_day(self, text: str) -> str:
         """Return a date of birth in ISO 8601."""
-        return self.birth_date_of(text).isoformat()
+        return self.parse_birth_date(text).isoformat()
 
     def day(self, text: str) -> str:
         """Return a day in ISO 8601."""
-        return self.date_of(text).isoformat()
+        return self.parse_date(text).isoformat()
 
     def moment(self, text: str) -> str:
         """Return a timestamp in ISO 8601 and UTC. A date without a time means midnight."""

@@ -12,7 +12,7 @@ from datetime import UTC, datetime
 from typing import Any, Final
 
 from messages.errors import Invalid
-from messages.files.formulas import unescaped
+from messages.files.formulas import unescape_formula
 from messages.files.tables import Layout
 from messages.sheets.sheet import Column, Sheet
 
@@ -47,7 +47,7 @@ class ColumnMap:
         """Return the name that a column has in the vendor's file."""
         return self.columns.get(column, column)
 
-    def layout_of(self, sheet: Sheet) -> tuple[Layout, Sequence[Column]]:
+    def build_layout(self, sheet: Sheet) -> tuple[Layout, Sequence[Column]]:
         """Return the layout of the vendor's file, and our column for each of its cells.
 
         A column that the map names is required, so that a wrong name does not pass for an empty column.
@@ -68,9 +68,9 @@ class ColumnMap:
         )
         return layout, (*required, *optional)
 
-    def translated(self, columns: Sequence[Column], cells: Sequence[str]) -> list[str]:
+    def translate_cells(self, columns: Sequence[Column], cells: Sequence[str]) -> list[str]:
         """Return a row's cells with formula escaping removed, the vendor's values translated, and defaults applied."""
-        texts = [unescaped(cell) for cell in cells] if "'" in "".join(cells) else list(cells)
+        texts = [unescape_formula(cell) for cell in cells] if "'" in "".join(cells) else list(cells)
         if not self.values and not self.defaults:  # The common case, kept fast.
             return ["" if text in self.empty else text for text in texts] if self.empty else texts
         translated = []
@@ -81,7 +81,7 @@ class ColumnMap:
         return translated
 
 
-def column_map_of(document: Mapping[str, Any], sheet: Sheet) -> ColumnMap:
+def parse_column_map(document: Mapping[str, Any], sheet: Sheet) -> ColumnMap:
     """Return the map in a TOML document.
 
     Raises:

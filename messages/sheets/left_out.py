@@ -7,12 +7,12 @@ from messages.errors import FieldFault
 from messages.import_ import LenientRow
 
 
-def left_out_of(row: object) -> list[FieldFault]:
+def list_dropped_cells(row: object) -> list[FieldFault]:
     """Return the validation error of each invalid cell that was dropped from the row."""
     errors = row.left_out if isinstance(row, LenientRow) else {}
     return [FieldFault(name, "not_valid", fault_of(error, None).text) for name, error in errors.items()]
 
 
-def left_out_warning(fault: FieldFault) -> FieldFault:
+def build_dropped_cell_warning(fault: FieldFault) -> FieldFault:
     """Return the warning for a cell that was left out."""
     return FieldFault(fault.field, fault.code, f"was left out, because it {fault.text}")

@@ -19,11 +19,11 @@ from pydantic_core import to_json
 from messages.codec import Limits, decode
 from messages.envelope import Envelope
 from messages.errors import FieldFault, Invalid
-from messages.files.formulas import escaped
+from messages.files.formulas import escape_formula
 from messages.import_ import LenientRow, TableBatch
 from messages.sheets import cells
-from messages.sheets.cells import Calendar
-from messages.sheets.left_out import left_out_of, left_out_warning
+from messages.sheets.cells import DateParser
+from messages.sheets.left_out import build_dropped_cell_warning, list_dropped_cells
 
 Reader = Callable[[str], object]
 """Converts the text of a nonempty cell to a JSON value. It raises ``ValueError``, without quoting the text."""
@@ -83,9 +83,9 @@ class Sheet:
         """Return the names of all columns."""
         return [column.name for column in self.columns]
 
-    def cells_of(self, row: BaseModel) -> list[str]:
+    def format_row(self, row: BaseModel) -> list[str]:
         """Return a row as an export writes it, in the order of ``header``. No cell is a formula."""
-        return [escaped(cells.text_of(_get_by_path(row, column.path))) for column in self.columns]
+        return [escape_formula(cells.format_cell(_get_by_path(row, column.path))) for column in self.columns]
 
     def _derive_columns(
         self, model: type[BaseModel], path: tuple[str | int, ...], *, is_required: bool
@@ -107,7 +107,7 @@ class Sheet:
 class RowReader:
     """Reads rows whose cells are in the order of ``columns``."""
 
-    def __init__(self, sheet: Sheet, columns: Sequence[Column], calendar: Calendar) -> None:
+    def __init__(self, sheet: Sheet, columns: Sequence[Column], calendar: DateParser) -> None:
         self._sheet = sheet
         self._columns = [
             (column, sheet.readers.get(column.name) or _choose_reader(column, calendar)) for column in columns
@@ -139,8 +139,8 @@ class RowReader:
                     faults.append(fault)
         if faults:
             raise Invalid("The row does not fit.", faults=tuple(faults))
-        dropped += left_out_of(row)  # The cells that the model itself dropped.
-        return row, [*warnings, *map(left_out_warning, dropped)]
+        dropped += list_dropped_cells(row)  # The cells that the model itself dropped.
+        return row, [*warnings, *map(build_dropped_cell_warning, dropped)]
 
     def _parse_cells(self, texts: Sequence[str]) -> tuple[dict[Any, Any], list[FieldFault]]:
         """Return the row as nested dictionaries, and an error for each cell that could not be parsed."""
@@ -182,7 +182,7 @@ class RowReader:
         raise AssertionError("A batch has accepted a row that its model refuses.")
 
 
-def _choose_reader(column: Column, calendar: Calendar) -> Reader:
+def _choose_reader(column: Column, calendar: DateParser) -> Reader:
     if column.name.endswith("date_of_birth"):
         return calendar.birth_day
     column_type = column.type
@@ -193,11 +193,11 @@ def _choose_reader(column: Column, calendar: Calendar) -> Reader:
         date: calendar.day,
         datetime: calendar.moment,
         AwareDatetime: calendar.moment,
-        int: cells.whole_number,
-        bool: cells.yes_or_no,
-        tuple: cells.entries,
+        int: cells.parse_integer,
+        bool: cells.parse_boolean,
+        tuple: cells.parse_list,
     }
-    return by_type.get(get_origin(column_type) or column_type, cells.plain)
+    return by_type.get(get_origin(column_type) or column_type, cells.parse_text)
 
 
 def _unwrap_type(annotation: Any) -> Any:

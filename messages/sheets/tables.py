@@ -15,11 +15,11 @@ from pydantic import TypeAdapter
 from messages.errors import FieldFault
 from messages.import_ import ImportAccounts, ImportDelegates, ImportDispensers, ImportLicenses, ImportReviews
 from messages.message import Email, PrescriberDea
-from messages.sheets.cells import LOST_ZEROS, identifier, plain
+from messages.sheets.cells import LOST_ZEROS, parse_identifier, parse_text
 from messages.sheets.sheet import Sheet
 from messages.values.identifiers import NCPDP_LENGTH, is_digits
 from messages.values.patient_codes import UNKNOWN_SPECIES, sex_code, species_code
-from messages.values.typed import plain_number
+from messages.values.typed import normalize_identifier
 
 _EMAIL: Final[TypeAdapter[str]] = TypeAdapter(Email)
 _DEA: Final[TypeAdapter[str]] = TypeAdapter(PrescriberDea)
@@ -32,14 +32,14 @@ _BETWEEN_DEA_NUMBERS: Final = re.compile(
 
 def ncpdp(text: str) -> str:
     """Return a pharmacy's NCPDP number, unless it has lost its leading zeros. Connecticut's begin with 07."""
-    if is_digits(plain(text)) and len(text) < NCPDP_LENGTH:
+    if is_digits(parse_text(text)) and len(text) < NCPDP_LENGTH:
         raise ValueError(LOST_ZEROS)
     return text
 
 
 def zip_code(text: str) -> str:
     """Return a ZIP code, unless it has lost its leading zeros. New England's begin with 0."""
-    if re.fullmatch(r"[0-9]{3,4}(-[0-9]{4})?|[0-9]{7,8}", plain(text)):
+    if re.fullmatch(r"[0-9]{3,4}(-[0-9]{4})?|[0-9]{7,8}", parse_text(text)):
         raise ValueError(LOST_ZEROS)
     return text
 
@@ -58,7 +58,7 @@ def species(text: str) -> str:
 
 def _parse_license_status(text: str) -> str:
     """Return a status. A registration in renewal is valid until its date, as any other (rule 21)."""
-    return "active" if plain_number(text) in ("ACTIVEINRENEWAL", "INRENEWAL") else text.casefold()
+    return "active" if normalize_identifier(text) in ("ACTIVEINRENEWAL", "INRENEWAL") else text.casefold()
 
 
 def _filter_valid(texts: Iterable[str], adapter: TypeAdapter[str]) -> Iterator[str]:
@@ -88,18 +88,20 @@ def _split_dea_numbers(cells: dict[str, Any]) -> Iterator[FieldFault]:
             yield FieldFault("dea_number", "understood", "has more than valid DEA numbers. Only these were taken")
 
 
-DISPENSERS: Final = Sheet("dispensers", ImportDispensers, {"ncpdp": ncpdp, "npi": identifier}, split=_keep_first_email)
+DISPENSERS: Final = Sheet(
+    "dispensers", ImportDispensers, {"ncpdp": ncpdp, "npi": parse_identifier}, split=_keep_first_email
+)
 LICENSES: Final = Sheet(
     "licenses",
     ImportLicenses,
     # Not even an NPI that a spreadsheet has rounded may block a revocation, so the NPI is not checked here.
-    {"csp_number": identifier, "status": _parse_license_status, "npi": str},
+    {"csp_number": parse_identifier, "status": _parse_license_status, "npi": str},
     expected=("name",),
 )
 ACCOUNTS: Final = Sheet(
     "accounts",
     ImportAccounts,
-    {"ncpdp": ncpdp} | dict.fromkeys(("csp_number", "license_number", "npi"), identifier),
+    {"ncpdp": ncpdp} | dict.fromkeys(("csp_number", "license_number", "npi"), parse_identifier),
     first=("account_id", "email", "role", "state", "approved_on"),
     split=_split_dea_numbers,
 )

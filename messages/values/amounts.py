@@ -23,7 +23,7 @@ _AMBIGUOUS: Final = (
 )
 
 
-def plain_amount(text: str, decimal_mark: str = "", may_have_decimal_commas: Callable[[], bool] = bool) -> str:
+def normalize_amount(text: str, decimal_mark: str = "", may_have_decimal_commas: Callable[[], bool] = bool) -> str:
     """Return a number with a decimal point and without needless digits. Any other text is returned unchanged.
 
     Args:

@@ -60,7 +60,7 @@ def npi_is_valid(text: str) -> bool:
     return len(text) == NPI_LENGTH and is_digits(text) and _has_valid_npi_check_digit(text)
 
 
-def normalise_ndc(text: str, digits: int = NDC_DIGITS) -> str | None:
+def normalize_ndc(text: str, digits: int = NDC_DIGITS) -> str | None:
     """Return the NDC as plain digits in billing format (5-4-2), or None if it is not an NDC.
 
     With hyphens, a short group (4-4-2, 5-3-2, 5-4-1) gets a zero in front. Without hyphens, only the full length is accepted,

@@ -31,7 +31,7 @@ _MONTH_FIRST: Final = re.compile(r"(?P<month>[0-9]{1,2})([-/])(?P<day>[0-9]{1,2}
 _AS_IN_ASAP: Final = re.compile(r"(?P<year>(?:18|19|20|99)[0-9]{2})(?P<month>[0-9]{2})(?P<day>[0-9]{2})")
 
 
-def plain_number(text: str) -> str:
+def normalize_identifier(text: str) -> str:
     """Return the form in which two numbers are compared: capitals, without spaces, dots and dashes."""
     return _SEPARATORS.sub("", text).upper()
 
@@ -39,12 +39,12 @@ def plain_number(text: str) -> str:
 def split_dea(text: str) -> tuple[str, str]:
     """Return a DEA number and the suffix after it, which is empty for most: ``as1234563-012`` has the suffix ``012``."""
     match = _WITH_SUFFIX.fullmatch(text.translate(_DASHES).strip().upper())
-    return (plain_number(match[1]), match[2]) if match else (plain_number(text), "")
+    return (normalize_identifier(match[1]), match[2]) if match else (normalize_identifier(text), "")
 
 
 def read_dea(text: str) -> str:
     """Return the DEA number of a pharmacy or an institution, which has no suffix."""
-    if not dea_is_valid(number := plain_number(text)):
+    if not dea_is_valid(number := normalize_identifier(text)):
         raise ValueError("is not a valid DEA number. Check its two letters and seven digits, like AB1234563")
     return number
 
@@ -57,19 +57,19 @@ def read_prescriber_dea(text: str) -> str:
 
 def read_npi(text: str) -> str:
     """Return an NPI."""
-    if not npi_is_valid(number := plain_number(text)):
+    if not npi_is_valid(number := normalize_identifier(text)):
         raise ValueError("is not a valid NPI. Check its ten digits, like 1234567893")
     return number
 
 
 def read_ncpdp(text: str) -> str:
     """Return an NCPDP provider ID."""
-    if not ncpdp_is_valid(number := plain_number(text)):
+    if not ncpdp_is_valid(number := normalize_identifier(text)):
         raise ValueError("is not a valid NCPDP number. Check its seven digits, like 1234563")
     return number
 
 
-def plain_registrant(text: str) -> str:
+def normalize_registrant(text: str) -> str:
     """Normalize a DEA number, an NPI or an NCPDP number, whichever the text is."""
     for read in (read_prescriber_dea, read_npi, read_ncpdp):
         with suppress(ValueError):
@@ -77,7 +77,7 @@ def plain_registrant(text: str) -> str:
     return text.strip()
 
 
-def plain_phone(text: str) -> str:
+def normalize_phone(text: str) -> str:
     """Return a phone number as it was written, but with ordinary dashes and one way to write an extension."""
     number = text.translate(_DASHES).strip().replace("/", "-")
     if not _PHONE.fullmatch(number) and (extension := _EXTENSION.search(number)):
@@ -89,10 +89,10 @@ def read_phone_with_remark(text: str) -> str:
     """Return a phone number that may have words with it, as registration forms allow: ``860-555-0123 (cell)``."""
     if sum(map(str.isdecimal, text)) < _PHONE_DIGITS_MIN:
         raise ValueError(PHONE_ADVICE)
-    return plain_phone(text)
+    return normalize_phone(text)
 
 
-def plain_zip(text: str) -> str:
+def normalize_zip(text: str) -> str:
     """Return a ZIP code as five or nine digits, as ASAP writes it. A foreign postal code stays as it is."""
     match = _ZIP.fullmatch(text.translate(_DASHES).strip())
     return match[1] + (match[2] or "") if match else text

@@ -1,7 +1,7 @@
 """Store user accounts and their passwords.
 
 An account is created when a registration is approved, and has the same ID. It is open while it is active or suspended,
-and closed once it is revoked or deactivated. ``run_with`` fills a statement's parameters from its keywords, and the
+and closed once it is revoked or deactivated. ``run_from_fields`` fills a statement's parameters from its keywords, and the
 rest from the attributes of the objects that it is given.
 """
 
@@ -13,11 +13,11 @@ from datetime import date, datetime
 from typing import Literal
 
 from messages.account import AccountProfileChanged
-from messages.message import normalise_address
-from messages.values.sentences import whole_name
+from messages.message import normalize_address
+from messages.values.sentences import format_full_name
 from store.accounts import credentials, prescriber_numbers, terms
 from store.contract import Conflict, Transaction
-from store.fields import full_name, read, read_one, run_with
+from store.fields import full_name, read, read_one, run_from_fields
 from store.paging import paged
 from store.registration.registrations import Registration
 
@@ -41,7 +41,7 @@ class Account:
     @property
     def name(self) -> str:
         """Return the name of the person, as emails address them."""
-        return whole_name(self.first_name, self.last_name)
+        return format_full_name(self.first_name, self.last_name)
 
 
 @dataclass(frozen=True, slots=True)
@@ -63,13 +63,13 @@ async def open_account(
     accepted (rules 21 and 26). Prescriptions that were already reported under those numbers are linked to it.
     """
     form = registration.applicant
-    await run_with(
+    await run_from_fields(
         tx,
         "accounts.insert",
         registration,
         form,
         account_id=registration.registration_id,
-        email_key=normalise_address(registration.email),
+        email_key=normalize_address(registration.email),
         password_set_on=set_on,
         password_expires_on=expires_on,
         approved_at=now,
@@ -90,9 +90,9 @@ async def get_for_update(tx: Transaction, account_id: str) -> Account | None:
     return await read_one(tx, Account, "accounts.hold", account_id=account_id)
 
 
-async def by_address(tx: Transaction, email: str) -> Account | None:
+async def find_by_address(tx: Transaction, email: str) -> Account | None:
     """Return the account with this address, or None. Closed accounts do not count (rule 2)."""
-    return await read_one(tx, Account, "accounts.by_address", email_key=normalise_address(email))
+    return await read_one(tx, Account, "accounts.by_address", email_key=normalize_address(email))
 
 
 async def set_password(
@@ -154,7 +154,7 @@ async def set_email(tx: Transaction, account_id: str, email: str) -> None:
     Raises:
         Conflict: Another open account has the address (rule 2).
     """
-    await tx.run("accounts.set_email", account_id=account_id, email=email, email_key=normalise_address(email))
+    await tx.run("accounts.set_email", account_id=account_id, email=email, email_key=normalize_address(email))
 
 
 async def passwords_expiring(

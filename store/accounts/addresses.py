@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from messages.message import normalise_address
+from messages.message import normalize_address
 from store.accounts.accounts import State
 from store.contract import Transaction
 from store.fields import read
@@ -22,9 +22,9 @@ class KnownAccount:
     """Whether this is the one open (active or suspended) account that has the address now (rule 2)."""
 
 
-async def accounts_of(tx: Transaction, address: str) -> Sequence[KnownAccount]:
+async def list_accounts(tx: Transaction, address: str) -> Sequence[KnownAccount]:
     """Return the accounts that have this address or had it, the newest first."""
-    email_key = normalise_address(address)
+    email_key = normalize_address(address)
     accounts = []
     for row in await tx.rows("addresses.accounts", email_key=email_key):
         is_open = row["state"] in ("active", "suspended")
@@ -32,12 +32,12 @@ async def accounts_of(tx: Transaction, address: str) -> Sequence[KnownAccount]:
     return accounts
 
 
-async def of_role(tx: Transaction, role: str) -> Sequence[str]:
+async def list_by_role(tx: Transaction, role: str) -> Sequence[str]:
     """Return the addresses of the active accounts with this role, the oldest first."""
     return [row["email"] for row in await tx.rows("addresses.of_role", role=role)]
 
 
-async def last_closed(tx: Transaction, address: str) -> str:
+async def find_last_closed_id(tx: Transaction, address: str) -> str:
     """Return the ID of the newest closed account with this address, or an empty string."""
-    row = await tx.row("addresses.last_closed", email_key=normalise_address(address))
+    row = await tx.row("addresses.last_closed", email_key=normalize_address(address))
     return "" if row is None else row["account_id"]

@@ -6,16 +6,16 @@ follow their registration.
 
 from __future__ import annotations
 
-from messages.message import normalise_address
+from messages.message import normalize_address
 from store.accounts import sessions
 from store.contract import Conflict, Transaction
 from store.registration import registrations
 from store.registration.registrations import Registration
 
 
-async def by_address(tx: Transaction, email: str) -> Registration | None:
+async def find_by_address(tx: Transaction, email: str) -> Registration | None:
     """Return the pending registration with this address, or None."""
-    row = await tx.row("applicants.by_address", email_key=normalise_address(email))
+    row = await tx.row("applicants.by_address", email_key=normalize_address(email))
     return None if row is None else await registrations.get(tx, row["registration_id"])
 
 
@@ -35,4 +35,4 @@ async def set_password(tx: Transaction, registration_id: str, *, password_hash: 
         "applicants.set_password", registration_id=registration_id, password_hash=password_hash, replaces=replaces
     ):
         raise Conflict("The registration changed at the same time.")
-    await sessions.end_all_of(tx, registration_id)
+    await sessions.end_all_for_holder(tx, registration_id)

@@ -12,9 +12,9 @@ from typing import Final, Literal
 
 from messages.account import AccountCorrected
 from messages.registration import Applicant
-from store.accounts.suspensions import Change
-from store.contract import Row, Transaction, as_text
-from store.fields import read, run_with
+from store.accounts.suspensions import AccountChange
+from store.contract import Row, Transaction, format_db_timestamp
+from store.fields import read, run_from_fields
 from store.paging import paged
 
 Ended = Literal["approved", "rejected", "withdrawn", "replaced"]
@@ -65,7 +65,7 @@ async def insert(tx: Transaction, request: ChangeRequest) -> None:
     """Store a new request."""
     form = request.form and request.form.model_dump_json(exclude_none=True)
     correction = request.correction and request.correction.model_dump_json(exclude_none=True)
-    await run_with(tx, "change_requests.insert", request, form=form, correction=correction)
+    await run_from_fields(tx, "change_requests.insert", request, form=form, correction=correction)
 
 
 async def get(tx: Transaction, change_id: str) -> ChangeRequest | None:
@@ -74,29 +74,29 @@ async def get(tx: Transaction, change_id: str) -> ChangeRequest | None:
     return None if row is None else from_row(row)
 
 
-async def open_of(tx: Transaction, account_id: str) -> list[ChangeRequest]:
+async def list_open(tx: Transaction, account_id: str) -> list[ChangeRequest]:
     """Return the open requests of an account, oldest first."""
     return [from_row(row) for row in await tx.rows("change_requests.open_of", account_id=account_id)]
 
 
-async def all_open(tx: Transaction, *, page: int = 500) -> AsyncIterator[Sequence[ChangeRequest]]:
+async def iter_open(tx: Transaction, *, page: int = 500) -> AsyncIterator[Sequence[ChangeRequest]]:
     """Yield all open requests, newest first, page by page."""
     async for rows in paged(tx, "change_requests.open", page=page, after={"after": ("mark", _PAST_ALL_ROWS)}):
         yield [from_row(row) for row in rows]
 
 
-async def load_history_since(tx: Transaction, request: ChangeRequest) -> list[Change]:
+async def load_history_since(tx: Transaction, request: ChangeRequest) -> list[AccountChange]:
     """Return the entries in the account's history from the time of a request on, newest first."""
-    asked_at = as_text(request.asked_at)
+    asked_at = format_db_timestamp(request.asked_at)
     rows = await tx.rows("change_requests.history_since", account_id=request.account_id, asked_at=asked_at)
-    return [read(Change, row) for row in rows]
+    return [read(AccountChange, row) for row in rows]
 
 
 async def confirm(tx: Transaction, request: ChangeRequest, *, now: datetime) -> None:
     """Store that the link to the new address was opened."""
-    await run_with(tx, "change_requests.confirm", request, confirmed_at=now)
+    await run_from_fields(tx, "change_requests.confirm", request, confirmed_at=now)
 
 
 async def end(tx: Transaction, request: ChangeRequest, state: Ended, *, now: datetime) -> None:
     """Store how a request ended."""
-    await run_with(tx, "change_requests.end", request, state=state, ended_at=now)
+    await run_from_fields(tx, "change_requests.end", request, state=state, ended_at=now)

@@ -14,16 +14,16 @@ from datetime import date, datetime
 from types import MappingProxyType
 from typing import Literal
 
-from messages.message import normalise_address
+from messages.message import normalize_address
 from messages.registration import Applicant
-from messages.values.typed import plain_number
+from messages.values.typed import normalize_identifier
 from store.accounts.suspensions import Suspension
-from store.contract import Row, Transaction, Value, as_text
+from store.contract import Row, Transaction, Value, format_db_timestamp
 from store.fields import full_name, read
-from store.paging import Key, paged
+from store.paging import PageKey, paged
 
 Kind = Literal["csp", "dea", "license"]
-_BY_CREDENTIAL: Key = MappingProxyType({"after_no": ("no", 0), "after_account": ("account_id", "")})
+_BY_CREDENTIAL: PageKey = MappingProxyType({"after_no": ("no", 0), "after_account": ("account_id", "")})
 """The keyset for paging: each parameter with the column that fills it and its first value."""
 
 
@@ -47,13 +47,13 @@ class CredentialStatus:
         """Return the values in the order of the parameters of ``credentials.put``."""
         return (
             self.kind,
-            plain_number(self.number),
+            normalize_identifier(self.number),
             self.status,
             self.lapses_on.isoformat(),
-            as_text(self.as_of),
+            format_db_timestamp(self.as_of),
             self.holder_name,
             self.holder_email,
-            normalise_address(self.holder_email),
+            normalize_address(self.holder_email),
             self.npi,
             seq,
         )
@@ -96,7 +96,7 @@ def match_key(kind: Kind, number: str) -> str:
 
     For example, rosters write the same CSP registration as ``CSP.0002016``, ``0002016`` or ``2016``.
     """
-    key = plain_number(number)
+    key = normalize_identifier(number)
     return key.replace("CSP", "").lstrip("0") if kind == "csp" else key
 
 
@@ -117,7 +117,9 @@ async def store_all(tx: Transaction, statuses: Sequence[CredentialStatus], seq: 
 
 async def set_number(tx: Transaction, account_id: str, kind: Kind, number: str) -> None:
     """Store that an account has the credential with this number from now on."""
-    await tx.run("credentials.hold_number", account_id=account_id, credential=kind, number_key=plain_number(number))
+    await tx.run(
+        "credentials.hold_number", account_id=account_id, credential=kind, number_key=normalize_identifier(number)
+    )
 
 
 async def set_numbers(tx: Transaction, account_id: str, form: Applicant) -> None:
@@ -128,17 +130,17 @@ async def set_numbers(tx: Transaction, account_id: str, form: Applicant) -> None
         ("license", form.license_number),
     )
     for kind, number in numbers:
-        if number is not None and plain_number(number):
+        if number is not None and normalize_identifier(number):
             await set_number(tx, account_id, kind, number)
 
 
-async def number_of(tx: Transaction, account_id: str, kind: Kind) -> str | None:
+async def get_number(tx: Transaction, account_id: str, kind: Kind) -> str | None:
     """Return the normalized number of an account's credential, or None."""
     row = await tx.row("credentials.held_number", account_id=account_id, credential=kind)
     return str(row["number_key"]) if row is not None else None
 
 
-async def of_account(tx: Transaction, account_id: str) -> list[HeldCredential]:
+async def list_for_account(tx: Transaction, account_id: str) -> list[HeldCredential]:
     """Return the credentials of an account that the licensing system knows."""
     rows = await tx.rows("credentials.held_by", account_id=account_id)
     return [_read_held_credential(account_id, row) for row in rows]
@@ -162,7 +164,9 @@ async def changed_by_message(tx: Transaction, seq: int, *, page: int = 500) -> A
         yield [_read_held_credential(row["account_id"], row) for row in rows]
 
 
-async def lapsing_on(tx: Transaction, day: date, *, page: int = 500) -> AsyncIterator[Sequence[CredentialHolder]]:
+async def iter_holders_lapsing(
+    tx: Transaction, day: date, *, page: int = 500
+) -> AsyncIterator[Sequence[CredentialHolder]]:
     """Yield the holders of credentials that end on a day."""
     async for rows in paged(tx, "credentials.lapsing_on", page=page, after=_BY_CREDENTIAL, lapses_on=day.isoformat()):
         yield [read(CredentialHolder, row, kind=row["credential"], name=full_name(row)) for row in rows]
@@ -186,10 +190,14 @@ async def record_invitations(tx: Transaction, numbers: Sequence[str], today: dat
         await tx.run("credentials.invited", number_key=number, invited_on=today.isoformat())
 
 
-async def suspended_since(tx: Transaction, moment: datetime, *, page: int = 500) -> AsyncIterator[Sequence[Suspension]]:
+async def iter_recent_suspensions(
+    tx: Transaction, since: datetime, *, page: int = 500
+) -> AsyncIterator[Sequence[Suspension]]:
     """Yield accounts that were suspended since the given time because of a credential, and still are."""
     after = {"after_no": ("no", 0)}
-    async for rows in paged(tx, "credentials.suspended_since", page=page, after=after, moment=as_text(moment)):
+    async for rows in paged(
+        tx, "credentials.suspended_since", page=page, after=after, moment=format_db_timestamp(since)
+    ):
         yield [read(Suspension, row) for row in rows]
 
 

@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Literal
 
-from store.contract import Transaction, as_moment, as_text
+from store.contract import Transaction, format_db_timestamp, parse_timestamp
 from store.fields import full_name, read
 from store.paging import paged
 
@@ -68,10 +68,10 @@ class Roster:
     """When the supervisor last confirmed the list, or else approved its first delegate."""
 
 
-async def ask(tx: Transaction, delegate_id: str, supervisor_id: str, *, now: datetime) -> bool:
+async def request_link(tx: Transaction, delegate_id: str, supervisor_id: str, *, now: datetime) -> bool:
     """Ask a supervisor for a link. Return False if there is already a request or an approved link."""
     ids = {"delegate_id": delegate_id, "supervisor_id": supervisor_id}
-    return await tx.run("delegates.ask", **ids, asked_at=as_text(now)) == 1
+    return await tx.run("delegates.ask", **ids, asked_at=format_db_timestamp(now)) == 1
 
 
 async def decide(
@@ -85,19 +85,19 @@ async def decide(
 ) -> bool:
     """Store a supervisor's decision. Return False if there is no open request."""
     ids = {"delegate_id": delegate_id, "supervisor_id": supervisor_id}
-    return await tx.run("delegates.decide", **ids, state=state, decided_at=as_text(now), reason=reason) == 1
+    return await tx.run("delegates.decide", **ids, state=state, decided_at=format_db_timestamp(now), reason=reason) == 1
 
 
-async def linked_since(tx: Transaction, delegate_id: str, supervisor_id: str) -> datetime | None:
+async def get_approval_time(tx: Transaction, delegate_id: str, supervisor_id: str) -> datetime | None:
     """Return when the supervisor approved the link, or None if the delegate may not act for the supervisor now.
 
     It is None if the link is not approved, or if one of the accounts is suspended or closed.
     """
     row = await tx.row("delegates.may_act", delegate_id=delegate_id, supervisor_id=supervisor_id)
-    return None if row is None else as_moment(row["decided_at"])
+    return None if row is None else parse_timestamp(row["decided_at"])
 
 
-async def links(tx: Transaction, delegate_id: str) -> Sequence[SupervisorLink]:
+async def list_supervisors(tx: Transaction, delegate_id: str) -> Sequence[SupervisorLink]:
     """Return each supervisor whom a delegate has named, with the state of the link."""
     return [
         read(SupervisorLink, row, is_supervisor_active=row["account_state"] == "active", name=full_name(row))
@@ -105,26 +105,26 @@ async def links(tx: Transaction, delegate_id: str) -> Sequence[SupervisorLink]:
     ]
 
 
-async def of_account(tx: Transaction, account_id: str) -> Sequence[OpenLink]:
+async def list_open_links(tx: Transaction, account_id: str) -> Sequence[OpenLink]:
     """Return the open links of an account, as delegate or as supervisor."""
     return [read(OpenLink, row) for row in await tx.rows("delegates.of_account", account_id=account_id)]
 
 
-async def roster_since(tx: Transaction, supervisor_id: str) -> datetime | None:
+async def get_roster_period_start(tx: Transaction, supervisor_id: str) -> datetime | None:
     """Return when the period until the next roster confirmation began, or None without delegates (rule 23)."""
     row = await tx.row("delegates.roster_since", supervisor_id=supervisor_id)
-    return None if row is None or row["since"] is None else as_moment(row["since"])
+    return None if row is None or row["since"] is None else parse_timestamp(row["since"])
 
 
 async def end(tx: Transaction, delegate_id: str, supervisor_id: str, *, now: datetime, reason: str | None) -> bool:
     """End a link at once. Return False if there was none (rule 23)."""
     ids = {"delegate_id": delegate_id, "supervisor_id": supervisor_id}
-    return await tx.run("delegates.end", **ids, ended_at=as_text(now), reason=reason) == 1
+    return await tx.run("delegates.end", **ids, ended_at=format_db_timestamp(now), reason=reason) == 1
 
 
 async def end_all(tx: Transaction, delegate_id: str, *, now: datetime) -> None:
     """End all links of a registration that was not approved."""
-    await tx.run("delegates.end_all", delegate_id=delegate_id, ended_at=as_text(now))
+    await tx.run("delegates.end_all", delegate_id=delegate_id, ended_at=format_db_timestamp(now))
 
 
 async def active_delegates(
@@ -138,11 +138,13 @@ async def active_delegates(
 
 async def confirm(tx: Transaction, supervisor_id: str, *, now: datetime) -> None:
     """Store that a supervisor confirmed the list of delegates."""
-    await tx.run("delegates.confirm", supervisor_id=supervisor_id, confirmed_at=as_text(now))
+    await tx.run("delegates.confirm", supervisor_id=supervisor_id, confirmed_at=format_db_timestamp(now))
 
 
 async def rosters_unconfirmed(tx: Transaction, *, before: datetime, page: int = 500) -> AsyncIterator[Sequence[Roster]]:
     """Yield the lists of active supervisors that nobody confirmed since the given time (rule 23)."""
     after = {"after_id": ("account_id", "")}
-    async for rows in paged(tx, "delegates.rosters_unconfirmed", page=page, after=after, before=as_text(before)):
+    async for rows in paged(
+        tx, "delegates.rosters_unconfirmed", page=page, after=after, before=format_db_timestamp(before)
+    ):
         yield [read(Roster, row, supervisor_id=row["account_id"], name=full_name(row)) for row in rows]

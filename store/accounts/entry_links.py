@@ -8,9 +8,9 @@ from __future__ import annotations
 from dataclasses import dataclass
 from datetime import datetime
 
-from messages.message import normalise_address
-from store.contract import Transaction, as_text
-from store.fields import count_with, read_one, run_with
+from messages.message import normalize_address
+from store.contract import Transaction, format_db_timestamp
+from store.fields import read_count, read_one, run_from_fields
 
 
 @dataclass(frozen=True, slots=True)
@@ -22,18 +22,18 @@ class EntryLink:
     secret_hash: str
 
 
-async def count_requests(tx: Transaction, address: str, moment: datetime) -> int:
+async def count_requests(tx: Transaction, address: str, since: datetime) -> int:
     """Return how often an address asked for a link since the given time."""
-    return await count_with(tx, "entry_links.asked_since", address_key=normalise_address(address), moment=moment)
+    return await read_count(tx, "entry_links.asked_since", address_key=normalize_address(address), moment=since)
 
 
 async def insert(
     tx: Transaction, link_id: str, address: str, secret_hash: str, *, now: datetime, expires_at: datetime
 ) -> None:
     """Store a new link. Earlier links of the address no longer work."""
-    key = normalise_address(address)
+    key = normalize_address(address)
     await tx.run("entry_links.replace", address_key=key)
-    await run_with(
+    await run_from_fields(
         tx,
         "entry_links.insert",
         link_id=link_id,
@@ -46,7 +46,7 @@ async def insert(
 
 async def get_open(tx: Transaction, link_id: str, now: datetime) -> EntryLink | None:
     """Return the link, or None if it is unknown, used, replaced or too old."""
-    return await read_one(tx, EntryLink, "entry_links.open", link_id=link_id, now=as_text(now))
+    return await read_one(tx, EntryLink, "entry_links.open", link_id=link_id, now=format_db_timestamp(now))
 
 
 async def use(tx: Transaction, link_id: str) -> bool:
@@ -54,6 +54,6 @@ async def use(tx: Transaction, link_id: str) -> bool:
     return await tx.run("entry_links.use", link_id=link_id) == 1
 
 
-async def forget_before(tx: Transaction, moment: datetime, *, page: int) -> int:
+async def delete_old(tx: Transaction, before: datetime, *, page: int) -> int:
     """Delete up to ``page`` links from before this time. Return how many; 0 means that none are left."""
-    return await tx.run("entry_links.forget_before", moment=as_text(moment), most=page)
+    return await tx.run("entry_links.forget_before", moment=format_db_timestamp(before), most=page)

@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 from datetime import datetime
 
 from store.contract import Row, Transaction
-from store.fields import read, run_with
+from store.fields import read, run_from_fields
 from store.paging import paged
 
 
@@ -50,7 +50,7 @@ async def put(tx: Transaction, factor: Factor) -> None:
     await tx.run("factors.refuse_older_releases")
 
 
-async def set_use(tx: Transaction, factor: Factor) -> None:
+async def save_usage(tx: Transaction, factor: Factor) -> None:
     """Store the last accepted time step, the remaining recovery codes and the number of wrong codes."""
     await _write_factor(tx, "factors.set_use", factor)
 
@@ -60,24 +60,24 @@ async def remove(tx: Transaction, account_id: str) -> bool:
     return await tx.run("factors.remove", account_id=account_id) == 1
 
 
-async def per_key(tx: Transaction) -> dict[str, int]:
+async def count_by_key(tx: Transaction) -> dict[str, int]:
     """Return how many seeds each sealing key encrypts."""
     return {row["key_id"]: int(row["number"]) for row in await tx.rows("factors.per_key")}
 
 
-async def with_key(tx: Transaction, key_id: str, *, page: int = 500) -> AsyncIterator[Sequence[Factor]]:
+async def iter_by_key(tx: Transaction, key_id: str, *, page: int = 500) -> AsyncIterator[Sequence[Factor]]:
     """Yield the factors whose seed this key encrypts, page by page."""
     async for rows in paged(tx, "factors.with_key", page=page, after={"after": ("account_id", "")}, key_id=key_id):
         yield [_read_factor(row) for row in rows]
 
 
-async def set_seed(tx: Transaction, factor: Factor, *, was: str) -> None:
-    """Store a re-encrypted seed, provided that the stored seed is still ``was``."""
-    await run_with(tx, "factors.set_seed", factor, was=was)
+async def set_seed(tx: Transaction, factor: Factor, *, previous_seed: str) -> None:
+    """Store a re-encrypted seed, provided that the stored seed is still ``previous_seed``."""
+    await run_from_fields(tx, "factors.set_seed", factor, was=previous_seed)
 
 
 async def _write_factor(tx: Transaction, statement: str, factor: Factor) -> None:
-    await run_with(tx, statement, factor, recovery_hashes=" ".join(factor.recovery_hashes))
+    await run_from_fields(tx, statement, factor, recovery_hashes=" ".join(factor.recovery_hashes))
 
 
 def _read_factor(row: Row) -> Factor:

@@ -8,13 +8,13 @@ from __future__ import annotations
 from dataclasses import dataclass
 from datetime import datetime
 
-from messages.message import normalise_address
-from store.contract import Row, Transaction, as_text, moment_or_none
+from messages.message import normalize_address
+from store.contract import Row, Transaction, format_db_timestamp, parse_optional_timestamp
 from store.fields import read
 
 
 @dataclass(frozen=True, slots=True)
-class Failures:
+class LoginFailures:
     """The failed sign-ins of one address."""
 
     number: int
@@ -27,42 +27,50 @@ class Failures:
 
 async def locked_until(tx: Transaction, address: str) -> datetime | None:
     """Return until when the address is or was locked. This never waits for another transaction."""
-    row = await tx.row("logins.locked_until", address_key=normalise_address(address))
-    return None if row is None else moment_or_none(row["locked_until"] or None)
+    row = await tx.row("logins.locked_until", address_key=normalize_address(address))
+    return None if row is None else parse_optional_timestamp(row["locked_until"] or None)
 
 
-async def get_for_update(tx: Transaction, address: str) -> Failures:
+async def get_for_update(tx: Transaction, address: str) -> LoginFailures:
     """Return the failures of an address. No other transaction can count one until this one ends."""
-    row = await tx.row("logins.of_address", address_key=normalise_address(address))
-    return Failures(number=0, locked_until=None, locks=0) if row is None else _read_failures(row)
+    row = await tx.row("logins.of_address", address_key=normalize_address(address))
+    return LoginFailures(number=0, locked_until=None, locks=0) if row is None else _read_failures(row)
 
 
-async def count_failure(tx: Transaction, address: str, *, now: datetime, counts_from: datetime) -> Failures:
+async def count_failure(tx: Transaction, address: str, *, now: datetime, counts_from: datetime) -> LoginFailures:
     """Count one more failure and return all. Failures before ``counts_from`` no longer count."""
     (row,) = await tx.rows(
-        "logins.failed", address_key=normalise_address(address), now=as_text(now), counts_from=as_text(counts_from)
+        "logins.failed",
+        address_key=normalize_address(address),
+        now=format_db_timestamp(now),
+        counts_from=format_db_timestamp(counts_from),
     )
     return _read_failures(row)
 
 
 async def lock(tx: Transaction, address: str, *, until: datetime) -> None:
     """Lock the address until the given time."""
-    await tx.run("logins.lock", address_key=normalise_address(address), locked_until=as_text(until))
+    await tx.run("logins.lock", address_key=normalize_address(address), locked_until=format_db_timestamp(until))
 
 
-async def forget(tx: Transaction, address: str) -> None:
+async def clear(tx: Transaction, address: str) -> None:
     """Delete all failures and locks of the address."""
-    await tx.run("logins.forget", address_key=normalise_address(address))
+    await tx.run("logins.forget", address_key=normalize_address(address))
 
 
-async def forget_before(tx: Transaction, moment: datetime, *, locked_before: datetime, page: int) -> int:
+async def delete_old(tx: Transaction, before: datetime, *, locked_before: datetime, page: int) -> int:
     """Delete failures that began before the given time. Keep those with a lock that ended after ``locked_before``.
 
     Returns:
         How many were deleted. If it is 0, none are left.
     """
-    return await tx.run("logins.forget_before", moment=as_text(moment), locked_before=as_text(locked_before), most=page)
+    return await tx.run(
+        "logins.forget_before",
+        moment=format_db_timestamp(before),
+        locked_before=format_db_timestamp(locked_before),
+        most=page,
+    )
 
 
-def _read_failures(row: Row) -> Failures:
-    return read(Failures, row, number=row["failures"])
+def _read_failures(row: Row) -> LoginFailures:
+    return read(LoginFailures, row, number=row["failures"])

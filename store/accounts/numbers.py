@@ -11,10 +11,10 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from datetime import date
 
-from messages.message import normalise_address
+from messages.message import normalize_address
 from messages.registration import Applicant
 from messages.values.identifiers import DEA_LENGTH
-from messages.values.typed import plain_number
+from messages.values.typed import normalize_identifier
 from store.accounts.credentials import match_key
 from store.contract import Row, Transaction
 
@@ -22,25 +22,25 @@ _AGREEMENTS_MIN = 2
 
 
 @dataclass(frozen=True, slots=True)
-class Identity:
+class PersonDetails:
     """The details that show whether two registrations belong to the same person."""
 
     name: str
     email: str
     born_on: date | None
 
-    def is_same(self, other: Identity) -> bool:
+    def is_same(self, other: PersonDetails) -> bool:
         """Return whether at least two of name, email address and birth date agree. People sometimes change the first two."""
         agreements = (
             self.name.casefold() == other.name.casefold(),
-            normalise_address(self.email) == normalise_address(other.email),
+            normalize_address(self.email) == normalize_address(other.email),
             self.born_on is not None and self.born_on == other.born_on,
         )
         return agreements.count(True) >= _AGREEMENTS_MIN
 
 
 @dataclass(frozen=True, slots=True)
-class Holder:
+class NumberHolder:
     """An account or a pending registration that has a number."""
 
     registration_id: str
@@ -48,7 +48,7 @@ class Holder:
     """The account's row number, which is higher for later accounts. It is 0 for a pending registration."""
     state: str
     """The state of the account, or ``pending``."""
-    identity: Identity
+    identity: PersonDetails
     is_confirmed: bool
     """Whether an administrator confirmed at the approval that the numbers belong to this person."""
     last_names: tuple[str, ...] = ()
@@ -67,18 +67,18 @@ class Holder:
         return self.state in ("revoked", "deactivated")
 
 
-def personal(form: Applicant) -> Mapping[str, str]:
+def list_personal_numbers(form: Applicant) -> Mapping[str, str]:
     """Return the numbers on a form that identify one person, by field. An institution's number does so only with a suffix."""
     numbers = {"dea_number": form.dea_number, "npi": form.npi}
-    if form.institution_dea_number and plain_number(form.institution_dea_suffix or ""):
+    if form.institution_dea_number and normalize_identifier(form.institution_dea_suffix or ""):
         numbers["institution_dea_suffix"] = f"{form.institution_dea_number}{form.institution_dea_suffix}"
-    normalized = {field: plain_number(number or "") for field, number in numbers.items()}
+    normalized = {field: normalize_identifier(number or "") for field, number in numbers.items()}
     return {field: number for field, number in normalized.items() if number}
 
 
-async def holders(tx: Transaction, number: str) -> list[Holder]:
+async def find_holders(tx: Transaction, number: str) -> list[NumberHolder]:
     """Return the accounts in any state and the open registrations that have a number, oldest first."""
-    normalized = plain_number(number)
+    normalized = normalize_identifier(number)
     dea = normalized[:DEA_LENGTH]
     suffix = normalized[DEA_LENGTH:]
     # The query also looks for the number as an institution's DEA number with a suffix.
@@ -88,7 +88,7 @@ async def holders(tx: Transaction, number: str) -> list[Holder]:
     matches = []
     for row in candidates:
         form = Applicant.model_validate_json(row["applicant"])
-        matching_fields = {field for field, value in personal(form).items() if value == normalized}
+        matching_fields = {field for field, value in list_personal_numbers(form).items() if value == normalized}
         current_dea = row["held_dea"]
         additional_dea = row["further_dea"]
         is_on_account = normalized in (current_dea, additional_dea)
@@ -98,31 +98,31 @@ async def holders(tx: Transaction, number: str) -> list[Holder]:
     return matches
 
 
-async def licensed(tx: Transaction, number: str) -> list[Holder]:
+async def find_license_holders(tx: Transaction, number: str) -> list[NumberHolder]:
     """Return the accounts in any state whose state license or CSP registration has this number, oldest first."""
-    rows = await tx.rows("numbers.licensed", number=plain_number(number), csp=match_key("csp", number))
+    rows = await tx.rows("numbers.licensed", number=normalize_identifier(number), csp=match_key("csp", number))
     return [_read_holder(row, Applicant.model_validate_json(row["applicant"])) for row in rows]
 
 
-def _read_holder(row: Row, form: Applicant, *, is_replaced: bool = False) -> Holder:
-    return Holder(
+def _read_holder(row: Row, form: Applicant, *, is_replaced: bool = False) -> NumberHolder:
+    return NumberHolder(
         registration_id=row["registration_id"],
         account_no=row["account_no"],
         state=row["state"],
-        identity=Identity(f"{row['first_name']} {row['last_name']}", row["email"], form.date_of_birth),
+        identity=PersonDetails(f"{row['first_name']} {row['last_name']}", row["email"], form.date_of_birth),
         is_confirmed=row["numbers_confirmed_by"] is not None,
         last_names=(form.last_name, row["last_name"]),
         is_replaced=is_replaced,
     )
 
 
-async def rivals(tx: Transaction, number: str) -> list[Holder]:
+async def find_competing_accounts(tx: Transaction, number: str) -> list[NumberHolder]:
     """Return the accounts that have competing claims to a number. The list is empty if it identifies at most one person.
 
     Closing the later of two accounts settles the conflict. Closing the earlier one does not, because the later one may
     have copied the number.
     """
-    all_holders = await holders(tx, number)
+    all_holders = await find_holders(tx, number)
     open_accounts = [holder for holder in all_holders if holder.is_open]
     if len(open_accounts) != 1:
         return open_accounts
@@ -134,7 +134,7 @@ async def rivals(tx: Transaction, number: str) -> list[Holder]:
     return [] if current.identity.is_same(previous.identity) else [previous, current]
 
 
-async def repeated(tx: Transaction) -> Sequence[str]:
+async def list_shared_numbers(tx: Transaction) -> Sequence[str]:
     """Return the numbers that several accounts have or had."""
     return [row["number"] for row in await tx.rows("numbers.repeated")]
 

@@ -56,7 +56,7 @@ async def add_pairs(tx: Transaction, pairs: Collection[NumberPair]) -> None:
 
 async def rematch_account(tx: Transaction, account_id: str) -> None:
     """Update the pairs that a change of this account may affect, and mark the patients whose prescriber changes."""
-    own_numbers = await reviews.numbers_of(tx, account_id)
+    own_numbers = await reviews.load_prescriber_numbers(tx, account_id)
     await _rematch(tx, await _load_with_numbers(tx, own_numbers, account_id))
 
 
@@ -150,12 +150,12 @@ async def _find_npi_holders(tx: Transaction, npis: Collection[str]) -> dict[str,
 
 async def _find_main_number(tx: Transaction, account_id: str) -> str:
     """Return the number under which the records with an account's own DEA number are counted. Without any, it is the NPI."""
-    own_numbers = await reviews.numbers_of(tx, account_id)
-    current_dea = await credentials.number_of(tx, account_id, "dea")
-    held_number = additional_dea_numbers.as_reported(current_dea or "")
+    own_numbers = await reviews.load_prescriber_numbers(tx, account_id)
+    current_dea = await credentials.get_number(tx, account_id, "dea")
+    held_number = additional_dea_numbers.format_reported_number(current_dea or "")
     candidates = (held_number, own_numbers.dea, *own_numbers.others, own_numbers.npi)
     number = next(candidate for candidate in candidates if candidate in own_numbers)
-    main_numbers = await additional_dea_numbers.counted_as(tx, [number])
+    main_numbers = await additional_dea_numbers.load_main_numbers(tx, [number])
     return main_numbers.get(number, number)
 
 

@@ -9,9 +9,9 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Literal
 
-from messages.message import normalise_address
-from store.contract import Transaction, as_text
-from store.fields import count_with, read, run_with
+from messages.message import normalize_address
+from store.contract import Transaction, format_db_timestamp
+from store.fields import read, read_count, run_from_fields
 
 
 @dataclass(frozen=True, slots=True)
@@ -32,16 +32,16 @@ class SentLink:
         return self.state == "open" and self.expires_at > now
 
 
-async def count_requests(tx: Transaction, address: str, moment: datetime) -> int:
+async def count_requests(tx: Transaction, address: str, since: datetime) -> int:
     """Return how often an address asked for a new password since the given time."""
-    return await count_with(tx, "resets.asked_since", address_key=normalise_address(address), moment=moment)
+    return await read_count(tx, "resets.asked_since", address_key=normalize_address(address), moment=since)
 
 
 async def insert(tx: Transaction, address: str, link: SentLink, now: datetime) -> None:
     """Store a new password reset link. Earlier links for the address stop working."""
-    key = normalise_address(address)
+    key = normalize_address(address)
     await tx.run("resets.replace", address_key=key)
-    await run_with(tx, "resets.insert", link, reset_id=link.link_id, address_key=key, requested_at=now)
+    await run_from_fields(tx, "resets.insert", link, reset_id=link.link_id, address_key=key, requested_at=now)
 
 
 async def get(tx: Transaction, reset_id: str) -> SentLink | None:
@@ -60,15 +60,15 @@ async def invalidate_all(tx: Transaction, account_id: str) -> None:
     await tx.run("resets.replace_all_of", account_id=account_id)
 
 
-async def forget_before(tx: Transaction, moment: datetime, *, page: int) -> int:
+async def delete_old(tx: Transaction, before: datetime, *, page: int) -> int:
     """Delete up to ``page`` reset links from before this time. Return how many; 0 means that none are left."""
-    return await tx.run("resets.forget_before", moment=as_text(moment), most=page)
+    return await tx.run("resets.forget_before", moment=format_db_timestamp(before), most=page)
 
 
 async def insert_address_change(tx: Transaction, link: SentLink, now: datetime) -> None:
     """Store a link that confirms a new address. The account's earlier such link stops working."""
     await tx.run("resets.replace_address_change", account_id=link.account_id)
-    await run_with(tx, "resets.insert_address_change", link, change_id=link.link_id, requested_at=now)
+    await run_from_fields(tx, "resets.insert_address_change", link, change_id=link.link_id, requested_at=now)
 
 
 async def get_address_change(tx: Transaction, change_id: str) -> SentLink | None:

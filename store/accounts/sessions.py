@@ -6,9 +6,9 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Literal
 
-from messages.message import normalise_address
-from store.contract import Transaction, as_text
-from store.fields import read_one, run_with
+from messages.message import normalize_address
+from store.contract import Transaction, format_db_timestamp
+from store.fields import read_one, run_from_fields
 
 Holder = Literal["account", "applicant", "link", "code", "launch"]
 """Who holds a session.
@@ -39,7 +39,7 @@ class Session:
 
 async def insert(tx: Transaction, session: Session) -> bool:
     """Store a new session. Return False if another one has its hash."""
-    return await run_with(tx, "sessions.insert", session) == 1
+    return await run_from_fields(tx, "sessions.insert", session) == 1
 
 
 async def get(tx: Transaction, session_hash: str) -> Session | None:
@@ -49,7 +49,7 @@ async def get(tx: Transaction, session_hash: str) -> Session | None:
 
 async def save(tx: Transaction, session: Session) -> bool:
     """Store the holder and the times of a session. Return False if it has ended."""
-    return await run_with(tx, "sessions.save", session) == 1
+    return await run_from_fields(tx, "sessions.save", session) == 1
 
 
 async def end(tx: Transaction, session_hash: str) -> None:
@@ -57,9 +57,9 @@ async def end(tx: Transaction, session_hash: str) -> None:
     await tx.run("sessions.end", session_hash=session_hash)
 
 
-async def end_all_of(tx: Transaction, holder_id: str, *, but: str = "") -> None:
-    """End the sessions of an account or registration, except the one with the hash ``but``."""
-    await tx.run("sessions.end_all_of", holder_id=holder_id, but=but)
+async def end_all_for_holder(tx: Transaction, holder_id: str, *, except_hash: str = "") -> None:
+    """End the sessions of an account or registration, except the one with the hash ``except_hash``."""
+    await tx.run("sessions.end_all_of", holder_id=holder_id, but=except_hash)
 
 
 async def end_all(tx: Transaction) -> None:
@@ -68,16 +68,16 @@ async def end_all(tx: Transaction) -> None:
         pass
 
 
-async def forget_before(tx: Transaction, moment: datetime, *, page: int) -> int:
+async def delete_expired(tx: Transaction, before: datetime, *, page: int) -> int:
     """Delete up to ``page`` sessions that ended before this time. Return how many; 0 means that none are left."""
-    return await tx.run("sessions.forget_before", moment=as_text(moment), most=page)
+    return await tx.run("sessions.forget_before", moment=format_db_timestamp(before), most=page)
 
 
 async def is_pharmacy_contact(tx: Transaction, address: str) -> bool:
     """Return whether a dispenser names this address as its contact."""
-    return await tx.row("sessions.is_pharmacy_contact", address_key=normalise_address(address)) is not None
+    return await tx.row("sessions.is_pharmacy_contact", address_key=normalize_address(address)) is not None
 
 
 async def has_tickets(tx: Transaction, address: str) -> bool:
     """Return whether a ticket names this address as its requester."""
-    return await tx.row("sessions.has_tickets", address_key=normalise_address(address)) is not None
+    return await tx.row("sessions.has_tickets", address_key=normalize_address(address)) is not None

@@ -12,9 +12,9 @@ from dataclasses import dataclass
 from datetime import date, datetime
 from typing import Literal
 
-from store.contract import Transaction, as_moment, as_text
-from store.fields import run_with
-from store.paging import Key, paged
+from store.contract import Transaction, format_db_timestamp, parse_timestamp
+from store.fields import run_from_fields
+from store.paging import PageKey, paged
 
 Cause = Literal["administrator", "credential:csp", "credential:dea", "credential:license"]
 
@@ -28,7 +28,7 @@ class Suspension:
 
 
 @dataclass(frozen=True, slots=True)
-class Change:
+class AccountChange:
     """One entry in an account's history."""
 
     what: str
@@ -54,22 +54,22 @@ class EligibilityReport:
 
 async def begin(tx: Transaction, account_id: str, cause: Cause, *, until_on: date | None, now: datetime) -> None:
     """Suspend an account. If it is already suspended for the same cause, change the end."""
-    await run_with(tx, "standing.begin", account_id=account_id, cause=cause, until_on=until_on, since_at=now)
+    await run_from_fields(tx, "standing.begin", account_id=account_id, cause=cause, until_on=until_on, since_at=now)
 
 
 async def end(tx: Transaction, account_id: str, cause: Cause, *, now: datetime) -> bool:
     """End the suspension for this cause. Return False if there is none."""
-    return await tx.run("standing.end", account_id=account_id, cause=cause, ended_at=as_text(now)) == 1
+    return await tx.run("standing.end", account_id=account_id, cause=cause, ended_at=format_db_timestamp(now)) == 1
 
 
-async def causes(tx: Transaction, account_id: str) -> list[Cause]:
+async def list_causes(tx: Transaction, account_id: str) -> list[Cause]:
     """Return why an account is suspended. The list is empty if it is not."""
     return [row["cause"] for row in await tx.rows("standing.causes", account_id=account_id)]
 
 
 async def expired(tx: Transaction, today: date, *, page: int = 500) -> AsyncIterator[Sequence[Suspension]]:
     """Yield the temporary suspensions whose end date has come, page by page."""
-    after: Key = {"after_on": ("until_on", ""), "after_no": ("no", 0)}
+    after: PageKey = {"after_on": ("until_on", ""), "after_no": ("no", 0)}
     async for rows in paged(tx, "standing.over", page=page, after=after, today=today.isoformat()):
         yield [Suspension(row["account_id"], row["cause"]) for row in rows]
 
@@ -79,23 +79,25 @@ async def expired_causes(tx: Transaction, account_id: str, today: date) -> Seque
     return [row["cause"] for row in await tx.rows("standing.over_for", account_id=account_id, today=today.isoformat())]
 
 
-async def record(tx: Transaction, account_id: str, change: Change) -> None:
+async def record(tx: Transaction, account_id: str, change: AccountChange) -> None:
     """Add a change to the history of the account (rule 20)."""
-    await run_with(tx, "standing.record", change, account_id=account_id)
+    await run_from_fields(tx, "standing.record", change, account_id=account_id)
 
 
 async def reported_changes(tx: Transaction, since: datetime, until: datetime) -> dict[str, list[str]]:
     """Return the fields that users changed between two times, by account (rule 22)."""
     changed: dict[str, set[str]] = {}
-    for row in await tx.rows("standing.reported_changes", since=as_text(since), until=as_text(until)):
+    for row in await tx.rows(
+        "standing.reported_changes", since=format_db_timestamp(since), until=format_db_timestamp(until)
+    ):
         field_names = row["reason"] or row["what"]
         changed.setdefault(row["account_id"], set()).update(field_names.split(", "))
     return {account_id: sorted(fields) for account_id, fields in changed.items()}
 
 
-async def report_eligibility(tx: Transaction, account_id: str, why: str, now: datetime) -> None:
+async def report_eligibility(tx: Transaction, account_id: str, reason: str, now: datetime) -> None:
     """Ask the administrators to check a reported change (rule 22)."""
-    await tx.run("standing.report_eligibility", account_id=account_id, why=why, reported_at=as_text(now))
+    await tx.run("standing.report_eligibility", account_id=account_id, why=reason, reported_at=format_db_timestamp(now))
 
 
 async def decide_eligibility(
@@ -103,7 +105,11 @@ async def decide_eligibility(
 ) -> bool:
     """Store that an administrator checked the change. Return False if there is nothing to check."""
     changed = await tx.run(
-        "standing.decide_eligibility", account_id=account_id, state=state, decided_by=by, decided_at=as_text(now)
+        "standing.decide_eligibility",
+        account_id=account_id,
+        state=state,
+        decided_by=by,
+        decided_at=format_db_timestamp(now),
     )
     return changed == 1
 
@@ -111,4 +117,4 @@ async def decide_eligibility(
 async def open_eligibility_reports(tx: Transaction, *, page: int = 500) -> AsyncIterator[Sequence[EligibilityReport]]:
     """Yield the changes that administrators must check, oldest first (rule 22)."""
     async for rows in paged(tx, "standing.eligibility_to_look_at", page=page, after={"after_no": ("no", 0)}):
-        yield [EligibilityReport(row["account_id"], row["why"], as_moment(row["reported_at"])) for row in rows]
+        yield [EligibilityReport(row["account_id"], row["why"], parse_timestamp(row["reported_at"])) for row in rows]

@@ -5,8 +5,8 @@ from __future__ import annotations
 from dataclasses import dataclass
 from datetime import date, datetime
 
-from store.contract import Transaction, as_moment
-from store.fields import read_one, values_of
+from store.contract import Transaction, parse_timestamp
+from store.fields import collect_parameters, read_one
 
 
 @dataclass(frozen=True, slots=True)
@@ -21,7 +21,9 @@ async def publish(
     tx: Transaction, version: str, effective_on: date, *, by: str, now: datetime, text: str | None = None
 ) -> bool:
     """Store a new version. Return False if it exists already."""
-    values = values_of("terms.publish", version=version, effective_on=effective_on, published_at=now, published_by=by)
+    values = collect_parameters(
+        "terms.publish", version=version, effective_on=effective_on, published_at=now, published_by=by
+    )
     if text is None:
         return await tx.run("terms.publish", **values) == 1
     return await tx.run("terms.publish_with_text", **values, text=text) == 1
@@ -32,14 +34,16 @@ async def get(tx: Transaction, version: str) -> Terms | None:
     return await read_one(tx, Terms, "terms.one", version=version)
 
 
-async def in_force(tx: Transaction, today: date) -> Terms | None:
+async def get_current(tx: Transaction, today: date) -> Terms | None:
     """Return the version that applies on a date. None if there is none yet."""
     return await read_one(tx, Terms, "terms.in_force", today=today.isoformat())
 
 
 async def accept(tx: Transaction, account_id: str, version: str, *, accepted_at: datetime, now: datetime) -> bool:
     """Store that a user accepted a version. Return False if this is already stored."""
-    values = values_of("terms.accept", account_id=account_id, version=version, accepted_at=accepted_at, recorded_at=now)
+    values = collect_parameters(
+        "terms.accept", account_id=account_id, version=version, accepted_at=accepted_at, recorded_at=now
+    )
     return await tx.run("terms.accept", **values) == 1
 
 
@@ -51,7 +55,7 @@ async def accept_at_registration(tx: Transaction, account_id: str) -> None:
 async def accepted_at(tx: Transaction, account_id: str, version: str) -> datetime | None:
     """Return when a user accepted a version, or None."""
     row = await tx.row("terms.accepted", account_id=account_id, version=version)
-    return as_moment(row["accepted_at"]) if row is not None else None
+    return parse_timestamp(row["accepted_at"]) if row is not None else None
 
 
 async def has_accepted_any(tx: Transaction, account_id: str) -> bool:

@@ -10,9 +10,9 @@ import json
 from dataclasses import dataclass
 from datetime import datetime
 
-from messages.message import normalise_address
+from messages.message import normalize_address
 from store.contract import Row, Transaction
-from store.fields import read, run_with
+from store.fields import read, run_from_fields
 
 
 @dataclass(frozen=True, slots=True)
@@ -47,7 +47,7 @@ async def load_contacts(tx: Transaction, dispenser: str) -> ContactList | None:
     if row is None:
         return None
     addresses = [row["contact_email"], *json.loads(row["further_contacts"])]
-    normalized = frozenset(normalise_address(address) for address in addresses if address)
+    normalized = frozenset(normalize_address(address) for address in addresses if address)
     return ContactList(dispenser, row["name"], normalized)
 
 
@@ -55,7 +55,7 @@ async def insert_change(tx: Transaction, dispenser: str, change: ContactChange) 
     """Add a change to the history of the dispenser with this key."""
     added = json.dumps(change.added)
     removed = json.dumps(change.removed)
-    await run_with(tx, "contact_changes.insert", change, dispenser=dispenser, added=added, removed=removed)
+    await run_from_fields(tx, "contact_changes.insert", change, dispenser=dispenser, added=added, removed=removed)
 
 
 async def load_changes(tx: Transaction, dispenser: str, *, limit: int) -> list[ContactChange]:

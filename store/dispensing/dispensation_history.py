@@ -16,9 +16,9 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Final, Literal, NamedTuple
 
-from store.contract import Row, Transaction, Value, as_text
+from store.contract import Row, Transaction, Value, format_db_timestamp
 from store.dispensing.extracts import is_imported
-from store.dispensing.order import Order, Said
+from store.dispensing.order import MessageOrder, MessageStamp
 
 Status = Literal["new", "revise", "void"]
 _AFTER_ALL_ROWS: Final = 1 << 62  # Greater than every row number.
@@ -44,12 +44,12 @@ class Version:
         return self.said_at, self.seq, self.no
 
     @property
-    def said(self) -> Said:
+    def said(self) -> MessageStamp:
         """Return the time and the sequence number of the message."""
-        return Said(self.said_at, self.seq)
+        return MessageStamp(self.said_at, self.seq)
 
 
-class Placed(NamedTuple):
+class VersionResult(NamedTuple):
     """The result of sorting a version into a record's history."""
 
     was_active: bool
@@ -92,7 +92,7 @@ async def store_version(
         said_at=version.said_at,
         seq=version.seq,
         by_seq=by_seq,
-        superseded_at=as_text(now),
+        superseded_at=format_db_timestamp(now),
     )
 
 
@@ -106,50 +106,50 @@ async def insert_in_order(
     only_if_active: bool = False,
 ) -> bool:
     """Sort a version into a record's history like ``place``. Return whether the record was active just before it."""
-    return (await place(tx, identity, late, now=now, by_seq=by_seq, only_if_active=only_if_active)).was_active
+    return (await place_version(tx, identity, late, now=now, by_seq=by_seq, only_if_active=only_if_active)).was_active
 
 
-async def place(
+async def place_version(
     tx: Transaction,
     identity: Mapping[str, Value],
-    late: Version,
+    late_version: Version,
     *,
     now: datetime,
     by_seq: int,
     only_if_active: bool = False,
-) -> Placed:
+) -> VersionResult:
     """Sort a version that may have arrived late into a record's history, and correct the record if necessary.
 
     The result lets the sender get the same counts as without the delay. With ``only_if_active``, the version is not stored
     unless the record was active just before it.
     """
     rows = await tx.rows("dispensations.said", **identity)  # The current version comes first, and then the history.
-    stored_versions = [_read_version(row, late.content) for row in rows]
+    stored_versions = [_read_version(row, late_version.content) for row in rows]
     current = stored_versions[0]
     confirmed_at = rows[0]["confirmed_at"]
     confirmed_seq = rows[0]["confirmed_seq"]
     # A repetition is not in the history yet. It needs its own version now, because the late one may fall before it.
     new_versions = [Version("new", confirmed_at, confirmed_seq, current.content)] if confirmed_at else []
-    new_versions.append(late)
+    new_versions.append(late_version)
 
     versions = [*stored_versions, *new_versions]
-    order = await Order.among(tx, {version.seq for version in versions})
-    was_active, state = _replay(_sort_versions(versions, order), late)
+    order = await MessageOrder.among(tx, {version.seq for version in versions})
+    was_active, state = _replay(_sort_versions(versions, order), late_version)
     assert state.version is not None
     if only_if_active and not was_active:
-        return Placed(was_active=False, is_outdated=state.is_active and state.version is not late)
+        return VersionResult(was_active=False, is_outdated=state.is_active and state.version is not late_version)
 
     is_current_replaced = state.version is not current
     if is_current_replaced:  # Copy it into the history first, because row numbers order the versions from one file.
-        await tx.run("dispensations.keep", **identity, by_seq=by_seq, superseded_at=as_text(now))
+        await tx.run("dispensations.keep", **identity, by_seq=by_seq, superseded_at=format_db_timestamp(now))
     for version in new_versions:
         await store_version(tx, identity, version, now=now, by_seq=by_seq)
     if is_current_replaced or state.confirmed != (confirmed_at, confirmed_seq):
         await update_record(tx, identity, state)
 
-    is_other_message_in_effect = state.version.seq != late.seq
-    agrees_on_void = late.status == "void" and not state.is_active
-    return Placed(was_active, is_outdated=is_other_message_in_effect and not agrees_on_void)
+    is_other_message_in_effect = state.version.seq != late_version.seq
+    agrees_on_void = late_version.status == "void" and not state.is_active
+    return VersionResult(was_active, is_outdated=is_other_message_in_effect and not agrees_on_void)
 
 
 async def update_record(tx: Transaction, identity: Mapping[str, Value], state: RecordState) -> None:
@@ -173,11 +173,11 @@ async def update_record(tx: Transaction, identity: Mapping[str, Value], state: R
     )
 
 
-def _sort_versions(versions: Sequence[Version], order: Order) -> list[Version]:
+def _sort_versions(versions: Sequence[Version], order: MessageOrder) -> list[Version]:
     """Return the versions in the order in which they take effect."""
     messages = {version.said for version in versions}
     change_messages = messages - {version.said for version in versions if version.status == "new"}
-    ranks = {said: rank for rank, said in enumerate(order.in_effect(messages, change_messages))}
+    ranks = {said: rank for rank, said in enumerate(order.sort_by_effect(messages, change_messages))}
     return sorted(versions, key=lambda version: (ranks[version.said], version.no))
 
 

@@ -4,7 +4,7 @@ A record describes one fill of a prescription. Its key, also called its identity
 filled, fill number, quantity and partial fill. A pharmacy sends a record as new, as a revision or as a void.
 
 Messages can arrive out of order, so each version is stored with ``said_at``, the time at which the sender created the
-transaction, and ``seq``, the sequence number of the message. A ``Said`` is that pair. When an identical record is sent
+transaction, and ``seq``, the sequence number of the message. A ``MessageStamp`` is that pair. When an identical record is sent
 again, the stored one is "confirmed": it keeps the time and the message of the repetition, so that an older void no longer
 affects it.
 
@@ -20,12 +20,12 @@ from datetime import date, datetime
 from functools import cache
 from typing import Literal, NamedTuple
 
-from store.contract import Conflict, Row, Transaction, Value, as_text
+from store.contract import Conflict, Row, Transaction, Value, format_db_timestamp
 from store.dispensing import dispensation_history
-from store.dispensing.dispensation_history import Placed, RecordState, Status, Version
+from store.dispensing.dispensation_history import RecordState, Status, Version, VersionResult
 from store.dispensing.equivalent_keys import find_equivalent
 from store.dispensing.extracts import is_imported
-from store.dispensing.order import Order, Said
+from store.dispensing.order import MessageOrder, MessageStamp
 from store.fill_rows import FillKey, RecordKey, read_fill_key
 
 _SLICE_ROWS = 5000  # The rows in one statement. Larger batches need more memory, but are not faster.
@@ -81,13 +81,13 @@ class Content(NamedTuple):
         return tuple(self.ingredients.split()) if self.ingredients else (self.product_id,)
 
 
-def with_marks(content: Content, marks: str, warnings: str) -> Content:
-    """Return a copy of the record with these flags (``marks``) and warnings.
+def copy_with_flags(content: Content, flags: str, warnings: str) -> Content:
+    """Return a copy of the record with these flags (``flags``) and warnings.
 
     This is faster than ``_replace``, which matters because every record of a late file needs it.
     """
     leading_values = content[:_WARNINGS_INDEX]
-    return Content._make((*leading_values, warnings, content.revision, content.said_at, marks, content.ingredients))
+    return Content._make((*leading_values, warnings, content.revision, content.said_at, flags, content.ingredients))
 
 
 _WARNINGS_INDEX = Content._fields.index("warnings")
@@ -140,7 +140,7 @@ class _StoredRecord:
     is_active: bool
     seq: int
     """The message that brought the current version."""
-    last_message: Said
+    last_message: MessageStamp
     """The last message that contained the record, even if it only repeated it."""
     original: str
     is_older: bool = True
@@ -165,23 +165,25 @@ async def _store_existing(tx: Transaction, contents: Sequence[Content], *, now: 
             continue  # It was just inserted, or this message contains it twice.
         if not stored.is_older:  # This message may have arrived late, so it is sorted into the record's history.
             version = _build_version(content, "new", seq)
-            was_active = await dispensation_history.insert_in_order(tx, columns_of(key), version, now=now, by_seq=seq)
+            was_active = await dispensation_history.insert_in_order(
+                tx, name_key_columns(key), version, now=now, by_seq=seq
+            )
             if not was_active:
                 stored_count += 1
             stored_by_key |= await _load_stored(tx, [content], seq)
         elif not stored.is_active or stored.is_imported:
             await _replace(tx, content, "new", now=now, seq=seq)
-            stored_by_key[key] = _StoredRecord(True, seq, Said(content.said_at, seq), content.original)
+            stored_by_key[key] = _StoredRecord(True, seq, MessageStamp(content.said_at, seq), content.original)
             stored_count += 1
         elif not is_from_this_message:  # A duplicate. Its text goes into the history only if it differs.
             if stored.original != content.original:
                 version = _build_version(content, "new", seq)
-                await dispensation_history.store_version(tx, columns_of(key), version, now=now, by_seq=stored.seq)
+                await dispensation_history.store_version(tx, name_key_columns(key), version, now=now, by_seq=stored.seq)
             confirmed_times[key] = content.said_at
     if confirmed_times:
         confirmations = _encode_confirmations(confirmed_times, seq)
         # The previous confirmation moves into the history before the new one overwrites it.
-        await tx.run("dispensations.keep_confirmed", identities=confirmations, superseded_at=as_text(now))
+        await tx.run("dispensations.keep_confirmed", identities=confirmations, superseded_at=format_db_timestamp(now))
         await tx.run("dispensations.confirm", identities=confirmations)
     return stored_count
 
@@ -197,7 +199,7 @@ async def store_imported(
     *,
     now: datetime,
     seq: int,
-    may_replace: Callable[[int, Said], Awaitable[bool]] | None = None,
+    may_replace: Callable[[int, MessageStamp], Awaitable[bool]] | None = None,
 ) -> int:
     """Store the rows of an extract in their order, including voided ones. Return how many of them changed a record.
 
@@ -219,7 +221,7 @@ async def store_imported(
             just_inserted.remove(key)
             continue
         stored = stored_by_key[key]
-        this_message = Said(content.said_at, seq)
+        this_message = MessageStamp(content.said_at, seq)
         effect = _classify_imported_row(content, stored, this_message)
         if effect == "none":
             continue
@@ -234,7 +236,7 @@ async def store_imported(
         if is_active:
             await _replace(tx, content, "new", now=now, seq=seq)
         else:
-            await _void(tx, columns_of(key), content.said_at, now=now, seq=seq)
+            await _void(tx, name_key_columns(key), content.said_at, now=now, seq=seq)
         stored_by_key[key] = _StoredRecord(is_active, seq, this_message, content.original)
         if effect != "repeats_void":
             changed_count += 1
@@ -244,7 +246,7 @@ async def store_imported(
 
 
 def _classify_imported_row(
-    content: Content, stored: _StoredRecord, this_message: Said
+    content: Content, stored: _StoredRecord, this_message: MessageStamp
 ) -> Literal["none", "confirms", "replaces", "repeats_void", "changes_state"]:
     """Return what a row of an extract does to the stored record with its key."""
     if not stored.is_imported or stored.last_message > this_message:
@@ -265,42 +267,42 @@ async def _load_stored(tx: Transaction, contents: Sequence[Content], seq: int) -
     rows = await tx.rows("dispensations.known", identities=json.dumps(list(times_by_key)))
     if not rows:
         return {}
-    order = await Order.among(tx, {seq, *(_read_last_message(row).seq for row in rows)})
+    order = await MessageOrder.among(tx, {seq, *(_read_last_message(row).seq for row in rows)})
     surely_follows = cache(order.surely_follows)  # Most records share the same pair of messages.
     stored_by_key: dict[RecordKey, _StoredRecord] = {}
     for row in rows:
         key = read_fill_key(row)
         last_message = _read_last_message(row)
-        is_older = surely_follows(Said(times_by_key[key], seq), last_message)
+        is_older = surely_follows(MessageStamp(times_by_key[key], seq), last_message)
         stored_by_key[key] = _StoredRecord(
             row["state"] == "active", row["seq"], last_message, row["original"], is_older
         )
     return stored_by_key
 
 
-def _read_last_message(row: Row) -> Said:
+def _read_last_message(row: Row) -> MessageStamp:
     """Return the message that last confirmed a record, or else the one that brought its current version."""
     if row["confirmed_at"]:
-        return Said(row["confirmed_at"], row["confirmed_seq"])
-    return Said(row["said_at"], row["seq"])
+        return MessageStamp(row["confirmed_at"], row["confirmed_seq"])
+    return MessageStamp(row["said_at"], row["seq"])
 
 
 class LastVersion(NamedTuple):
     """Whether a record is active, and the last message that contained it, even if that changed nothing."""
 
     is_active: bool
-    said: Said
+    said: MessageStamp
 
 
-async def last_versions(tx: Transaction, identities: Collection[RecordKey]) -> dict[FillKey, LastVersion]:
+async def lock_last_versions(tx: Transaction, identities: Collection[RecordKey]) -> dict[FillKey, LastVersion]:
     """Lock the stored records with these keys, and return the state of each. Unknown keys are left out."""
     rows = await tx.rows("dispensations.known", identities=json.dumps(list(identities))) if identities else ()
     return {read_fill_key(row): LastVersion(row["state"] == "active", _read_last_message(row)) for row in rows}
 
 
-async def void_stored(tx: Transaction, identity: RecordKey, said: Said, *, now: datetime) -> None:
+async def void_stored(tx: Transaction, identity: RecordKey, said: MessageStamp, *, now: datetime) -> None:
     """Void a stored record. The caller has checked that the message ``said`` comes after all of its versions."""
-    await _void(tx, columns_of(identity), said.at, now=now, seq=said.seq)
+    await _void(tx, name_key_columns(identity), said.at, now=now, seq=said.seq)
 
 
 async def revise(
@@ -317,15 +319,15 @@ async def revise(
         return False
     if stored is None:
         await _insert(tx, content, seq)
-        await tx.run("dispensations.basis", **identity_of(content))  # Records that it began as a revision.
-        result = Placed(was_active=False)
+        await tx.run("dispensations.basis", **build_key_parameters(content))  # Records that it began as a revision.
+        result = VersionResult(was_active=False)
     elif stored.is_older:
         await _replace(tx, _remove_late_flag(content), "revise", now=now, seq=seq)
-        result = Placed(was_active=stored.is_active)
+        result = VersionResult(was_active=stored.is_active)
     else:
         version = _build_version(_remove_late_flag(content), "revise", seq)
-        result = await dispensation_history.place(
-            tx, identity_of(content), version, now=now, by_seq=seq, only_if_active=not stores_unknown
+        result = await dispensation_history.place_version(
+            tx, build_key_parameters(content), version, now=now, by_seq=seq, only_if_active=not stores_unknown
         )
     if result.was_active:
         counts.revised += 1
@@ -348,13 +350,15 @@ async def void(tx: Transaction, content: Content, *, now: datetime, seq: int, co
     content, stored = await _find_target(tx, content, seq)
     if stored is None:
         await _insert(tx, content._replace(state="voided"), seq)
-        result = Placed(was_active=False)
+        result = VersionResult(was_active=False)
     elif stored.is_older:
-        await _void(tx, identity_of(content), content.said_at, now=now, seq=seq)
-        result = Placed(was_active=stored.is_active)
+        await _void(tx, build_key_parameters(content), content.said_at, now=now, seq=seq)
+        result = VersionResult(was_active=stored.is_active)
     else:
         version = _build_version(content, "void", seq)
-        result = await dispensation_history.place(tx, identity_of(content), version, now=now, by_seq=seq)
+        result = await dispensation_history.place_version(
+            tx, build_key_parameters(content), version, now=now, by_seq=seq
+        )
     if result.was_active:
         counts.voided += 1
     else:
@@ -362,7 +366,7 @@ async def void(tx: Transaction, content: Content, *, now: datetime, seq: int, co
     return result.is_outdated
 
 
-async def repeating(tx: Transaction, seqs: Collection[int]) -> dict[RecordKey, int]:
+async def find_possible_repeats(tx: Transaction, seqs: Collection[int]) -> dict[RecordKey, int]:
     """Find the new records of these messages that may report a stored fill a second time (check R32).
 
     The result maps the key of each such record to the sequence number of its message.
@@ -371,7 +375,7 @@ async def repeating(tx: Transaction, seqs: Collection[int]) -> dict[RecordKey, i
     return {read_fill_key(row): row["seq"] for row in rows}
 
 
-async def dispensers_of(tx: Transaction, brought_by_seq: int) -> set[str]:
+async def load_message_dispensers(tx: Transaction, brought_by_seq: int) -> set[str]:
     """Return the dispensers of the active records that came with one message."""
     return {row["dispenser"] for row in await tx.rows("dispensations.dispensers_of", seq=brought_by_seq)}
 
@@ -383,42 +387,55 @@ async def last_filled_on(tx: Transaction, dispenser: str, from_on: date, to_on: 
     return date.fromisoformat(row["filled_on"]) if row["filled_on"] else None
 
 
-async def void_all(
-    tx: Transaction, brought_by_seq: int, *, said_at: str, now: datetime, seq: int, but_of: Collection[str] = ()
+async def void_message_records(
+    tx: Transaction,
+    brought_by_seq: int,
+    *,
+    said_at: str,
+    now: datetime,
+    seq: int,
+    except_dispensers: Collection[str] = (),
 ) -> int:
-    """Void the active records that came with one message, except those of the dispensers in ``but_of``. Return the count."""
-    return len(await withdraw(tx, brought_by_seq, Said(said_at, seq), now=now, but_of=but_of))
+    """Void the active records that came with one message, except those of the dispensers in ``except_dispensers``.
+
+    Return the count.
+    """
+    return len(
+        await withdraw_message(
+            tx, brought_by_seq, MessageStamp(said_at, seq), now=now, except_dispensers=except_dispensers
+        )
+    )
 
 
-async def withdraw(
-    tx: Transaction, brought_by_seq: int, by: Said, *, now: datetime, but_of: Collection[str] = ()
-) -> list[Placed]:
-    """Void the active records that came with one message, except those of the dispensers in ``but_of``.
+async def withdraw_message(
+    tx: Transaction, brought_by_seq: int, by: MessageStamp, *, now: datetime, except_dispensers: Collection[str] = ()
+) -> list[VersionResult]:
+    """Void the active records that came with one message, except those of the dispensers in ``except_dispensers``.
 
     ``by`` is the message that voids the whole transaction (rule 49; ASAP field TH03 = 04). Return the result for each record.
     """
     all_rows = await tx.rows("dispensations.brought_by", seq=brought_by_seq)
-    rows = [row for row in all_rows if row["dispenser"] not in but_of]
-    order = await Order.among(tx, {by.seq, *(row["confirmed_seq"] for row in rows)})
+    rows = [row for row in all_rows if row["dispenser"] not in except_dispensers]
+    order = await MessageOrder.among(tx, {by.seq, *(row["confirmed_seq"] for row in rows)})
     surely_follows = cache(order.surely_follows)
     results = []
     for row in rows:
         key_columns = {name: row[name] for name in FillKey._fields}
         if not row["confirmed_at"] or surely_follows(by, _read_last_message(row)):
             await _void(tx, key_columns, by.at, now=now, seq=by.seq)
-            results.append(Placed(was_active=True))
+            results.append(VersionResult(was_active=True))
         else:  # Another file contains the record too, and may be newer than the void.
             current, *_earlier_versions = await tx.rows("dispensations.said", **key_columns)
             version = Version("void", by.at, by.seq, {name: current[name] for name in _VERSION_COLUMNS})
-            results.append(await dispensation_history.place(tx, key_columns, version, now=now, by_seq=by.seq))
+            results.append(await dispensation_history.place_version(tx, key_columns, version, now=now, by_seq=by.seq))
     return results
 
 
 async def _store_current_version(tx: Transaction, identity: dict[str, Value], *, now: datetime, seq: int) -> None:
     """Copy a record's current version and its last confirmation into its history. A late version may fall between them."""
-    await tx.run("dispensations.keep", **identity, by_seq=seq, superseded_at=as_text(now))
+    await tx.run("dispensations.keep", **identity, by_seq=seq, superseded_at=format_db_timestamp(now))
     identities = json.dumps([[*identity.values()]])
-    await tx.run("dispensations.keep_confirmed", identities=identities, superseded_at=as_text(now))
+    await tx.run("dispensations.keep_confirmed", identities=identities, superseded_at=format_db_timestamp(now))
 
 
 async def _void(tx: Transaction, identity: dict[str, Value], said_at: str, *, now: datetime, seq: int) -> None:
@@ -435,7 +452,7 @@ async def _find_target(tx: Transaction, change: Content, seq: int) -> tuple[Cont
     if record is not None and record.is_active:
         return change, record
     equivalent = await find_equivalent(
-        tx, identity_of(change), last_name=change.patient_last_name, born_on=change.patient_born_on
+        tx, build_key_parameters(change), last_name=change.patient_last_name, born_on=change.patient_born_on
     )
     if equivalent is None:
         return change, record
@@ -453,7 +470,7 @@ async def _insert(tx: Transaction, content: Content, seq: int) -> None:
 
 
 async def _replace(tx: Transaction, content: Content, status: Status, *, now: datetime, seq: int) -> None:
-    identity = identity_of(content)
+    identity = build_key_parameters(content)
     await _store_current_version(tx, identity, now=now, seq=seq)
     await dispensation_history.update_record(tx, identity, RecordState(_build_version(content, status, seq)))
 
@@ -462,17 +479,17 @@ def _build_version(content: Content, status: Status, seq: int) -> Version:
     return Version(status, content.said_at, seq, {name: getattr(content, name) for name in _VERSION_COLUMNS})
 
 
-def identity_of(content: Content) -> dict[str, Value]:
+def build_key_parameters(content: Content) -> dict[str, Value]:
     """Return a record's key as a mapping from column name to value, to pass as statement parameters (rule 48)."""
-    return columns_of(content.identity)
+    return name_key_columns(content.identity)
 
 
-def columns_of(identity: RecordKey) -> dict[str, Value]:
+def name_key_columns(key: RecordKey) -> dict[str, Value]:
     """Return a key as a mapping from column name to value, to pass as statement parameters."""
-    return dict(zip(FillKey._fields, identity, strict=True))
+    return dict(zip(FillKey._fields, key, strict=True))
 
 
 async def is_from_message(tx: Transaction, content: Content, seq: int) -> bool:
     """Return whether the record with this key is active, and its current version came with message ``seq``."""
-    row = await tx.row("dispensations.one", **identity_of(content))
+    row = await tx.row("dispensations.one", **build_key_parameters(content))
     return row is not None and row["state"] == "active" and row["seq"] == seq

@@ -15,9 +15,9 @@ from dataclasses import dataclass, field
 from datetime import date
 from typing import Final, Literal, NamedTuple
 
-from messages.message import normalise_address
+from messages.message import normalize_address
 from store.contract import Row, Transaction
-from store.fields import count_with, read, run_with
+from store.fields import read, read_count, run_from_fields
 from store.paging import paged
 
 Kind = Literal["pharmacy", "practitioner", "veterinarian"]
@@ -75,7 +75,7 @@ class Dispenser:
         """Return the dispenser's DEA, NPI and NCPDP numbers in this order, without those that it lacks."""
         return tuple(number for number in (self.dea, self.npi, self.ncpdp) if number)
 
-    def exempt_on(self, day: str) -> str | None:
+    def find_exemption_reason(self, day: str) -> str | None:
         """Return the reason why the dispenser is exempt on a day, or None."""
         reasons = (exemption.reason for exemption in self.exemptions if exemption.from_on <= day <= exemption.to_on)
         return next((reason for reason in reasons if reason != _TEMPORARILY_CLOSED), None)
@@ -111,20 +111,24 @@ class OverdueDispenser:
     exemptions: tuple[Period, ...]
 
 
-async def register(tx: Transaction, one: Dispenser, *, on: date, seq: int) -> None:
+async def register_dispenser(tx: Transaction, dispenser: Dispenser, *, on: date, seq: int) -> None:
     """Register a dispenser on the day ``on``, or replace its registration.
 
     Its additional contacts stay. The day through which it has reported changes only if it had closed.
     """
-    await run_with(tx, "dispensers.put", one, submitters=json.dumps(one.submitters), registered_on=on, seq=seq)
-    await _put_numbers(tx, one)
-    await tx.run("dispensers.forget_submitters", dispenser=one.dispenser)
-    await tx.insert_all("dispensers.put_submitter", [(sender, one.dispenser) for sender in sorted({*one.submitters})])
+    await run_from_fields(
+        tx, "dispensers.put", dispenser, submitters=json.dumps(dispenser.submitters), registered_on=on, seq=seq
+    )
+    await _put_numbers(tx, dispenser)
+    await tx.run("dispensers.forget_submitters", dispenser=dispenser.dispenser)
+    await tx.insert_all(
+        "dispensers.put_submitter", [(sender, dispenser.dispenser) for sender in sorted({*dispenser.submitters})]
+    )
 
 
 async def change(tx: Transaction, dispenser: Dispenser, *, seq: int) -> None:
     """Store the name, kind, numbers, first contact and phone number of a registered dispenser."""
-    await run_with(tx, "dispensers.change", dispenser, seq=seq)
+    await run_from_fields(tx, "dispensers.change", dispenser, seq=seq)
     await _put_numbers(tx, dispenser)
 
 
@@ -133,13 +137,13 @@ async def _put_numbers(tx: Transaction, dispenser: Dispenser) -> None:
     await tx.insert_all("dispensers.put_number", [(number, dispenser.dispenser) for number in dispenser.numbers])
 
 
-async def set_further_contacts(tx: Transaction, dispenser: Dispenser) -> None:
+async def set_additional_contacts(tx: Transaction, dispenser: Dispenser) -> None:
     """Replace the contacts that a dispenser has in addition to its first one."""
     key = dispenser.dispenser
     additional = dispenser.contacts[1:]
     await tx.run("dispensers.set_further_contacts", dispenser=key, further_contacts=json.dumps(additional))
     await tx.run("dispensers.forget_further_contacts", dispenser=key)
-    await tx.insert_all("dispensers.put_further_contact", [(normalise_address(address), key) for address in additional])
+    await tx.insert_all("dispensers.put_further_contact", [(normalize_address(address), key) for address in additional])
 
 
 async def is_key(tx: Transaction, number: str) -> bool:
@@ -147,7 +151,7 @@ async def is_key(tx: Transaction, number: str) -> bool:
     return await tx.row("dispensers.has_key", dispenser=number) is not None
 
 
-async def by_number(tx: Transaction, numbers: Collection[str]) -> Mapping[str, Dispenser] | None:
+async def load_by_number(tx: Transaction, numbers: Collection[str]) -> Mapping[str, Dispenser] | None:
     """Return the registered dispenser for each of these numbers, or None if the whole register is empty."""
     rows = await tx.rows("dispensers.among", numbers=json.dumps(sorted(numbers)))
     if not rows:
@@ -168,16 +172,16 @@ async def has_closed(tx: Transaction, number: str, *, by: date) -> bool:
 
 async def get(tx: Transaction, number: str) -> Dispenser | None:
     """Return the dispenser with this number, or None."""
-    registered = await by_number(tx, [number]) or {}
+    registered = await load_by_number(tx, [number]) or {}
     return registered.get(number)
 
 
-async def contact_of_submitter(tx: Transaction, sender: str) -> str | None:
+async def find_submitter_contact(tx: Transaction, sender: str) -> str | None:
     """Return the first address that is a contact of all of a sender's open dispensers, or None."""
-    return next(iter(await contacts_of_submitter(tx, sender)), None)
+    return next(iter(await load_submitter_contacts(tx, sender)), None)
 
 
-async def contacts_of_submitter(tx: Transaction, sender: str) -> Sequence[str]:
+async def load_submitter_contacts(tx: Transaction, sender: str) -> Sequence[str]:
     """Return the addresses that are contacts of all open dispensers for which a sender is registered."""
     first_dispenser = await tx.row("dispensers.first_of_submitter", sender=sender)
     if not first_dispenser:
@@ -186,7 +190,7 @@ async def contacts_of_submitter(tx: Transaction, sender: str) -> Sequence[str]:
     shared_contacts = []
     for address in _deduplicate_addresses(candidates):
         dispenser_without_it = await tx.row(
-            "dispensers.other_of_submitter", sender=sender, address=normalise_address(address)
+            "dispensers.other_of_submitter", sender=sender, address=normalize_address(address)
         )
         if dispenser_without_it is None:
             shared_contacts.append(address)
@@ -196,20 +200,20 @@ async def contacts_of_submitter(tx: Transaction, sender: str) -> Sequence[str]:
 def _deduplicate_addresses(addresses: Sequence[str]) -> tuple[str, ...]:
     first_spellings: dict[str, str] = {}
     for address in filter(None, addresses):
-        first_spellings.setdefault(normalise_address(address), address)
+        first_spellings.setdefault(normalize_address(address), address)
     return tuple(first_spellings.values())
 
 
-async def of_contact(tx: Transaction, address: str) -> Sequence[Dispenser]:
+async def load_by_contact(tx: Transaction, address: str) -> Sequence[Dispenser]:
     """Return the dispensers with this contact address, without their exemptions."""
     return [
-        _read_dispenser(row, ()) for row in await tx.rows("dispensers.of_contact", address=normalise_address(address))
+        _read_dispenser(row, ()) for row in await tx.rows("dispensers.of_contact", address=normalize_address(address))
     ]
 
 
-async def submitters_of_contact(tx: Transaction, address: str) -> Sequence[str]:
+async def load_contact_submitters(tx: Transaction, address: str) -> Sequence[str]:
     """Return the senders that report only for dispensers with this contact address."""
-    rows = await tx.rows("dispensers.submitters_of_contact", address=normalise_address(address))
+    rows = await tx.rows("dispensers.submitters_of_contact", address=normalize_address(address))
     return [row["sender"] for row in rows]
 
 
@@ -257,10 +261,10 @@ async def cancel_closing(tx: Transaction, dispenser: str) -> None:
 
 async def count_reporting(tx: Transaction) -> int:
     """Return how many dispensers must report."""
-    return await count_with(tx, "dispensers.reporting")
+    return await read_count(tx, "dispensers.reporting")
 
 
-async def zero_periods(tx: Transaction, dispensers: Collection[str]) -> Mapping[str, Sequence[Period]]:
+async def load_zero_periods(tx: Transaction, dispensers: Collection[str]) -> Mapping[str, Sequence[Period]]:
     """Return the periods of each dispenser's zero reports that come after its last reported day (rule 42)."""
     periods = defaultdict(list)
     for row in await tx.rows("dispensers.zero_periods", dispensers=json.dumps(sorted(dispensers))):
@@ -268,7 +272,7 @@ async def zero_periods(tx: Transaction, dispensers: Collection[str]) -> Mapping[
     return periods
 
 
-async def overdue(
+async def page_overdue(
     tx: Transaction, kind: Kind, *, covered_to: date, page: int = 1000
 ) -> AsyncIterator[Sequence[OverdueDispenser]]:
     """Yield the dispensers of a kind that submitted nothing for the time after a day, page by page (rule 42).
@@ -278,7 +282,7 @@ async def overdue(
     after = {"after_day": ("covered_to", ""), "after": ("dispenser", "")}
     day = covered_to.isoformat()
     async for rows in paged(tx, "dispensers.behind", page=page, after=after, kind=kind, covered_to=day):
-        yield await with_periods(tx, rows)
+        yield await read_with_periods(tx, rows)
 
 
 async def load_histories(tx: Transaction, keys: Collection[str]) -> Mapping[str, OverdueDispenser]:
@@ -286,13 +290,13 @@ async def load_histories(tx: Transaction, keys: Collection[str]) -> Mapping[str,
     if not keys:
         return {}
     rows = await tx.rows("dispensers.with_keys", dispensers=json.dumps(sorted(keys)))
-    return {history.dispenser: history for history in await with_periods(tx, rows)}
+    return {history.dispenser: history for history in await read_with_periods(tx, rows)}
 
 
-async def with_periods(tx: Transaction, rows: Sequence[Row]) -> Sequence[OverdueDispenser]:
+async def read_with_periods(tx: Transaction, rows: Sequence[Row]) -> Sequence[OverdueDispenser]:
     """Build dispensers from rows of the register, and load their zero reports and exemptions."""
     keys = [row["dispenser"] for row in rows]
-    zero_reports = await zero_periods(tx, keys)
+    zero_reports = await load_zero_periods(tx, keys)
     exemptions = defaultdict(list)
     for row in await tx.rows("dispensers.exemptions", dispensers=json.dumps(keys)):
         period = (date.fromisoformat(row["from_on"]), date.fromisoformat(row["to_on"]))

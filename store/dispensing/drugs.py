@@ -22,7 +22,7 @@ from importlib import resources
 from typing import Literal, NamedTuple, cast, get_args
 
 from messages.values.identifiers import NDC_DIGITS, is_digits
-from store.contract import Row, Transaction, Value, as_moment, as_text
+from store.contract import Row, Transaction, Value, format_db_timestamp, parse_timestamp
 from store.fields import read
 from store.paging import paged
 from store.reviews.treatments import request_recount
@@ -95,7 +95,7 @@ Source = Literal["directory", "operator", "example", "earlier", "bulk"]
 """The FDA's directory, a correction, the sample drugs, a load that did not record its source, or the FDA's bulk drugs."""
 
 
-class Entry(NamedTuple):
+class DrugEntry(NamedTuple):
     """A row of the drug table. ``loaded_at`` is a stored timestamp."""
 
     drug: Drug
@@ -111,7 +111,7 @@ class OtherProduct(NamedTuple):
 
 
 @dataclass(frozen=True, slots=True)
-class Knowledge:
+class DrugLookup:
     """What the table says about some NDCs. An NDC in neither mapping is unknown.
 
     ``unmonitored`` has the names of products that the FDA lists without a monitored substance.
@@ -126,11 +126,11 @@ class Knowledge:
 
 
 @dataclass(frozen=True, slots=True)
-class Contents:
+class DrugTableContents:
     """The whole drug table. All mappings are by NDC."""
 
-    entries: dict[str, Entry]
-    covered: dict[str, Entry]
+    entries: dict[str, DrugEntry]
+    covered: dict[str, DrugEntry]
     """The entries that corrections have replaced."""
     changed_at: str = ""
     """The time of the table's last change, which serves as its version."""
@@ -158,18 +158,20 @@ class Dispensed(NamedTuple):
     last_filled_on: str
 
 
-async def by_ndc(tx: Transaction, ndcs: Collection[str]) -> Mapping[str, Drug] | None:
+async def load_by_ndc(tx: Transaction, ndcs: Collection[str]) -> Mapping[str, Drug] | None:
     """Return the monitored drug or device for each of these NDCs that has one, or None if the table is empty.
 
     An entry for a package takes precedence over its product, and a product over its labeler.
     """
-    numbers = sorted({number for ndc in ndcs for number in (ndc, ndc[:-PACKAGE_DIGITS], labeler_of(ndc)) if number})
+    numbers = sorted(
+        {number for ndc in ndcs for number in (ndc, ndc[:-PACKAGE_DIGITS], extract_labeler(ndc)) if number}
+    )
     rows = await tx.rows("drugs.among", numbers=json.dumps(numbers)) if numbers else ()
     if not rows and await tx.row("drugs.any") is None:
         return None
     entries = {row["ndc"]: _read_entry_cached(cast("Hashable", row)) for row in rows}
-    drugs = {ndc: drug for ndc in ndcs if (drug := in_force(entries, ndc)) is not None}
-    possible_devices = [ndc for ndc in ndcs if ndc not in drugs and is_device_labeler(entries, labeler_of(ndc))]
+    drugs = {ndc: drug for ndc in ndcs if (drug := resolve_drug(entries, ndc)) is not None}
+    possible_devices = [ndc for ndc in ndcs if ndc not in drugs and is_device_labeler(entries, extract_labeler(ndc))]
     if possible_devices:
         drugs |= await _find_devices(tx, possible_devices)
     return drugs
@@ -181,25 +183,25 @@ async def _find_devices(tx: Transaction, ndcs: Collection[str]) -> dict[str, Dru
     if loaded_sources <= {"example"}:
         return {}  # Without real data, it is unknown whether a labeler also sells monitored drugs.
     devices: dict[str, Drug] = {}
-    for labeler in sorted(set(map(labeler_of, ndcs))):
+    for labeler in sorted(set(map(extract_labeler, ndcs))):
         highest_ndc = labeler + "9" * _AFTER_LABELER_DIGITS
         rows = await tx.rows("drugs.of_labeler", labeler=labeler, last=highest_ndc)
         if any(rules_out_devices(row["source"], row["schedule"]) for row in rows):
             continue
         listed_products = {row["ndc"] for row in rows}
-        device = device_of(labeler)
+        device = build_device(labeler)
         for ndc in ndcs:
-            if labeler_of(ndc) == labeler and ndc[:-PACKAGE_DIGITS] not in listed_products:
+            if extract_labeler(ndc) == labeler and ndc[:-PACKAGE_DIGITS] not in listed_products:
                 devices[ndc] = device
     return devices
 
 
-def labeler_of(ndc: str) -> str:
+def extract_labeler(ndc: str) -> str:
     """Return the labeler's digits in the NDC of a package, or an empty text if it is not such an NDC."""
     return ndc[:-_AFTER_LABELER_DIGITS] if len(ndc) >= NDC_DIGITS and is_digits(ndc) else ""
 
 
-def is_device_labeler(entries: Mapping[str, Entry], labeler: str) -> bool:
+def is_device_labeler(entries: Mapping[str, DrugEntry], labeler: str) -> bool:
     """Return whether an operator's entry or the built-in list names a labeler as a maker of diabetes supplies."""
     return labeler in entries or labeler.lstrip("0") in _load_builtin_labelers()
 
@@ -216,7 +218,7 @@ def rules_out_devices(source: str, schedule: str) -> bool:
     return bool(schedule) or source in ("directory", "earlier", "bulk")
 
 
-def device_of(labeler: str) -> Drug:
+def build_device(labeler: str) -> Drug:
     """Return the entry for all diabetes supplies of a labeler. They are reported at any supply, but not for animals."""
     return Drug(
         ndc=labeler,
@@ -229,15 +231,15 @@ def device_of(labeler: str) -> Drug:
     )
 
 
-async def knowledge_of(tx: Transaction, ndcs: Collection[str]) -> Knowledge:
+async def look_up_drugs(tx: Transaction, ndcs: Collection[str]) -> DrugLookup:
     """Return which of these NDCs are monitored, and which are known to have no monitored substance."""
-    monitored = await by_ndc(tx, ndcs) or {}
+    monitored = await load_by_ndc(tx, ndcs) or {}
     products = {ndc: ndc[:-PACKAGE_DIGITS] for ndc in ndcs if ndc not in monitored and ndc.isdigit()}
-    names = await unmonitored_among(tx, set(products.values()))
-    return Knowledge(monitored, {ndc: names[product] for ndc, product in products.items() if product in names})
+    names = await load_unmonitored(tx, set(products.values()))
+    return DrugLookup(monitored, {ndc: names[product] for ndc, product in products.items() if product in names})
 
 
-def in_force(entries: Mapping[str, Entry], ndc: str) -> Drug | None:
+def resolve_drug(entries: Mapping[str, DrugEntry], ndc: str) -> Drug | None:
     """Return the drug that an NDC stands for, or None if neither the package nor its product has an entry.
 
     A package from the directory has no details of its own, so those of its product apply.
@@ -256,17 +258,19 @@ def _as_package(product: Drug, ndc: str) -> Drug:
     return replace(product, ndc=ndc)
 
 
-async def contents(tx: Transaction) -> Contents:
+async def load_contents(tx: Transaction) -> DrugTableContents:
     """Return the whole table."""
     pages = paged(tx, "drugs.listed", page=10_000, after={"after": ("ndc", "")}, schedule="")
     entries = _by_number([row async for rows in pages for row in rows])
     last_change = await tx.row("drugs.last_change")
     others = {row["ndc"]: OtherProduct(row["name"], row["kind"]) for row in await tx.rows("drugs.others")}
     covered = _by_number(await tx.rows("drugs.covered"))
-    return Contents(entries, covered, changed_at=last_change["changed_at"] if last_change else "", others=others)
+    return DrugTableContents(
+        entries, covered, changed_at=last_change["changed_at"] if last_change else "", others=others
+    )
 
 
-def changes_between(before: Contents, after: Contents) -> Changes:
+def compute_changes(before: DrugTableContents, after: DrugTableContents) -> Changes:
     """Return the writes that turn one table into the other. This takes seconds, so it runs before the write transaction."""
     rows: dict[str, Sequence[Sequence[Value]]] = {
         "drugs.remove": [(ndc,) for ndc in before.entries.keys() - after.entries.keys()],
@@ -277,7 +281,7 @@ def changes_between(before: Contents, after: Contents) -> Changes:
         "drugs.put_other": [(ndc, *other) for ndc, other in after.others.items() if other != before.others.get(ndc)],
     }
     numbers = before.entries.keys() | after.entries.keys()
-    has_other_drugs = any(in_force(before.entries, ndc) != in_force(after.entries, ndc) for ndc in numbers)
+    has_other_drugs = any(resolve_drug(before.entries, ndc) != resolve_drug(after.entries, ndc) for ndc in numbers)
     return Changes(before.changed_at, rows, has_other_drugs)
 
 
@@ -287,7 +291,7 @@ async def write_changes(tx: Transaction, changes: Changes, *, now: datetime) -> 
     If a drug has changed, the treatments and clinical alerts of all patients are recalculated.
     """
     # This updates the table's version, but only if it is still the one from which the changes were computed.
-    if not await tx.run("drugs.take_turn", changed_at=as_text(now), seen=changes.seen):
+    if not await tx.run("drugs.take_turn", changed_at=format_db_timestamp(now), seen=changes.seen):
         return False
     for statement, rows in changes.rows.items():
         await tx.insert_all(statement, rows)
@@ -296,13 +300,13 @@ async def write_changes(tx: Transaction, changes: Changes, *, now: datetime) -> 
     return True
 
 
-async def unmonitored_among(tx: Transaction, products: Collection[str]) -> dict[str, str]:
+async def load_unmonitored(tx: Transaction, products: Collection[str]) -> dict[str, str]:
     """Return the names of those products that the FDA lists without a monitored substance."""
     rows = await tx.rows("drugs.unmonitored", numbers=json.dumps(sorted(products))) if products else ()
     return {row["ndc"]: row["name"] for row in rows}
 
 
-async def all_unmonitored(tx: Transaction) -> dict[str, str]:
+async def load_all_unmonitored(tx: Transaction) -> dict[str, str]:
     """Return the names of all products of the directory without a monitored substance."""
     return {row["ndc"]: row["name"] for row in await tx.rows("drugs.all_unmonitored")}
 
@@ -316,7 +320,7 @@ async def change_unmonitored(tx: Transaction, names: Mapping[str, str], *, no_lo
 async def last_loads(tx: Transaction) -> dict[Source, datetime]:
     """Return when each source of the table's entries was last loaded. Bulk drugs are left out."""
     (row,) = await tx.rows("drugs.last_loads")
-    return {source: as_moment(row[source]) for source in get_args(Source) if source != "bulk" and row[source]}
+    return {source: parse_timestamp(row[source]) for source in get_args(Source) if source != "bulk" and row[source]}
 
 
 async def has_bulk(tx: Transaction) -> bool:
@@ -324,7 +328,7 @@ async def has_bulk(tx: Transaction) -> bool:
     return await tx.row("drugs.any_bulk") is not None
 
 
-async def dispensed(tx: Transaction, *, received_from: date, received_to: date) -> list[Dispensed]:
+async def count_dispensed(tx: Transaction, *, received_from: date, received_to: date) -> list[Dispensed]:
     """Count the active records that were received in a period, by product or list of ingredients."""
     rows = await tx.rows(
         "drugs.dispensed", received_from=received_from.isoformat(), received_to=received_to.isoformat()
@@ -332,20 +336,20 @@ async def dispensed(tx: Transaction, *, received_from: date, received_to: date) 
     return [Dispensed(tuple(row["products"].split()), row["fills"], row["last_filled_on"]) for row in rows]
 
 
-def _by_number(rows: Iterable[Row]) -> dict[str, Entry]:
+def _by_number(rows: Iterable[Row]) -> dict[str, DrugEntry]:
     """Return the entries in these rows, by NDC."""
     return {row["ndc"]: _read_entry(row) for row in rows}
 
 
-def _read_entry(row: Row) -> Entry:
-    return Entry(_read_drug(row), row["source"], row["loaded_at"])
+def _read_entry(row: Row) -> DrugEntry:
+    return DrugEntry(_read_drug(row), row["source"], row["loaded_at"])
 
 
 _read_entry_cached = lru_cache(maxsize=4096)(_read_entry)
 """Most fills are of the same few drugs. The whole row is the key, so a changed one is read again."""
 
 
-def _values(entry: Entry) -> tuple[Value, ...]:
+def _values(entry: DrugEntry) -> tuple[Value, ...]:
     """Return an entry's columns in the order of the INSERT statements."""
     drug = entry.drug
     return (

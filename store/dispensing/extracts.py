@@ -11,16 +11,16 @@ from __future__ import annotations
 from datetime import datetime
 from typing import Final
 
-from store.contract import as_text
+from store.contract import format_db_timestamp
 
 IMPORTED: Final = "imported"
 """The flag of a record whose content came with an extract."""
 _YEARS_BACK: Final = 1600  # Leap years repeat every 400 years, so the result is a valid date.
 
 
-def said_at_of(extracted_at: datetime) -> str:
+def backdate_extract_time(extracted_at: datetime) -> str:
     """Return the ``said_at`` of the rows of an extract."""
-    text = as_text(extracted_at)
+    text = format_db_timestamp(extracted_at)
     return f"{int(text[:4]) - _YEARS_BACK:04}{text[4:]}"
 
 
@@ -29,6 +29,6 @@ def is_imported(said_at: str) -> bool:
     return said_at.startswith("0")
 
 
-def real_time_of(said_at: str) -> str:
+def restore_real_time(said_at: str) -> str:
     """Return the actual time of a transaction or an extract, given its ``said_at``."""
     return f"{int(said_at[:4]) + _YEARS_BACK}{said_at[4:]}" if is_imported(said_at) else said_at

@@ -21,7 +21,7 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Final, NamedTuple
 
-from store.contract import Transaction, as_moment
+from store.contract import Transaction, parse_timestamp
 from store.dispensing.extracts import is_imported
 from store.messaging import receipts
 from store.messaging.receipts import Receipt
@@ -34,7 +34,7 @@ _PROMPT_DELIVERY: Final = timedelta(seconds=2)
 """A message that arrives within this time was sent as soon as it was created."""
 
 
-class Said(NamedTuple):
+class MessageStamp(NamedTuple):
     """Identifies a message about a record."""
 
     at: str
@@ -47,7 +47,7 @@ class Said(NamedTuple):
 class _Message:
     """A message with its receipt, while it is being sorted."""
 
-    said: Said
+    said: MessageStamp
     receipt: Receipt
     effective_at: datetime
     """The time by which the message is ordered. It starts as the sender's time, and is then capped."""
@@ -72,18 +72,20 @@ class _Message:
 
 
 @dataclass(frozen=True, slots=True)
-class Order:
+class MessageOrder:
     """Orders the messages whose receipts it has loaded. Without a receipt, a message has only its time and number."""
 
     receipts: Mapping[int, Receipt]
     """The receipt of each message, by sequence number."""
 
     @classmethod
-    async def among(cls, tx: Transaction, seqs: Collection[int]) -> Order:
+    async def among(cls, tx: Transaction, seqs: Collection[int]) -> MessageOrder:
         """Load the receipts of these messages."""
-        return cls(await receipts.among(tx, seqs))
+        return cls(await receipts.load_receipts(tx, seqs))
 
-    def in_effect(self, messages: Collection[Said], changes: Collection[Said] = ()) -> list[Said]:
+    def sort_by_effect(
+        self, messages: Collection[MessageStamp], changes: Collection[MessageStamp] = ()
+    ) -> list[MessageStamp]:
         """Return the messages in the order in which they take effect. ``changes`` are those that only revise or void."""
         without_receipt = {said for said in messages if not self._has_receipt(said)}
         ordered: list[_Message] = []
@@ -101,7 +103,7 @@ class Order:
             insort(ordered, message, key=_get_effective_time)
         return [*sorted(without_receipt), *(message.said for message in ordered)]
 
-    def surely_follows(self, message: Said, last: Said) -> bool:
+    def surely_follows(self, message: MessageStamp, last: MessageStamp) -> bool:
         """Return whether a message takes effect after a record's ``last`` message, whatever came before that."""
         if not (self._has_receipt(message) and self._has_receipt(last)):
             return last <= message
@@ -110,11 +112,11 @@ class Order:
         if receipt.place < last_receipt.place:
             return False
         # How far the last message's time is capped depends on the receipts before it, so this case is uncertain.
-        if last_receipt.made_at and last_receipt.made_at > (receipt.made_at or as_moment(message.at)):
+        if last_receipt.made_at and last_receipt.made_at > (receipt.made_at or parse_timestamp(message.at)):
             return False
-        return self.in_effect([last, message])[-1] == message
+        return self.sort_by_effect([last, message])[-1] == message
 
-    def withdrawal(self, void: Said, transaction: Said) -> Said | None:
+    def place_transaction_void(self, void: MessageStamp, transaction: MessageStamp) -> MessageStamp | None:
         """Return the time and sequence number under which the void of a whole transaction takes effect.
 
         A void cannot precede the transaction that it names. If it has the same time or was received later, it therefore
@@ -123,24 +125,24 @@ class Order:
         """
         both = [void, transaction]
         changes = [void]
-        if self.in_effect(both, changes)[-1] == void:
+        if self.sort_by_effect(both, changes)[-1] == void:
             return void
         have_receipts = all(map(self._has_receipt, both))
         is_received_later = have_receipts and self._sort_by_receipt(both, changes)[-1].said == void
         if is_received_later or void.at == transaction.at:
-            return Said(transaction.at, max(void.seq, transaction.seq))
+            return MessageStamp(transaction.at, max(void.seq, transaction.seq))
         return None
 
-    def _has_receipt(self, said: Said) -> bool:
+    def _has_receipt(self, said: MessageStamp) -> bool:
         """Return whether a message can be ordered by receipt. Imported data, and messages no longer in the inbox, cannot."""
         return said.seq in self.receipts and bool(said.at) and not is_imported(said.at)
 
-    def _sort_by_receipt(self, messages: Iterable[Said], changes: Collection[Said]) -> list[_Message]:
+    def _sort_by_receipt(self, messages: Iterable[MessageStamp], changes: Collection[MessageStamp]) -> list[_Message]:
         """Return the messages in the order in which they were received, even if our clock was set back in between."""
         received: list[_Message] = []
         for said in sorted(messages, key=lambda said: (self.receipts[said.seq].place, said.at)):
             receipt = self.receipts[said.seq]
-            senders_time = receipt.made_at or as_moment(said.at)
+            senders_time = receipt.made_at or parse_timestamp(said.at)
             message = _Message(said, receipt, effective_at=senders_time, is_change=said in changes)
             if received:
                 previous = received[-1]
@@ -172,5 +174,5 @@ def _may_be_in_same_second(earlier: _Message, message: _Message) -> bool:
     """Return whether the message only appears older because headers have whole seconds, while our clock has fractions."""
     start_of_second = earlier.effective_at.replace(microsecond=0)
     is_in_same_second = start_of_second <= message.effective_at < earlier.effective_at
-    is_truncated = is_in_same_second and not as_moment(message.said.at).microsecond
+    is_truncated = is_in_same_second and not parse_timestamp(message.said.at).microsecond
     return is_truncated and (message.is_change or message.receipt.arrived_at - message.effective_at < _PROMPT_DELIVERY)

@@ -4,7 +4,7 @@ A record's key contains only one of these numbers, and an extract (a file of fil
 a different one than the pharmacy does. The same record under another of the pharmacy's registered numbers is called its
 twin. Nearly always, nothing is stored under the other numbers, which a single query shows.
 
-A ``Said`` identifies a message by ``at``, the time of its transaction, and ``seq``, its sequence number.
+A ``MessageStamp`` identifies a message by ``at``, the time of its transaction, and ``seq``, its sequence number.
 """
 
 from __future__ import annotations
@@ -16,28 +16,32 @@ from datetime import datetime
 
 from store.contract import Transaction
 from store.dispensing import dispensations
-from store.dispensing.dispensations import Content, LastVersion, columns_of
+from store.dispensing.dispensations import Content, LastVersion, name_key_columns
 from store.dispensing.extracts import is_imported
-from store.dispensing.order import Said
+from store.dispensing.order import MessageStamp
 from store.fill_rows import FillKey, RecordKey, read_fill_key
 
 
-async def take_over(tx: Transaction, sent: Sequence[tuple[Sequence[Content], int]], *, now: datetime) -> None:
+async def move_imported_twins(
+    tx: Transaction, batches: Sequence[tuple[Sequence[Content], int]], *, now: datetime
+) -> None:
     """Move imported twins to the number that a pharmacy uses, so that its own records replace, revise or void them.
 
-    Each item of ``sent`` has some records of one dispenser, and the sequence number of their message.
+    Each item of ``batches`` has some records of one dispenser, and the sequence number of their message.
     """
-    dispensers = {contents[0].dispenser for contents, _ in sent if contents}
+    dispensers = {contents[0].dispenser for contents, _ in batches if contents}
     other_numbers = await _load_other_numbers(tx, dispensers)
     if not other_numbers:
         return
-    for contents, seq in sent:
+    for contents, seq in batches:
         twins_by_key = await _load_twins(tx, contents, other_numbers)
         for key, twins in twins_by_key.items():
             for twin_key, twin in twins.items():
                 if twin.is_active and is_imported(twin.said.at):
-                    await tx.run("other_numbers.copy", **columns_of(twin_key), number=read_fill_key(key).dispenser)
-                    await _void_twin(tx, twin_key, Said(twin.said.at, seq), now)
+                    await tx.run(
+                        "other_numbers.copy", **name_key_columns(twin_key), number=read_fill_key(key).dispenser
+                    )
+                    await _void_twin(tx, twin_key, MessageStamp(twin.said.at, seq), now)
 
 
 async def replace_twins(tx: Transaction, contents: Sequence[Content], *, now: datetime, seq: int) -> Sequence[Content]:
@@ -52,7 +56,7 @@ async def replace_twins(tx: Transaction, contents: Sequence[Content], *, now: da
     rows_to_store = []
     for content in contents:
         key = content.identity
-        this_message = Said(content.said_at, seq)
+        this_message = MessageStamp(content.said_at, seq)
         twins = twins_by_key.get(key, {})
         if not all(is_imported(twin.said.at) and twin.said <= this_message for twin in twins.values()):
             continue
@@ -90,13 +94,13 @@ async def _load_twins(
             )
             key_by_twin_key[twin_key] = content.identity
     twins_by_key: dict[RecordKey, dict[FillKey, LastVersion]] = {}
-    stored_twins = await dispensations.last_versions(tx, key_by_twin_key)
+    stored_twins = await dispensations.lock_last_versions(tx, key_by_twin_key)
     for twin_key, twin in stored_twins.items():
         twins_by_key.setdefault(key_by_twin_key[twin_key], {})[twin_key] = twin
     return twins_by_key
 
 
-async def _void_twin(tx: Transaction, twin_key: RecordKey, message: Said, now: datetime) -> None:
+async def _void_twin(tx: Transaction, twin_key: RecordKey, message: MessageStamp, now: datetime) -> None:
     """Void a twin, and flag it as moved, so that exports leave its void out."""
     await dispensations.void_stored(tx, twin_key, message, now=now)
-    await tx.run("other_numbers.mark_moved", **columns_of(twin_key))
+    await tx.run("other_numbers.mark_moved", **name_key_columns(twin_key))

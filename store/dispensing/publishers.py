@@ -18,7 +18,7 @@ State = Literal["unknown", "active", "removed"]
 _PAGE: Final = 1000
 
 
-async def state_of(tx: Transaction, name: str) -> State:
+async def load_state(tx: Transaction, name: str) -> State:
     """Return whether this broker user was never added, is active, or was removed."""
     row = await tx.row("publishers.get", name=name)
     if row is None:
@@ -26,26 +26,26 @@ async def state_of(tx: Transaction, name: str) -> State:
     return "removed" if row["is_removed"] else "active"
 
 
-async def active_among(tx: Transaction, names: Collection[str]) -> set[str]:
+async def select_active(tx: Transaction, names: Collection[str]) -> set[str]:
     """Return those of these broker users that were added and not removed."""
-    return {name for name in names if await state_of(tx, name) == "active"}
+    return {name for name in names if await load_state(tx, name) == "active"}
 
 
-async def with_dispensers(tx: Transaction) -> Mapping[str, Sequence[str]]:
+async def load_active(tx: Transaction) -> Mapping[str, Sequence[str]]:
     """Return the name of each active publisher, with the keys of its dispensers."""
     pages = paged(tx, "publishers.page", page=_PAGE, after={"after": ("name", "")})
-    return {row["name"]: await dispensers_of(tx, row["name"]) async for rows in pages for row in rows}
+    return {row["name"]: await load_dispensers(tx, row["name"]) async for rows in pages for row in rows}
 
 
-async def dispensers_of(tx: Transaction, name: str) -> Sequence[str]:
+async def load_dispensers(tx: Transaction, name: str) -> Sequence[str]:
     """Return the dispensers that have this broker user among their submitters."""
     return [row["dispenser"] for row in await tx.rows("publishers.dispensers", name=name)]
 
 
-async def added_for(tx: Transaction, dispenser: str) -> Sequence[str]:
+async def load_dispenser_publishers(tx: Transaction, dispenser: str) -> Sequence[str]:
     """Return the active publishers of a dispenser. Its list of submitters is locked until the transaction ends."""
     row = await tx.row("publishers.submitters", dispenser=dispenser)
-    return sorted(await active_among(tx, json.loads(row["submitters"]))) if row else ()
+    return sorted(await select_active(tx, json.loads(row["submitters"]))) if row else ()
 
 
 async def add(tx: Transaction, name: str, dispensers: Collection[str]) -> None:
@@ -58,7 +58,7 @@ async def add(tx: Transaction, name: str, dispensers: Collection[str]) -> None:
 async def remove(tx: Transaction, name: str) -> None:
     """Mark a publisher as removed, and take it off the submitters of all dispensers."""
     await tx.run("publishers.put", name=name, is_removed=1)
-    await take_from(tx, name, await dispensers_of(tx, name))
+    await disallow(tx, name, await load_dispensers(tx, name))
 
 
 async def allow(tx: Transaction, name: str, dispenser: str) -> None:
@@ -66,7 +66,7 @@ async def allow(tx: Transaction, name: str, dispenser: str) -> None:
     await _set_submitter(tx, dispenser, name, is_allowed=True)
 
 
-async def contact_of(tx: Transaction, name: str) -> str | None:
+async def load_contact(tx: Transaction, name: str) -> str | None:
     """Return the address that gets a sender's file status reports if they would reach nobody else, or None."""
     row = await tx.row("publishers.contact", name=name)
     return None if row is None else str(row["contact_email"])
@@ -77,13 +77,13 @@ async def set_contact(tx: Transaction, name: str, address: str | None) -> None:
     await tx.run("publishers.put_contact", name=name, contact_email=address or "")
 
 
-async def take_from(tx: Transaction, name: str, dispensers: Collection[str]) -> None:
+async def disallow(tx: Transaction, name: str, dispensers: Collection[str]) -> None:
     """Stop a broker user from reporting for these registered dispensers."""
     for dispenser in sorted(dispensers):
         await _set_submitter(tx, dispenser, name, is_allowed=False)
 
 
-async def forget(tx: Transaction, name: str) -> None:
+async def delete(tx: Transaction, name: str) -> None:
     """Delete a removed publisher, after RabbitMQ has deleted its user."""
     await tx.run("publishers.forget", name=name)
 

@@ -27,34 +27,34 @@ class Registrant(NamedTuple):
     address: str
 
 
-def registrant_of(pha: Sequence[str]) -> Registrant:
+def read_registrant(pha: Sequence[str]) -> Registrant:
     """Return the contact details in a PHA segment, which describes the pharmacy in an ASAP file. ``pha[4]`` is field PHA04."""
     npi, ncpdp, dea, name, street, street_2, city, state, zip_code, phone = (text.strip() for text in pha[1:11])
     dea = dea.upper()
-    address = written_address(street, street_2, city, f"{state} {zip_code}")
+    address = format_address(street, street_2, city, f"{state} {zip_code}")
     return Registrant(number=dea or npi or ncpdp, dea=dea, npi=npi, name=name, phone=phone, address=address)
 
 
 @lru_cache(maxsize=4096)
-def written_address(*parts: str) -> str:
+def format_address(*parts: str) -> str:
     """Return an address on one line: 12 Elm Street, Hartford, CT 06103."""
     return ", ".join(part.strip() for part in parts if part.strip())
 
 
-async def among(tx: Transaction, numbers: Collection[str]) -> Mapping[str, Registrant]:
+async def load_registrants(tx: Transaction, numbers: Collection[str]) -> Mapping[str, Registrant]:
     """Return the contact details of the pharmacies with these numbers. Unknown numbers are left out."""
     stored = await _load_with_times(tx, numbers)
     return {number: registrant for number, (registrant, _said_at) in stored.items()}
 
 
-async def update(tx: Transaction, given: Collection[tuple[Registrant, str, int]]) -> None:
+async def update_registrants(tx: Transaction, versions: Collection[tuple[Registrant, str, int]]) -> None:
     """Store contact details that are new or newer. Each comes with its ``said_at`` and the sequence number of its message.
 
     Most files repeat the details of the previous one, and then nothing is written.
     """
     reported = {
         registrant.number: (registrant, said_at, seq)
-        for registrant, said_at, seq in given
+        for registrant, said_at, seq in versions
         if registrant.name or registrant.phone
     }
     stored = await _load_with_times(tx, reported) if reported else {}

@@ -29,7 +29,7 @@ class FirstAttempt:
 
 
 @dataclass(frozen=True, slots=True)
-class StoredFill:
+class UnrevisedRecord:
     """The fields of a stored record that are compared with a duplicate: its drug, prescriber and patient."""
 
     said_at: str
@@ -87,7 +87,7 @@ class ActiveRecord:
     """When and how it was last reported."""
 
 
-async def first_attempt(
+async def find_first_attempt(
     tx: Transaction, sender: str, transaction_control: str, *, content_digest: str, contact: str
 ) -> FirstAttempt | None:
     """Return a sender's first submission with this transaction control number and content hash, or None."""
@@ -102,7 +102,7 @@ async def first_attempt(
     )
 
 
-async def changed_since(
+async def load_changed_records(
     tx: Transaction, prescriptions: Collection[tuple[str, str]], seq: int
 ) -> Mapping[RecordKey, str]:
     """Return the key and the time of each record of these prescriptions whose last version was first sent after message ``seq``.
@@ -113,13 +113,13 @@ async def changed_since(
     return {read_fill_key(row): row["said_at"] for row in rows}
 
 
-async def unrevised(tx: Transaction, identities: Collection[RecordKey]) -> Mapping[RecordKey, StoredFill]:
+async def load_unrevised(tx: Transaction, identities: Collection[RecordKey]) -> Mapping[RecordKey, UnrevisedRecord]:
     """Return the records with these keys that are active and were never revised."""
     rows = await tx.rows("repeats.unrevised", identities=json.dumps(list(identities)))
-    return {read_fill_key(row): read(StoredFill, row) for row in rows}
+    return {read_fill_key(row): read(UnrevisedRecord, row) for row in rows}
 
 
-async def active_by_fill(tx: Transaction, identities: Collection[RecordKey]) -> list[list[ActiveRecord]]:
+async def load_active_by_fill(tx: Transaction, identities: Collection[RecordKey]) -> list[list[ActiveRecord]]:
     """Return the active records whose keys equal one of these in everything but the quantity, grouped by fill."""
     fills = {_without_quantity(identity) for identity in identities}
     rows = await tx.rows("repeats.active_of_fills", fills=json.dumps(list(fills))) if fills else ()

@@ -14,7 +14,7 @@ from datetime import date, datetime
 
 from store.contract import Row, Transaction
 from store.dispensing.dispensers import Period
-from store.fields import read, run_with
+from store.fields import read, run_from_fields
 
 
 @dataclass(frozen=True, slots=True)
@@ -41,16 +41,16 @@ class Gap:
 async def open_gaps(tx: Transaction, gaps: Sequence[Gap], *, sender: str, reported_on: date) -> None:
     """Store the gaps that one message left for one dispenser, with an open error that follows up on them."""
     for gap in gaps:
-        await run_with(tx, "reporting_gaps.insert", gap)
-    await run_with(tx, "reporting_gaps.open_error", gaps[0], sender=sender, reported_on=reported_on)
+        await run_from_fields(tx, "reporting_gaps.insert", gap)
+    await run_from_fields(tx, "reporting_gaps.open_error", gaps[0], sender=sender, reported_on=reported_on)
 
 
 async def shrink(tx: Transaction, gap: Gap, remaining: Iterable[Period], *, now: datetime) -> None:
     """Replace a gap with the periods that are still missing. Close its open error if nothing is left."""
-    await run_with(tx, "reporting_gaps.delete", gap)
+    await run_from_fields(tx, "reporting_gaps.delete", gap)
     for first_day, last_day in remaining:
-        await run_with(tx, "reporting_gaps.insert", replace(gap, missing_from=first_day, missing_to=last_day))
-    await run_with(tx, "reporting_gaps.close_error", gap, corrected_at=now)
+        await run_from_fields(tx, "reporting_gaps.insert", replace(gap, missing_from=first_day, missing_to=last_day))
+    await run_from_fields(tx, "reporting_gaps.close_error", gap, corrected_at=now)
 
 
 async def load_for_dispenser(tx: Transaction, dispenser: str) -> Sequence[Gap]:

@@ -17,10 +17,10 @@ from datetime import date, datetime
 from typing import Any, Final, NamedTuple
 
 from messages.dispenser import Problem
-from store.contract import Row, Transaction, as_text
+from store.contract import Row, Transaction, format_db_timestamp
 from store.dispensing.dispensations import Content
-from store.dispensing.order import Said
-from store.fields import count_with, read
+from store.dispensing.order import MessageStamp
+from store.fields import read, read_count
 from store.fill_rows import RecordKey, read_fill_key
 from store.paging import paged
 
@@ -73,7 +73,7 @@ class UncorrectedSubmission:
 
 
 @dataclass(frozen=True, slots=True)
-class KeptOut:
+class RegisterRejections:
     """The records of one pharmacy and sender that were rejected only because the register did not allow them (check R21)."""
 
     dispenser: str
@@ -124,7 +124,9 @@ async def find_processed(
     return None if row is None else read(EarlierSubmission, row)
 
 
-async def parts_of(tx: Transaction, sender: str, transaction_control: str, contact: str = "") -> Sequence[int]:
+async def load_transaction_seqs(
+    tx: Transaction, sender: str, transaction_control: str, contact: str = ""
+) -> Sequence[int]:
     """Return the sequence numbers of the messages that applied a transaction: several, if it was sent again (rule 48)."""
     rows = await tx.rows("submissions.parts", sender=sender, transaction_control=transaction_control, contact=contact)
     return [row["seq"] for row in rows]
@@ -136,16 +138,20 @@ async def last_void_report(tx: Transaction, sender: str, transaction_control: st
     return None if row is None else str(row["report"])
 
 
-async def close_errors_of(tx: Transaction, left_by_seq: int, *, but_of: Collection[str], now: datetime) -> None:
-    """Close the open errors of a voided message, except those of the dispensers in ``but_of`` (rules 47 and 49)."""
-    excluded_dispensers = json.dumps(sorted(but_of))
-    await tx.run("submissions.end_errors", seq=left_by_seq, but_of=excluded_dispensers, corrected_at=as_text(now))
+async def close_message_errors(
+    tx: Transaction, left_by_seq: int, *, except_dispensers: Collection[str], now: datetime
+) -> None:
+    """Close the open errors of a voided message, except those of the dispensers in ``except_dispensers`` (rules 47 and 49)."""
+    excluded_dispensers = json.dumps(sorted(except_dispensers))
+    await tx.run(
+        "submissions.end_errors", seq=left_by_seq, but_of=excluded_dispensers, corrected_at=format_db_timestamp(now)
+    )
 
 
-async def voids_of(tx: Transaction, sender: str, transaction_control: str, contact: str = "") -> list[Said]:
+async def load_voids(tx: Transaction, sender: str, transaction_control: str, contact: str = "") -> list[MessageStamp]:
     """Return the creation time and the sequence number of each processed void of a transaction (rule 49)."""
     rows = await tx.rows("submissions.voids", sender=sender, transaction_control=transaction_control, contact=contact)
-    return [Said(row["created_at"], row["seq"]) for row in rows]
+    return [MessageStamp(row["created_at"], row["seq"]) for row in rows]
 
 
 async def later_void(
@@ -207,23 +213,27 @@ async def insert(
         report=report,
         created_at=created_at,
         content_digest=content_digest,
-        received_at=as_text(received_at),
+        received_at=format_db_timestamp(received_at),
         seq=seq,
     )
 
 
-async def name_pharmacies(tx: Transaction, named: Collection[tuple[str, str]], *, is_alone: bool, seq: int) -> None:
+async def link_pharmacies(
+    tx: Transaction, pharmacies: Collection[tuple[str, str]], *, is_alone: bool, seq: int
+) -> None:
     """Store which pharmacies a submission reports on, each as its key in the register and its number in the file.
 
     ``is_alone`` says that the submission is about a single pharmacy.
     """
-    if named:
-        await tx.run("submissions.name_pharmacies", named=json.dumps(sorted(named)), is_alone=int(is_alone), seq=seq)
+    if pharmacies:
+        await tx.run(
+            "submissions.name_pharmacies", named=json.dumps(sorted(pharmacies)), is_alone=int(is_alone), seq=seq
+        )
 
 
-async def numbers_in(tx: Transaction, no: int, dispensers: Collection[str]) -> set[str]:
-    """Return the numbers that these dispensers have in the submission with the row number ``no``."""
-    rows = await tx.rows("submissions.numbers_in", no=no, dispensers=json.dumps(sorted(dispensers)))
+async def load_pharmacy_numbers(tx: Transaction, submission_no: int, dispensers: Collection[str]) -> set[str]:
+    """Return the numbers that these dispensers have in the submission with the row number ``submission_no``."""
+    rows = await tx.rows("submissions.numbers_in", no=submission_no, dispensers=json.dumps(sorted(dispensers)))
     return {row["number"] for row in rows}
 
 
@@ -233,7 +243,7 @@ async def count_open(tx: Transaction, seq: int, numbers: Collection[str]) -> int
     return sum(row["errors"] for row in rows if row["dispenser"] in numbers)
 
 
-async def reports_on(tx: Transaction, messages: Collection[int]) -> Mapping[int, Mapping[str, Any]]:
+async def load_reports(tx: Transaction, messages: Collection[int]) -> Mapping[int, Mapping[str, Any]]:
     """Return the file status report of each of these messages, by sequence number."""
     rows = await tx.rows("submissions.reports_of", seqs=json.dumps(sorted(messages)))
     return {row["seq"]: json.loads(row["report"]) for row in rows}
@@ -248,7 +258,7 @@ async def insert_zero_report(
         dispenser=dispenser,
         period_from=period_from,
         period_to=period_to,
-        received_at=as_text(received_at),
+        received_at=format_db_timestamp(received_at),
         seq=seq,
     )
 
@@ -270,7 +280,7 @@ async def store_errors(
 
 async def count_open_errors(tx: Transaction) -> int:
     """Return how many records wait for their correction."""
-    return await count_with(tx, "submissions.count_uncorrected")
+    return await read_count(tx, "submissions.count_uncorrected")
 
 
 async def has_open_errors(tx: Transaction, dispensers: Collection[str], senders: Collection[str]) -> bool:
@@ -310,10 +320,10 @@ async def close_corrected(tx: Transaction, records: Sequence[tuple[str, ...]], *
     """
     for start in range(0, len(records), _SLICE_ROWS):
         batch = json.dumps(records[start : start + _SLICE_ROWS])
-        await tx.run("submissions.correct", records=batch, corrected_at=as_text(now), seq=seq)
+        await tx.run("submissions.correct", records=batch, corrected_at=format_db_timestamp(now), seq=seq)
 
 
-async def uncorrected(
+async def page_uncorrected(
     tx: Transaction, *, reported_from: date, reported_to: date, also_foreign: bool = True, page: int = 1000
 ) -> AsyncIterator[Sequence[UncorrectedSubmission]]:
     """Yield the submissions of a period that still have open errors, page by page (rule 47).
@@ -346,7 +356,9 @@ async def load_unreported(tx: Transaction, *, reported_from: date, reported_to: 
     return [read(UncorrectedSubmission, row) async for rows in pages for row in rows]
 
 
-async def open_faults(tx: Transaction, messages: Sequence[int], *, most: int) -> Sequence[Mapping[str, Any]]:
+async def load_open_validation_errors(
+    tx: Transaction, messages: Sequence[int], *, limit: int
+) -> Sequence[Mapping[str, Any]]:
     """Return the validation errors of the records that still need a correction (rule 47).
 
     They are taken from the file status reports of the messages with these sequence numbers.
@@ -360,29 +372,30 @@ async def open_faults(tx: Transaction, messages: Sequence[int], *, most: int) ->
             record = (row["seq"], finding["prescription"] or "", finding["fill_date"] or "")
             if finding["severity"] == "error" and record in uncorrected_records:
                 errors.append(finding)
-    return errors[:most]
+    return errors[:limit]
 
 
-async def told_nobody(tx: Transaction, *, since: datetime, until: datetime) -> Sequence[tuple[str, int]]:
+async def count_unnotified_files(tx: Transaction, *, since: datetime, until: datetime) -> Sequence[tuple[str, int]]:
     """Return each sender whose file status reports were emailed to nobody in a period, with the number of files."""
-    rows = await tx.rows("submissions.told_nobody", since=as_text(since), until=as_text(until))
+    rows = await tx.rows("submissions.told_nobody", since=format_db_timestamp(since), until=format_db_timestamp(until))
     return [(row["sender"], row["files"]) for row in rows]
 
 
-async def kept_out(tx: Transaction, *, reported_from: date) -> Sequence[KeptOut]:
+async def load_register_rejections(tx: Transaction, *, reported_from: date) -> Sequence[RegisterRejections]:
     """Return the pharmacies whose records were rejected only because of the register, oldest first."""
     return [
-        read(KeptOut, row) for row in await tx.rows("submissions.kept_out", reported_from=reported_from.isoformat())
+        read(RegisterRejections, row)
+        for row in await tx.rows("submissions.kept_out", reported_from=reported_from.isoformat())
     ]
 
 
-async def only_pharmacy(tx: Transaction, seq: int) -> tuple[str, str] | None:
+async def find_only_pharmacy(tx: Transaction, seq: int) -> tuple[str, str] | None:
     """Return the number and name of a message's pharmacy, or None unless it names exactly one registered pharmacy."""
     row = await tx.row("submissions.only_pharmacy", seq=seq)
     return None if row is None else (row["number"], row["name"])
 
 
-async def ask_for_kept_out(tx: Transaction, number: str, sender: str) -> int:
+async def record_resend_request(tx: Transaction, number: str, sender: str) -> int:
     """Record that a pharmacy was asked to resend the records that the register rejected. Return how many there are."""
     return await tx.run("submissions.ask_for_kept_out", dispenser=number, sender=sender)
 
@@ -401,7 +414,7 @@ async def close_uncorrected(
 
     With ``problem``, errors that are about something else stay open.
     """
-    closed_at = as_text(now)
+    closed_at = format_db_timestamp(now)
     if problem is None:
         closed_count = await tx.run("submissions.close_errors", seq=seq, dispenser=number, closed_at=closed_at)
     else:
@@ -409,7 +422,7 @@ async def close_uncorrected(
             "submissions.close_problem", seq=seq, dispenser=number, problem=problem, closed_at=closed_at
         )
     if closed_count:
-        if not number and (pharmacy := await only_pharmacy(tx, seq)):  # The records named no valid pharmacy.
+        if not number and (pharmacy := await find_only_pharmacy(tx, seq)):  # The records named no valid pharmacy.
             number, _name = pharmacy
         await insert_closing(tx, seq, number, errors=closed_count, administrator=administrator, reason=reason, now=now)
     return closed_count
@@ -426,15 +439,15 @@ async def insert_closing(
         errors=errors,
         administrator=administrator,
         reason=reason,
-        closed_at=as_text(now),
+        closed_at=format_db_timestamp(now),
     )
 
 
-async def listed(
-    tx: Transaction, *, sender: str = "", status: str = "", before: int = 1 << 62, most: int = 100, verdict: str = ""
+async def load_page(
+    tx: Transaction, *, sender: str = "", status: str = "", before: int = 1 << 62, limit: int = 100, verdict: str = ""
 ) -> Sequence[Row]:
     """Return a page of submissions without their reports, newest first. ``before`` is a row number. Empty filters match all."""
-    return await tx.rows("submissions.listed", sender=sender, status=status, verdict=verdict, before=before, most=most)
+    return await tx.rows("submissions.listed", sender=sender, status=status, verdict=verdict, before=before, most=limit)
 
 
 async def get(tx: Transaction, no: int) -> Row | None:

@@ -22,13 +22,13 @@ _LAST_ROW_SOUND: Final = 2**31 - 1
 _SOUNDS_A_ROW: Final = 24  # A row with this many sounds fits into a database page, and PostgreSQL does not compress it.
 _encode_json: Final = json.JSONEncoder(separators=(",", ":"), check_circular=False).encode
 
-Written = Sequence[str]
+ReportedPatientValues = Sequence[str]
 """Last name, first name, birth date, sex, ZIP code and species, as a record has them."""
-Packed = Sequence[tuple[int, str]]
+PackedRows = Sequence[tuple[int, str]]
 """The rows of one message: the greatest sound of each, and its patients."""
 
 
-def pack(by_sound: Mapping[int, Sequence[Written]]) -> Packed:
+def pack(by_sound: Mapping[int, Sequence[ReportedPatientValues]]) -> PackedRows:
     """Group the patients of one message into rows."""
     sounds = sorted(by_sound)
     rows = []
@@ -40,17 +40,17 @@ def pack(by_sound: Mapping[int, Sequence[Written]]) -> Packed:
     return rows
 
 
-async def add(tx: Transaction, packed: Packed, *, seq: int) -> None:
+async def add(tx: Transaction, packed: PackedRows, *, seq: int) -> None:
     """Store the patients of a message, in the transaction that stores its records."""
     await tx.insert_all("unread.add", [(seq, *row) for row in packed])
 
 
-async def messages(tx: Transaction, *, most: int) -> list[int]:
+async def load_message_seqs(tx: Transaction, *, limit: int) -> list[int]:
     """Return the sequence numbers of the messages that have patients in this table, oldest first."""
-    return [row["seq"] for row in await tx.rows("unread.messages", most=most)]
+    return [row["seq"] for row in await tx.rows("unread.messages", most=limit)]
 
 
-async def inner_rows(tx: Transaction, *, after: int, upto: int) -> list[tuple[int, int]]:
+async def load_deletable_rows(tx: Transaction, *, after: int, upto: int) -> list[tuple[int, int]]:
     """Return the sequence number and the sound of all rows in a range of messages, except each message's last row.
 
     These rows can be deleted while their message still counts as awaiting projection.
@@ -63,7 +63,7 @@ async def drop_rows(tx: Transaction, rows: Sequence[tuple[int, int]]) -> None:
     await tx.insert_all("unread.drop_row", rows)
 
 
-async def of_sound(tx: Transaction, seqs: Collection[int], sound: int) -> list[Written]:
+async def load_by_sound(tx: Transaction, seqs: Collection[int], sound: int) -> list[ReportedPatientValues]:
     """Return the patients of these messages whose names have this sound."""
     rows = await tx.rows("unread.of_sound", seqs=json.dumps(sorted(seqs)), sound=sound, pattern=f'%"{sound}":%')
     return [patient for row in rows for patient in json.loads(row["persons"]).get(str(sound), ())]

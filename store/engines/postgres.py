@@ -22,7 +22,7 @@ from urllib.parse import parse_qs, urlsplit, urlunsplit
 import asyncpg
 
 from messages.errors import Misconfigured, StoreAway, StoreFull, StoreTooSlow, StoreUnusable
-from messages.tls import why_untrusted
+from messages.tls import explain_certificate_error
 from store.contract import Conflict, Row, Transaction, Value
 from store.engines.age import refuse_newer_store
 from store.engines.requirements import (
@@ -32,7 +32,7 @@ from store.engines.requirements import (
     refuse_rejected_settings,
     refuse_unwritable,
 )
-from store.statements import INSERT, migrations, script_parts, statements
+from store.statements import INSERT, migrations, split_script, statements
 
 if TYPE_CHECKING:
     from store.statements import Statement
@@ -270,7 +270,7 @@ class PostgresStore:
                 already_applied = {row["name"] for row in await connection.fetch("SELECT name FROM migrations")}
                 pending = [(name, script) for name, script in migrations("postgres") if name not in already_applied]
                 for name, script in pending:
-                    for sql in script_parts(script):
+                    for sql in split_script(script):
                         await connection.execute(sql, timeout=_MIGRATION_SECONDS)
                     await connection.execute("INSERT INTO migrations (name) VALUES ($1)", name)
         except (asyncpg.InsufficientPrivilegeError, asyncpg.InvalidSchemaNameError):
@@ -314,7 +314,7 @@ async def open_postgres(url: str, *, connections: int = 10, tls: ssl.SSLContext 
         raise _build_unavailable_error(error, server) from error
     except ssl.SSLCertVerificationError as error:  # before ValueError, because it is a subclass
         raise Misconfigured(
-            f"This machine does not trust the certificate of {server}: {why_untrusted(error)}. "
+            f"This machine does not trust the certificate of {server}: {explain_certificate_error(error)}. "
             f"sslrootcert=FILE in PMP_STORE names an authority of your own. {_ALLOW_UNVERIFIED}"
         ) from None
     except ValueError:  # asyncpg raises this for an invalid address
@@ -425,7 +425,7 @@ def _is_from_driver(error: Exception) -> bool:
 def _build_unavailable_error(error: Exception, server: str) -> StoreAway:
     matching_reasons = (reason for error_types, reason in _REASONS if isinstance(error, error_types))
     reason = next(matching_reasons, "cannot work now")
-    detail = why_untrusted(error) or type(error).__name__
+    detail = explain_certificate_error(error) or type(error).__name__
     error_class = StoreFull if isinstance(error, asyncpg.DiskFullError) else StoreAway
     return error_class(f"{server} {reason} ({detail}).")
 

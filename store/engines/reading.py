@@ -19,7 +19,7 @@ class NeedsWriter(Exception):
 
 
 @dataclass(slots=True)
-class Reading(Transaction):
+class SnapshotPerQuery(Transaction):
     """Runs each query in a snapshot of its own, as PostgreSQL does within a write transaction.
 
     One long snapshot would keep a connection from other readers, and keep the database from reusing the space of old rows.

@@ -28,7 +28,7 @@ from store.engines.age import refuse_newer_store
 from store.engines.checkpoint import checkpoint_if_due, take_over_checkpoints
 from store.engines.long_reads import is_long_reader
 from store.engines.requirements import refuse_old_sqlite
-from store.statements import migrations, script_parts, statements
+from store.statements import migrations, split_script, statements
 
 T = TypeVar("T")
 WRITER_THREAD = "sqlite-writer"
@@ -347,7 +347,7 @@ def _migrate(connection: sqlite3.Connection) -> Sequence[str]:
         already_applied = {row["name"] for row in connection.execute("SELECT name FROM migrations")}
         pending = [(name, script) for name, script in migrations("sqlite") if name not in already_applied]
         for name, script in pending:
-            for sql in script_parts(script):
+            for sql in split_script(script):
                 connection.execute(sql)
             connection.execute("INSERT INTO migrations (name) VALUES (?)", (name,))
     return [name for name, _ in pending]

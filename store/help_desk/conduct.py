@@ -12,16 +12,16 @@ from datetime import datetime
 from typing import Literal
 
 from messages.conduct import Finding, What
-from store.contract import Conflict, Transaction, as_text
-from store.fields import read, read_one, run_with, values_of
-from store.paging import Key, paged
+from store.contract import Conflict, Transaction, format_db_timestamp
+from store.fields import collect_parameters, read, read_one, run_from_fields
+from store.paging import PageKey, paged
 
 State = Literal["open", "referred", "closed"]
 Act = Literal["referred", "noted", "outcome_recorded"]
 
 
 @dataclass(frozen=True, slots=True)
-class Report:
+class Complaint:
     """A complaint before it becomes a case."""
 
     case_id: str
@@ -56,7 +56,7 @@ class Case:
 
 
 @dataclass(frozen=True, slots=True)
-class Step:
+class CaseStep:
     """One step of a case. ``agency`` and ``agency_email`` say to whom it was referred."""
 
     act: Act | Literal["reported"]
@@ -68,9 +68,9 @@ class Step:
     agency_email: str | None = None
 
 
-async def insert(tx: Transaction, report: Report, *, year: int, now: datetime, seq: int) -> Case | None:
+async def insert(tx: Transaction, report: Complaint, *, year: int, now: datetime, seq: int) -> Case | None:
     """Open a case. Return None if this case, or one with the same occasion, exists already."""
-    row = await tx.row("conduct.insert", **values_of("conduct.insert", report, reported_at=now, seq=seq))
+    row = await tx.row("conduct.insert", **collect_parameters("conduct.insert", report, reported_at=now, seq=seq))
     if row is None:
         return None
     case = Case(
@@ -85,7 +85,7 @@ async def insert(tx: Transaction, report: Report, *, year: int, now: datetime, s
     await tx.run("conduct.refer_to", no=case.no, reference=case.reference)
     if report.account_email is not None:
         await tx.run("conduct.name_person", no=case.no, account_email=report.account_email)
-    await _insert_step(tx, case, Step("reported", actor=report.reporter_email or "", at=now, seq=seq))
+    await _insert_step(tx, case, CaseStep("reported", actor=report.reporter_email or "", at=now, seq=seq))
     return case
 
 
@@ -106,7 +106,7 @@ async def person_by_reference(tx: Transaction, reference: str) -> tuple[str | No
     return (None, None) if row is None else (row["account_id"], row["account_email"])
 
 
-async def store_step(tx: Transaction, after: Case, step: Step, *, outcome: Finding | None = None) -> Case:
+async def store_step(tx: Transaction, after: Case, step: CaseStep, *, outcome: Finding | None = None) -> Case:
     """Store a step, together with ``after``, the case as the step leaves it. An outcome closes the case.
 
     Return the case with its new revision.
@@ -115,7 +115,7 @@ async def store_step(tx: Transaction, after: Case, step: Step, *, outcome: Findi
         Conflict: Another step was stored since the case was read. Read it again and decide again.
     """
     closed_at = None if outcome is None else step.at
-    is_updated = await run_with(tx, "conduct.move", after, outcome=outcome, closed_at=closed_at)
+    is_updated = await run_from_fields(tx, "conduct.move", after, outcome=outcome, closed_at=closed_at)
     if not is_updated:
         raise Conflict("Another step of this case was stored first.")
     after = replace(after, revision=after.revision + 1)
@@ -125,16 +125,16 @@ async def store_step(tx: Transaction, after: Case, step: Step, *, outcome: Findi
 
 async def open_cases(tx: Transaction, *, page: int = 500) -> AsyncIterator[Sequence[Case]]:
     """Yield the cases without an outcome, oldest first, page by page."""
-    after: Key = {"after_at": ("reported_at", ""), "after_no": ("no", 0)}
+    after: PageKey = {"after_at": ("reported_at", ""), "after_no": ("no", 0)}
     async for rows in paged(tx, "conduct.unclosed", page=page, after=after):
         yield [read(Case, row) for row in rows]
 
 
 async def closed_between(tx: Transaction, since: datetime, until: datetime) -> list[tuple[str, str]]:
     """Return the reference and the outcome of each case that was closed between two times."""
-    rows = await tx.rows("conduct.closed_between", since=as_text(since), until=as_text(until))
+    rows = await tx.rows("conduct.closed_between", since=format_db_timestamp(since), until=format_db_timestamp(until))
     return [(row["reference"], row["outcome"]) for row in rows]
 
 
-async def _insert_step(tx: Transaction, case: Case, step: Step) -> None:
-    await run_with(tx, "conduct.record", step, case, case_no=case.no, acted_at=step.at)
+async def _insert_step(tx: Transaction, case: Case, step: CaseStep) -> None:
+    await run_from_fields(tx, "conduct.record", step, case, case_no=case.no, acted_at=step.at)

@@ -13,10 +13,10 @@ from datetime import datetime
 from typing import Literal
 
 from messages.ticket import Category
-from store.contract import Transaction, as_moment, as_text
-from store.fields import read, values_of
+from store.contract import Transaction, format_db_timestamp, parse_timestamp
+from store.fields import collect_parameters, read
 from store.help_desk.tickets import Act, Ticket
-from store.paging import Key, paged
+from store.paging import PageKey, paged
 
 TargetName = Literal["response", "resolution"]
 
@@ -54,40 +54,49 @@ class MissedTarget:
     due_at: datetime
 
 
-async def begin(tx: Transaction, ticket: Ticket, what: TargetName, promise: TargetTimes, now: datetime) -> None:
+async def begin(tx: Transaction, ticket: Ticket, target: TargetName, times: TargetTimes, now: datetime) -> None:
     """Start a target of a ticket."""
-    values = values_of(
-        "ticket_targets.begin", ticket, promise, ticket_no=ticket.no, what=what, begun_at=now, speaks_at=promise.warn_at
+    values = collect_parameters(
+        "ticket_targets.begin", ticket, times, ticket_no=ticket.no, what=target, begun_at=now, speaks_at=times.warn_at
     )
     await tx.run("ticket_targets.begin", **values)
 
 
-async def end(tx: Transaction, ticket: Ticket, act: Act, now: datetime, *, what: TargetName | None = None) -> None:
+async def end(tx: Transaction, ticket: Ticket, act: Act, now: datetime, *, target: TargetName | None = None) -> None:
     """End one target of a ticket, or all. If it was missed and no notification was sent yet, the notification is still sent."""
-    await tx.run("ticket_targets.end", ticket_no=ticket.no, what=what or "", ended_at=as_text(now), ended_by=act)
+    await tx.run(
+        "ticket_targets.end", ticket_no=ticket.no, what=target or "", ended_at=format_db_timestamp(now), ended_by=act
+    )
 
 
-async def due_notices(
+async def iter_due_notifications(
     tx: Transaction, now: datetime, *, page: int = 500
 ) -> AsyncIterator[Sequence[tuple[TargetNotice, datetime]]]:
     """Yield the notifications that are due, each with the time when it became due, page by page."""
-    after: Key = {"after_at": ("speaks_at", ""), "after_no": ("no", 0)}
-    async for rows in paged(tx, "ticket_targets.speaking", page=page, after=after, now=as_text(now)):
-        yield [(read(TargetNotice, row), as_moment(row["speaks_at"])) for row in rows]
+    after: PageKey = {"after_at": ("speaks_at", ""), "after_no": ("no", 0)}
+    async for rows in paged(tx, "ticket_targets.speaking", page=page, after=after, now=format_db_timestamp(now)):
+        yield [(read(TargetNotice, row), parse_timestamp(row["speaks_at"])) for row in rows]
 
 
-async def take_notice(tx: Transaction, notice: TargetNotice, next_notice_at: datetime, now: datetime) -> bool:
+async def mark_notified(tx: Transaction, notice: TargetNotice, scheduled_at: datetime, now: datetime) -> bool:
     """Mark a notification as sent, and schedule the next one if this was only the warning.
 
-    ``next_notice_at`` is the time for which this notification was scheduled. Return False if it was sent since it was
+    ``scheduled_at`` is the time for which this notification was scheduled. Return False if it was sent since it was
     read, or if its target has ended.
     """
-    next_at = None if notice.due_at <= now else as_text(notice.due_at)
-    return await tx.run("ticket_targets.spoken", no=notice.no, speaks_at=as_text(next_notice_at), next_at=next_at) == 1
+    next_at = None if notice.due_at <= now else format_db_timestamp(notice.due_at)
+    return (
+        await tx.run(
+            "ticket_targets.spoken", no=notice.no, speaks_at=format_db_timestamp(scheduled_at), next_at=next_at
+        )
+        == 1
+    )
 
 
-async def missed(tx: Transaction, now: datetime, *, page: int = 500) -> AsyncIterator[Sequence[MissedTarget]]:
+async def iter_missed(tx: Transaction, now: datetime, *, page: int = 500) -> AsyncIterator[Sequence[MissedTarget]]:
     """Yield the open targets that were missed, oldest first, page by page."""
-    after: Key = {"after_due": ("due_at", ""), "after_no": ("no", 0)}
-    async for rows in paged(tx, "ticket_targets.past", page=page, after=after, now=as_text(now)):
-        yield [MissedTarget(row["number"], row["category"], row["what"], as_moment(row["due_at"])) for row in rows]
+    after: PageKey = {"after_due": ("due_at", ""), "after_no": ("no", 0)}
+    async for rows in paged(tx, "ticket_targets.past", page=page, after=after, now=format_db_timestamp(now)):
+        yield [
+            MissedTarget(row["number"], row["category"], row["what"], parse_timestamp(row["due_at"])) for row in rows
+        ]

@@ -11,8 +11,8 @@ from datetime import datetime
 from typing import Literal
 
 from messages.ticket import Category, TicketOpened
-from store.contract import Conflict, Transaction, as_text
-from store.fields import read_one, run_with, values_of
+from store.contract import Conflict, Transaction, format_db_timestamp
+from store.fields import collect_parameters, read_one, run_from_fields
 
 State = Literal["open", "resolved", "closed"]
 Act = Literal["answered", "recategorised", "assigned", "escalated", "resolved", "closed", "reopened", "reply_received"]
@@ -45,7 +45,7 @@ class Ticket:
 
 
 @dataclass(frozen=True, slots=True)
-class Step:
+class TicketStep:
     """One step of a ticket. ``target`` says to whom it was assigned or escalated."""
 
     act: Act | Literal["opened"]
@@ -61,7 +61,7 @@ async def insert(tx: Transaction, message: TicketOpened, *, year: int, now: date
 
     Its number contains the number of its row, so it is unique (rule 70).
     """
-    row = await tx.row("tickets.insert", **values_of("tickets.insert", message, opened_at=now, seq=seq))
+    row = await tx.row("tickets.insert", **collect_parameters("tickets.insert", message, opened_at=now, seq=seq))
     if row is None:
         return None
     number = f"T{year}-{row['no']:06d}"
@@ -76,7 +76,7 @@ async def insert(tx: Transaction, message: TicketOpened, *, year: int, now: date
         requester_name=message.requester_name,
         requester_phone=message.requester_phone,
     )
-    await _insert_step(tx, ticket, Step("opened", actor=message.requester_email, at=now, seq=seq))
+    await _insert_step(tx, ticket, TicketStep("opened", actor=message.requester_email, at=now, seq=seq))
     return ticket
 
 
@@ -85,13 +85,13 @@ async def get(tx: Transaction, ticket_id: str) -> Ticket | None:
     return await read_one(tx, Ticket, "tickets.one", ticket_id=ticket_id)
 
 
-async def store_step(tx: Transaction, after: Ticket, step: Step) -> Ticket:
+async def store_step(tx: Transaction, after: Ticket, step: TicketStep) -> Ticket:
     """Store a step, together with ``after``, the ticket as the step leaves it. Return the ticket with its new revision.
 
     Raises:
         Conflict: Another step was stored since the ticket was read. Read it again and decide again.
     """
-    is_updated = await run_with(tx, "tickets.move", after)
+    is_updated = await run_from_fields(tx, "tickets.move", after)
     if not is_updated:
         raise Conflict("Another step of this ticket was stored first.")
     after = replace(after, revision=after.revision + 1)
@@ -101,15 +101,15 @@ async def store_step(tx: Transaction, after: Ticket, step: Step) -> Ticket:
 
 async def opened_since(tx: Transaction, since: datetime, until: datetime) -> Sequence[tuple[str, Category]]:
     """Return number and category of the medium and low tickets that were opened in a period and are open."""
-    rows = await tx.rows("tickets.opened_since", since=as_text(since), until=as_text(until))
+    rows = await tx.rows("tickets.opened_since", since=format_db_timestamp(since), until=format_db_timestamp(until))
     return [(row["number"], row["category"]) for row in rows]
 
 
-async def subject_of(tx: Transaction, number: str) -> str | None:
+async def get_subject(tx: Transaction, number: str) -> str | None:
     """Return the subject of the ticket with this number."""
     row = await tx.row("tickets.subject", number=number)
     return None if row is None else row["subject"]
 
 
-async def _insert_step(tx: Transaction, ticket: Ticket, step: Step) -> None:
-    await run_with(tx, "tickets.record", step, ticket, ticket_no=ticket.no, acted_at=step.at)
+async def _insert_step(tx: Transaction, ticket: Ticket, step: TicketStep) -> None:
+    await run_from_fields(tx, "tickets.record", step, ticket, ticket_no=ticket.no, acted_at=step.at)

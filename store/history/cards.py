@@ -11,8 +11,8 @@ from dataclasses import dataclass
 from datetime import date, datetime, timedelta
 from typing import NamedTuple
 
-from store.contract import Transaction, as_text
-from store.fields import count_with, read_one, run_with
+from store.contract import Transaction, format_db_timestamp
+from store.fields import read_count, read_one, run_from_fields
 
 
 class Card(NamedTuple):
@@ -43,7 +43,9 @@ class CardList:
 
 async def put_all(tx: Transaction, cards: Iterable[tuple[Card, date]], *, as_of: datetime) -> None:
     """Store cards, each with its last valid day. A card that a later list has already supplied stays as it is."""
-    rows_by_card = {card.card: (*card, valid_until.isoformat(), as_text(as_of)) for card, valid_until in cards}
+    rows_by_card = {
+        card.card: (*card, valid_until.isoformat(), format_db_timestamp(as_of)) for card, valid_until in cards
+    }
     await tx.insert_all("cards.put", [row for _, row in sorted(rows_by_card.items())])
 
 
@@ -57,16 +59,16 @@ async def has_any(tx: Transaction) -> bool:
     return await tx.row("cards.any") is not None
 
 
-async def valid_among(tx: Transaction, cards: Iterable[Card], *, today: date, as_of: datetime) -> set[Card]:
+async def load_valid(tx: Transaction, cards: Iterable[Card], *, today: date, as_of: datetime) -> set[Card]:
     """Return the stored, valid cards with these numbers, whoever holds them, unless a list after ``as_of`` supplied them."""
     numbers = json.dumps([card.card for card in cards])
-    rows = await tx.rows("cards.valid_among", cards=numbers, today=today.isoformat(), as_of=as_text(as_of))
+    rows = await tx.rows("cards.valid_among", cards=numbers, today=today.isoformat(), as_of=format_db_timestamp(as_of))
     return {Card(*row) for row in rows}
 
 
-async def note_list(tx: Transaction, part: CardList) -> None:
+async def record_list(tx: Transaction, card_list: CardList) -> None:
     """Record that a list, or another message of it, has arrived."""
-    await run_with(tx, "cards.note_list", part)
+    await run_from_fields(tx, "cards.note_list", card_list)
 
 
 async def newest_list(tx: Transaction) -> CardList | None:
@@ -76,9 +78,9 @@ async def newest_list(tx: Transaction) -> CardList | None:
 
 async def count_unlisted(tx: Transaction, newest: CardList, *, today: date) -> int:
     """Return how many valid cards only earlier lists have."""
-    return await count_with(tx, "cards.unlisted", today=today, counts_from=newest.counts_from)
+    return await read_count(tx, "cards.unlisted", today=today, counts_from=newest.counts_from)
 
 
 async def end_unlisted(tx: Transaction, newest: CardList, *, today: date) -> int:
     """Expire the valid cards that only earlier lists have, and return how many there were."""
-    return await run_with(tx, "cards.end_unlisted", newest, yesterday=today - timedelta(days=1))
+    return await run_from_fields(tx, "cards.end_unlisted", newest, yesterday=today - timedelta(days=1))

@@ -20,11 +20,11 @@ from dataclasses import dataclass
 from datetime import date, datetime
 from itertools import pairwise
 
-from store.contract import Row, Transaction, as_moment
+from store.contract import Row, Transaction, parse_timestamp
 from store.dispensing import unprojected_patients
-from store.dispensing.unprojected_patients import Written
+from store.dispensing.unprojected_patients import ReportedPatientValues
 from store.fill_rows import KEY_COLUMNS, RecordKey
-from store.reviews.treatments import month_of, months
+from store.reviews.treatments import months, to_month_number
 
 UNREAD_MAX = 5000
 """The most unread records that are scanned when all patients are needed. This takes about ten milliseconds."""
@@ -33,7 +33,7 @@ SEARCHED_MAX = 25_000
 
 
 @dataclass(frozen=True, slots=True)
-class Found:
+class FillSearchResult:
     """The records that a search found."""
 
     rows: Sequence[Row]
@@ -41,25 +41,27 @@ class Found:
     """None if the result is complete. Otherwise there were too many unread records, and those received later are missing."""
 
 
-async def of_keys(tx: Transaction, keys: Collection[str], *, from_on: date, to_on: date, most: int) -> Sequence[Row]:
+async def load_by_patient_keys(
+    tx: Transaction, keys: Collection[str], *, from_on: date, to_on: date, limit: int
+) -> Sequence[Row]:
     """Return the rows of the active, indexed records under these patient keys that were filled in a period."""
     return await tx.rows(
         "fills.of_keys",
         keys=json.dumps(sorted(keys)),
-        from_month=month_of(from_on.isoformat()),
-        to_month=month_of(to_on.isoformat()),
+        from_month=to_month_number(from_on.isoformat()),
+        to_month=to_month_number(to_on.isoformat()),
         from_on=from_on.isoformat(),
         to_on=to_on.isoformat(),
-        most=most,
+        most=limit,
     )
 
 
-async def all_of_keys(tx: Transaction, keys: Collection[str]) -> Sequence[Row]:
+async def load_all_by_patient_keys(tx: Transaction, keys: Collection[str]) -> Sequence[Row]:
     """Return the rows of all active, indexed records under these patient keys."""
-    return await of_keys(tx, keys, from_on=date.min, to_on=date.max, most=sys.maxsize)
+    return await load_by_patient_keys(tx, keys, from_on=date.min, to_on=date.max, limit=sys.maxsize)
 
 
-async def newest(tx: Transaction, keys: Collection[str]) -> Sequence[Row]:
+async def load_newest_by_variant(tx: Transaction, keys: Collection[str]) -> Sequence[Row]:
     """Return the newest active record of each name variant (spelling and ZIP code) under these patient keys."""
     return await tx.rows("fills.newest", keys=json.dumps(sorted(keys)))
 
@@ -74,27 +76,33 @@ class NpiSearch:
     """Returns the prescriber's records among some candidates."""
 
 
-async def of_prescriber(
-    tx: Transaction, numbers: Collection[str], *, from_on: date, to_on: date, most: int, by_npi: NpiSearch | None = None
-) -> Found:
+async def load_by_prescriber(
+    tx: Transaction,
+    numbers: Collection[str],
+    *,
+    from_on: date,
+    to_on: date,
+    limit: int,
+    by_npi: NpiSearch | None = None,
+) -> FillSearchResult:
     """Return the active records under a prescriber's DEA numbers and NPI that were filled in a period, newest first.
 
     Whole months are read, newest first, until the limit is reached. The projection's index may still list a record that was
     corrected to another prescriber, so each row is checked again.
     """
     period = {"from_on": from_on.isoformat(), "to_on": to_on.isoformat()}
-    first_month = month_of(period["from_on"])
-    last_month = month_of(period["to_on"])
+    first_month = to_month_number(period["from_on"])
+    last_month = to_month_number(period["to_on"])
     possible_numbers = by_npi.dea_numbers if by_npi else ()
     searched_numbers = json.dumps(sorted({*numbers, *possible_numbers}))
-    unprojected = await unread(tx, (), from_on=from_on, to_on=to_on)
+    unprojected = await load_unprojected(tx, (), from_on=from_on, to_on=to_on)
     rows_by_key = await _select_prescribed(unprojected.rows, numbers, by_npi)
     for month in reversed(await months(tx)):
-        if first_month <= month <= last_month and len(rows_by_key) < most:
+        if first_month <= month <= last_month and len(rows_by_key) < limit:
             rows = await tx.rows("fills.of_prescriber", month=month, numbers=searched_numbers, **period)
             rows_by_key |= await _select_prescribed(rows, numbers, by_npi)
     newest_first = sorted(rows_by_key.values(), key=lambda row: str(row["filled_on"]), reverse=True)
-    return Found(newest_first, unprojected.complete_to)
+    return FillSearchResult(newest_first, unprojected.complete_to)
 
 
 async def _select_prescribed(
@@ -119,13 +127,17 @@ def _read_prescriber_number(row: Row) -> str:
     return str(row["prescriber_dea"].strip().upper() or row["prescriber_npi"].strip())
 
 
-async def of_dispenser(tx: Transaction, dispenser: str, *, from_on: date, to_on: date, most: int) -> Found:
+async def load_by_dispenser(
+    tx: Transaction, dispenser: str, *, from_on: date, to_on: date, limit: int
+) -> FillSearchResult:
     """Return the newest active records of a pharmacy that were filled between two days."""
     period = {"from_on": from_on.isoformat(), "to_on": to_on.isoformat()}
-    return Found(await tx.rows("fills.of_dispenser", dispenser=dispenser, **period, most=most), None)
+    return FillSearchResult(await tx.rows("fills.of_dispenser", dispenser=dispenser, **period, most=limit), None)
 
 
-async def unread(tx: Transaction, born_on: Collection[str], *, from_on: date, to_on: date) -> Found:
+async def load_unprojected(
+    tx: Transaction, born_on: Collection[str], *, from_on: date, to_on: date
+) -> FillSearchResult:
     """Return the active, unread records of the people who were born on one of these days, or of everybody if none is given.
 
     Call this before reading the projection's tables. On PostgreSQL the projection may advance in between, and in the other
@@ -133,26 +145,26 @@ async def unread(tx: Transaction, born_on: Collection[str], *, from_on: date, to
     """
     rows: list[Row] = []
     if born_on:
-        scope = await searched(tx)
+        scope = await find_unprojected_scope(tx)
         first_omitted_seq = scope.missing
         for day in sorted(set(born_on)):
-            rows += await of_birth_date(tx, scope, day, from_on=from_on, to_on=to_on)
+            rows += await load_by_birth_date(tx, scope, day, from_on=from_on, to_on=to_on)
     else:
         after_seq, last_seq, first_omitted_seq = await _find_oldest_unread_range(tx, await _load_progress(tx))
         rows += await tx.rows(
             "fills.unread", after=after_seq, upto=last_seq, from_on=from_on.isoformat(), to_on=to_on.isoformat()
         )
-    return Found(rows, complete_to=await received_at(tx, first_omitted_seq))
+    return FillSearchResult(rows, complete_to=await received_at(tx, first_omitted_seq))
 
 
 async def received_at(tx: Transaction, seq: int | None) -> datetime | None:
     """Return when the message with this sequence number was received, or None if there is no such message."""
     message = await tx.row("fills.received_at", seq=seq) if seq else None
-    return as_moment(message["received_at"]) if message else None
+    return parse_timestamp(message["received_at"]) if message else None
 
 
 @dataclass(frozen=True, slots=True)
-class Searched:
+class UnprojectedScope:
     """The unread messages that a search covers."""
 
     seqs: Sequence[int] = ()
@@ -165,35 +177,39 @@ class Searched:
     """The oldest unread message."""
 
 
-async def of_birth_date(tx: Transaction, among: Searched, born_on: str, *, from_on: date, to_on: date) -> Sequence[Row]:
+async def load_by_birth_date(
+    tx: Transaction, scope: UnprojectedScope, born_on: str, *, from_on: date, to_on: date
+) -> Sequence[Row]:
     """Return the active records in these unread messages whose patient was born on this day."""
-    if not among.spans:
+    if not scope.spans:
         return ()
-    messages = {"seqs": json.dumps(among.seqs), "spans": json.dumps(among.spans)}
+    messages = {"seqs": json.dumps(scope.seqs), "spans": json.dumps(scope.spans)}
     return await tx.rows(
         "unread.born_on", born_on=born_on, **messages, from_on=from_on.isoformat(), to_on=to_on.isoformat()
     )
 
 
-async def patients_of_sound(tx: Transaction, among: Searched, sound: int) -> Sequence[Written]:
+async def load_patients_by_sound(
+    tx: Transaction, scope: UnprojectedScope, sound: int
+) -> Sequence[ReportedPatientValues]:
     """Return the patients in these unread messages whose names have this phonetic code, and possibly others.
 
     Call this before reading the projection's name variants, because it deletes a file's temporary index after storing them.
     """
-    seqs = among.seqs
-    spans = among.spans
+    seqs = scope.seqs
+    spans = scope.spans
     # On PostgreSQL, another file may have been committed since. A span would scan all of its records.
-    if spans and among.missing is None:
-        seqs = sorted({*seqs, *await unprojected_patients.messages(tx, most=SEARCHED_MAX + 1)})
+    if spans and scope.missing is None:
+        seqs = sorted({*seqs, *await unprojected_patients.load_message_seqs(tx, limit=SEARCHED_MAX + 1)})
         spans = _exclude_messages(seqs, spans)
-    indexed_patients = await unprojected_patients.of_sound(tx, seqs, sound) if seqs else []
+    indexed_patients = await unprojected_patients.load_by_sound(tx, seqs, sound) if seqs else []
     scanned_rows = await tx.rows("unread.persons", spans=json.dumps(spans)) if spans else ()
     return [*indexed_patients, *map(tuple, scanned_rows)]
 
 
-async def all_patients(tx: Transaction, among: Searched) -> set[Written] | None:
+async def load_all_patients(tx: Transaction, scope: UnprojectedScope) -> set[ReportedPatientValues] | None:
     """Return all patients in these unread messages, or None if the messages have more than ``UNREAD_MAX`` records."""
-    spans = json.dumps([*among.spans, *((seq, seq) for seq in among.seqs)])
+    spans = json.dumps([*scope.spans, *((seq, seq) for seq in scope.seqs)])
     if await _has_more_records(tx, spans, limit=UNREAD_MAX):
         return None
     return {tuple(row) for row in await tx.rows("unread.persons", spans=spans)}
@@ -203,16 +219,16 @@ async def _has_more_records(tx: Transaction, spans_json: str, *, limit: int) -> 
     return await tx.row("unread.beyond", spans=spans_json, most=limit) is not None
 
 
-async def searched(tx: Transaction, *, looks: int = 3) -> Searched:
+async def find_unprojected_scope(tx: Transaction, *, attempts: int = 3) -> UnprojectedScope:
     """Return the unread messages that a search must cover. The result stays valid even if the projection advances.
 
-    If there are too many, it covers only the oldest. The count is tried up to ``looks`` times if concurrent writes disturb it.
+    If there are too many, it covers only the oldest. The count is tried up to ``attempts`` times if concurrent writes disturb it.
     """
     progress = await _load_progress(tx)
     if progress["late_seq"] is None and progress["unread_seq"] is None:
-        return Searched(missing=progress["unkeyed_seq"])
+        return UnprojectedScope(missing=progress["unkeyed_seq"])
     first_seq = min(filter(None, (progress["unkeyed_seq"], progress["late_seq"], progress["unread_seq"])))
-    indexed_seqs = await unprojected_patients.messages(tx, most=SEARCHED_MAX + 1)
+    indexed_seqs = await unprojected_patients.load_message_seqs(tx, limit=SEARCHED_MAX + 1)
     late_seqs = {row["seq"] for row in await tx.rows("unread.late")} if progress["late_seq"] else set()
     spans = [(seq, seq) for seq in late_seqs]
     # The last span has no end, because on PostgreSQL a concurrent revision may give a record a newer sequence number.
@@ -220,12 +236,12 @@ async def searched(tx: Transaction, *, looks: int = 3) -> Searched:
     spans = _exclude_messages(indexed_seqs, spans)
     spans = await _split_at_gaps(tx, spans, progress)
     if len(indexed_seqs) <= SEARCHED_MAX and not await _has_more_records(tx, json.dumps(spans), limit=SEARCHED_MAX):
-        return Searched(indexed_seqs, spans, missing=progress["unkeyed_seq"], first=first_seq)
+        return UnprojectedScope(indexed_seqs, spans, missing=progress["unkeyed_seq"], first=first_seq)
     # On PostgreSQL, a file may have been stored or projected between these statements. Its records then counted as single ones.
-    if looks > 1 and await _has_changed(tx, progress, indexed_seqs):
-        return await searched(tx, looks=looks - 1)
+    if attempts > 1 and await _has_changed(tx, progress, indexed_seqs):
+        return await find_unprojected_scope(tx, attempts=attempts - 1)
     after_seq, last_seq, first_omitted_seq = await _find_oldest_unread_range(tx, progress)
-    return Searched((), [(after_seq + 1, last_seq)], missing=first_omitted_seq, first=first_seq)
+    return UnprojectedScope((), [(after_seq + 1, last_seq)], missing=first_omitted_seq, first=first_seq)
 
 
 async def _has_changed(tx: Transaction, progress: Row, indexed_seqs: list[int]) -> bool:
@@ -233,7 +249,7 @@ async def _has_changed(tx: Transaction, progress: Row, indexed_seqs: list[int]) 
     current_progress = await _load_progress(tx)
     if current_progress["passed_seq"] != progress["passed_seq"]:
         return True
-    return await unprojected_patients.messages(tx, most=SEARCHED_MAX + 1) != indexed_seqs
+    return await unprojected_patients.load_message_seqs(tx, limit=SEARCHED_MAX + 1) != indexed_seqs
 
 
 def _exclude_messages(seqs: Sequence[int], spans: Sequence[tuple[int, int]]) -> list[tuple[int, int]]:

@@ -10,7 +10,7 @@ from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 
-from store.contract import Row, Transaction, as_text
+from store.contract import Row, Transaction, format_db_timestamp
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -29,7 +29,7 @@ class Release:
 async def insert(tx: Transaction, release: Release, patient_ids: Iterable[str], *, now: datetime, seq: int) -> None:
     """Log that these patients' fills were in the reply to the message with the sequence number ``seq``."""
     details = (
-        as_text(now),
+        format_db_timestamp(now),
         release.request_id,
         release.account_id,
         release.on_behalf_of,
@@ -40,9 +40,9 @@ async def insert(tx: Transaction, release: Release, patient_ids: Iterable[str], 
     await tx.insert_all("releases.add", [(patient_id, seq, *details) for patient_id in sorted(set(patient_ids))])
 
 
-async def of_keys(tx: Transaction, keys: Collection[str], *, most: int) -> Sequence[Row]:
+async def load_by_patient_keys(tx: Transaction, keys: Collection[str], *, limit: int) -> Sequence[Row]:
     """Return the logged releases of the patients with these keys, newest first."""
-    return await tx.rows("releases.of_keys", keys=json.dumps(sorted(keys)), most=most)
+    return await tx.rows("releases.of_keys", keys=json.dumps(sorted(keys)), most=limit)
 
 
 async def patients(tx: Transaction, request_id: str) -> Sequence[str]:

@@ -14,12 +14,12 @@ from datetime import date, datetime, timedelta
 from typing import NamedTuple
 
 from messages.history import Period
-from store.contract import Row, Transaction, as_text
-from store.fields import count_with, read, read_one, run_with
-from store.paging import Key, paged
+from store.contract import Row, Transaction, format_db_timestamp
+from store.fields import read, read_count, read_one, run_from_fields
+from store.paging import PageKey, paged
 
 
-class Look(NamedTuple):
+class PatientAccess(NamedTuple):
     """One access to a patient's fills."""
 
     requester_id: str
@@ -79,10 +79,10 @@ class Request:
         )
 
     @property
-    def looks(self) -> Sequence[Look]:
+    def looks(self) -> Sequence[PatientAccess]:
         """Return one access for each patient whose fills were released."""
         acts_for = self.on_behalf_of or self.requester_id
-        return [Look(self.requester_id, acts_for, patient_id) for patient_id in self.patient_ids]
+        return [PatientAccess(self.requester_id, acts_for, patient_id) for patient_id in self.patient_ids]
 
     @property
     def record(self) -> str:
@@ -91,7 +91,7 @@ class Request:
 
 
 @dataclass(frozen=True, slots=True)
-class Copy:
+class ReportCopy:
     """A reply as it was sent, compressed and encrypted with the key ``key_id``."""
 
     request_id: str
@@ -103,7 +103,7 @@ class Copy:
 
 async def insert(tx: Transaction, request: Request, *, seq: int) -> Request | None:
     """Store a request and return it with its row number. Return None if its ID was used before."""
-    if not await run_with(tx, "history.insert", request, patient_ids=json.dumps(request.patient_ids), seq=seq):
+    if not await run_from_fields(tx, "history.insert", request, patient_ids=json.dumps(request.patient_ids), seq=seq):
         return None
     if request.other_names:
         await tx.run("history.set_other_names", request_id=request.request_id, other_names=request.other_names)
@@ -131,7 +131,7 @@ async def settle(
         state=state,
         persons=persons,
         patient_ids=json.dumps(patient_ids),
-        answered_at=as_text(now),
+        answered_at=format_db_timestamp(now),
     )
 
 
@@ -148,33 +148,35 @@ async def decide(
 ) -> None:
     """Store an administrator's decision on an investigator's request, and the period of the report."""
     columns = {"state": state, "decided_by": by, "decided_at": now, "reason": reason, "collect_until": collect_until}
-    await run_with(tx, "history.decide", period, request_id=request_id, **columns)
+    await run_from_fields(tx, "history.decide", period, request_id=request_id, **columns)
 
 
-async def listed(tx: Transaction, account_id: str, *, before: int, most: int) -> Sequence[Request]:
+async def load_page(tx: Transaction, account_id: str, *, before: int, limit: int) -> Sequence[Request]:
     """Return a page of the requests by a user and by that user's delegates, newest first.
 
     An empty ``account_id`` selects everybody's. ``before`` is the last row number of the previous page.
     """
     query = "history.of_user" if account_id else "history.of_all"
-    rows = await tx.rows(query, account_id=account_id, before=before, most=most)
+    rows = await tx.rows(query, account_id=account_id, before=before, most=limit)
     return [request_from_row(row) for row in rows]
 
 
-async def waiting(tx: Transaction, *, page: int = 1000) -> AsyncIterator[Sequence[Request]]:
+async def page_pending(tx: Transaction, *, page: int = 1000) -> AsyncIterator[Sequence[Request]]:
     """Yield the requests that wait for an administrator, oldest first, page by page."""
     async for rows in paged(tx, "history.waiting", page=page, after={"after": ("no", 0)}):
         yield [request_from_row(row) for row in rows]
 
 
-async def looks(tx: Transaction, *, since: datetime, page: int = 1000) -> AsyncIterator[Sequence[Look]]:
+async def page_accesses(
+    tx: Transaction, *, since: datetime, page: int = 1000
+) -> AsyncIterator[Sequence[PatientAccess]]:
     """Yield the accesses to patients' fills since a time, page by page. Only users who treat patients are included."""
-    first_request = await tx.row("history.first_since", since=as_text(since))
+    first_request = await tx.row("history.first_since", since=format_db_timestamp(since))
     if first_request is None:
         return
     async for rows in paged(tx, "history.looks", page=page, after={"after": ("no", first_request["no"] - 1)}):
         yield [
-            Look(row["requester_id"], row["on_behalf_of"] or row["requester_id"], patient_id)
+            PatientAccess(row["requester_id"], row["on_behalf_of"] or row["requester_id"], patient_id)
             for row in rows
             for patient_id in json.loads(row["patient_ids"])
         ]
@@ -191,37 +193,37 @@ async def expire_one(tx: Transaction, no: int, *, today: date) -> None:
     await tx.run("history.expire_one", no=no, today=today.isoformat())
 
 
-async def pages_between(
+async def page_requests(
     tx: Transaction, from_at: datetime, to_at: datetime, *, page: int = 500
 ) -> AsyncIterator[Sequence[Request]]:
     """Yield the requests that were made in a period, oldest first, page by page."""
-    after: Key = {"from_at": ("asked_at", as_text(from_at)), "after": ("no", 0)}
-    async for rows in paged(tx, "history.page_between", page=page, after=after, to_at=as_text(to_at)):
+    after: PageKey = {"from_at": ("asked_at", format_db_timestamp(from_at)), "after": ("no", 0)}
+    async for rows in paged(tx, "history.page_between", page=page, after=after, to_at=format_db_timestamp(to_at)):
         yield [request_from_row(row) for row in rows]
 
 
 async def count_since(tx: Transaction, since: datetime, *, limit: int) -> int:
     """Return how many requests were made since a time. Counting stops at the limit."""
-    return await count_with(tx, "history.count_since", since=since, most=limit)
+    return await read_count(tx, "history.count_since", since=since, most=limit)
 
 
-async def searches_since(tx: Transaction, requester_id: str, *, now: datetime, minutes: int) -> int:
+async def count_recent_searches(tx: Transaction, requester_id: str, *, now: datetime, minutes: int) -> int:
     """Return how often a user has searched in the last minutes."""
-    since = as_text(now - timedelta(minutes=minutes))
+    since = format_db_timestamp(now - timedelta(minutes=minutes))
     row = await tx.row("history.searches_since", requester_id=requester_id, since=since)
     return 0 if row is None else int(row["number"])
 
 
-async def keep_copy(tx: Transaction, copy: Copy, *, seq: int) -> None:
+async def store_copy(tx: Transaction, copy: ReportCopy, *, seq: int) -> None:
     """Store the encrypted copy of a reply."""
-    await run_with(tx, "history.keep_copy", copy, seq=seq)
+    await run_from_fields(tx, "history.keep_copy", copy, seq=seq)
 
 
-async def copies(tx: Transaction, request_id: str) -> Sequence[Copy]:
+async def copies(tx: Transaction, request_id: str) -> Sequence[ReportCopy]:
     """Return the copies of the replies to a request, oldest first."""
-    return [read(Copy, row) for row in await tx.rows("history.copies", request_id=request_id)]
+    return [read(ReportCopy, row) for row in await tx.rows("history.copies", request_id=request_id)]
 
 
-async def copy_of_message(tx: Transaction, seq: int) -> Copy | None:
+async def load_message_copy(tx: Transaction, seq: int) -> ReportCopy | None:
     """Return the copy of the reply to a message, or None."""
-    return await read_one(tx, Copy, "history.copy_of_message", seq=seq)
+    return await read_one(tx, ReportCopy, "history.copy_of_message", seq=seq)

@@ -13,8 +13,8 @@ from datetime import datetime
 from typing import Any, Literal, NamedTuple, cast
 
 from messages.history import Criteria
-from store.contract import Row, Transaction, as_moment
-from store.fields import run_with, values_of
+from store.contract import Row, Transaction, parse_timestamp
+from store.fields import collect_parameters, run_from_fields
 
 AuditAct = Literal["user_audit", "patient_audit", "reopened"]
 
@@ -90,7 +90,7 @@ async def _run_queries(tx: Transaction, statements: Iterable[str], span: Span, *
     """Run each query for the period, and return all entries."""
     searches: list[Search] = []
     for statement in statements:
-        rows = await tx.rows(statement, **values_of(statement, span, **values))
+        rows = await tx.rows(statement, **collect_parameters(statement, span, **values))
         searches += map(_read_search, rows)
     return [search for search in searches if search.place < (span.to_at, span.before_seq)]
 
@@ -99,12 +99,12 @@ def _read_search(row: Row) -> Search:
     # Each query returns only some of the fields. The others, and those that are NULL, keep their defaults.
     all_columns = dict(cast("Mapping[str, Any]", row))
     columns = {name: value for name, value in all_columns.items() if value is not None}
-    columns["asked_at"] = as_moment(row["asked_at"])
+    columns["asked_at"] = parse_timestamp(row["asked_at"])
     columns["patient_ids"] = tuple(json.loads(columns.get("patient_ids", "[]")))
     return Search(**columns)
 
 
-async def note_audit(
+async def log_audit(
     tx: Transaction,
     act: AuditAct,
     requester_id: str,
@@ -116,7 +116,7 @@ async def note_audit(
     seq: int,
 ) -> None:
     """Log that a user audited the searches of a user (``subject``) or about a patient, and why."""
-    await run_with(
+    await run_from_fields(
         tx,
         "searches.note_audit",
         requester_id=requester_id,
@@ -130,7 +130,7 @@ async def note_audit(
     )
 
 
-async def note_offers(tx: Transaction, request_id: str, patient_ids: Iterable[str]) -> None:
+async def log_offers(tx: Transaction, request_id: str, patient_ids: Iterable[str]) -> None:
     """Store that a request offered these patients as a choice."""
     for patient_id in patient_ids:
         await tx.run("searches.note_offer", patient_id=patient_id, request_id=request_id)

@@ -23,12 +23,12 @@ class Recipient:
     specialty: str
 
 
-async def keep(tx: Transaction, published: ListedQuarter) -> None:
+async def store_quarter(tx: Transaction, published: ListedQuarter) -> None:
     """Store a quarter's statistics, replacing any earlier ones."""
     await tx.run("figures.keep", quarter=published.quarter, published=published.model_dump_json())
 
 
-async def kept(tx: Transaction, quarter: str) -> ListedQuarter:
+async def load_quarter(tx: Transaction, quarter: str) -> ListedQuarter:
     """Return a quarter's statistics. If none are stored, the result has only the quarter's name."""
     row = await tx.row("figures.kept", quarter=quarter)
     return ListedQuarter(quarter=quarter) if row is None else ListedQuarter.model_validate_json(row["published"])

@@ -33,7 +33,7 @@ class Window(NamedTuple):
     """
 
 
-class Stored(NamedTuple):
+class QuarterRecord(NamedTuple):
     """A record of the projection, with the columns that only the submitted record has."""
 
     record: PatientRecord
@@ -64,7 +64,7 @@ async def page_end(tx: Transaction, window: Window, first: str, *, limit: int) -
     return str(row["patient_key"] or END)
 
 
-async def records(tx: Transaction, window: Window, ranges: Mapping[str, str]) -> list[Stored]:
+async def records(tx: Transaction, window: Window, ranges: Mapping[str, str]) -> list[QuarterRecord]:
     """Return the active records in ranges of patient keys. ``ranges`` maps each first key to the exclusive end."""
     rows = await tx.rows(
         "measures.records",
@@ -73,11 +73,11 @@ async def records(tx: Transaction, window: Window, ranges: Mapping[str, str]) ->
         first_on=window.first_on.isoformat(),
         last_on=window.last_on.isoformat(),
     )
-    # Each row has the fields of a ``PatientRecord``, and then the remaining fields of ``Stored``.
-    return [Stored(PatientRecord._make(row[:_RECORD_COLUMNS]), *row[_RECORD_COLUMNS:]) for row in rows]
+    # Each row has the fields of a ``PatientRecord``, and then the remaining fields of ``QuarterRecord``.
+    return [QuarterRecord(PatientRecord._make(row[:_RECORD_COLUMNS]), *row[_RECORD_COLUMNS:]) for row in rows]
 
 
-async def has_unread(tx: Transaction, *, passed_seq: int, from_on: date, last_on: date) -> bool:
+async def has_unprojected(tx: Transaction, *, passed_seq: int, from_on: date, last_on: date) -> bool:
     """Return whether a message after ``passed_seq`` has a record filled since ``from_on`` and written by ``last_on``."""
     days = {"from_on": from_on.isoformat(), "last_on": last_on.isoformat()}
     return await tx.row("measures.unread", passed_seq=passed_seq, **days) is not None
@@ -92,7 +92,7 @@ async def accounts(tx: Transaction, *, after: int, limit: int) -> list[Account]:
     """Return the next open accounts after the row number ``after``."""
     page = []
     for row in await tx.rows("measures.accounts", after=after, limit=limit):
-        numbers = await reviews.numbers_of(tx, row["account_id"])
+        numbers = await reviews.load_prescriber_numbers(tx, row["account_id"])
         page.append(
             Account(
                 no=row["no"],

@@ -19,7 +19,9 @@ _IN_FLIGHT_STATES = frozenset({"claimed", "handed_over", "unknown"})
 _WAIT = timedelta(seconds=10)
 
 
-async def untrue_alerts(tx: Transaction, leased: Sequence[LeasedMessage], now: datetime) -> list[SendingOutcome]:
+async def withhold_outdated_alerts(
+    tx: Transaction, leased: Sequence[LeasedMessage], now: datetime
+) -> list[SendingOutcome]:
     """Return an outcome for each leased alert email that must not be sent now: it is discarded or delayed."""
     leased_numbers = {mail.no for mail in leased}
     outcomes = []

@@ -19,11 +19,11 @@ import lz4.block
 
 from messages.codec import unpacked_size
 from messages.envelope import Envelope, Key
-from store.contract import Row, Transaction, as_moment, as_text, moment_or_none
+from store.contract import Row, Transaction, format_db_timestamp, parse_optional_timestamp, parse_timestamp
 from store.fields import read
 from store.operations import attempt_log
 
-TURN_BYTES: Final = 1024 * 1024
+BATCH_BYTES_MAX: Final = 1024 * 1024
 """A turn has one message, or as many as fit into this many uncompressed bytes."""
 _CHUNK_BYTES = 256 * 1024  # Stored bodies depend on this size: see ``_decompress_chunk``.
 _LEASE_MAX = timedelta(minutes=10)  # A longer lease comes from a clock that was wrong.
@@ -36,7 +36,7 @@ class Arrival(NamedTuple):
     received_at: datetime
 
 
-class Leased(NamedTuple):
+class LeasedEntry(NamedTuple):
     """One message of a turn. ``no`` is its row number in the backlog."""
 
     no: int
@@ -45,12 +45,12 @@ class Leased(NamedTuple):
 
 
 @dataclass(frozen=True, slots=True)
-class Turn:
+class SenderBatch:
     """The first messages of one sender, leased to this process. Nobody takes that sender's later ones meanwhile."""
 
     lease: str
     """A random ID of this lease. A row can be changed only while it still has this ID."""
-    messages: Mapping[Key, Leased]
+    messages: Mapping[Key, LeasedEntry]
     attempts: int
     """How many attempts the first message had, with this one. The earlier ones ended with their process."""
     unpacked_bytes: int
@@ -96,13 +96,18 @@ async def put_all(
             properties=envelope.properties_json(),
             body_bytes=len(envelope.body),
             unpacked_bytes=unpacked_size(envelope.body, envelope.content_encoding),
-            received_at=as_text(received_at),
+            received_at=format_db_timestamp(received_at),
         )
         if row is None:  # It is already in the backlog.
             continue
         reached_broker_at = (arrived_at or {}).get(envelope.key, received_at)
         taken_at = now or received_at
-        await tx.run("receipts.place", no=row["no"], taken_at=as_text(taken_at), arrived_at=as_text(reached_broker_at))
+        await tx.run(
+            "receipts.place",
+            no=row["no"],
+            taken_at=format_db_timestamp(taken_at),
+            arrived_at=format_db_timestamp(reached_broker_at),
+        )
         await _insert_body(tx, row["no"], envelope.body)
     await tx.run("backlog.shut_out_earlier_releases")  # Releases before 0.4.0 would never process the backlog.
 
@@ -127,7 +132,7 @@ def _decompress_chunk(row: Row) -> bytes:
     return cast("bytes", lz4.block.decompress(chunk)) if len(chunk) < original_size else chunk
 
 
-async def heads(tx: Transaction, queue: str) -> list[Head]:
+async def list_heads(tx: Transaction, queue: str) -> list[Head]:
     """Return the first message of each sender. The sender who was served longest ago comes first."""
     return [read(Head, row) for row in await tx.rows("backlog.heads", queue=queue)]
 
@@ -139,28 +144,30 @@ async def lease(
     *,
     now: datetime,
     leased_until: datetime,
-    most: int,
-    day_of: Callable[[datetime], date],
-) -> Turn | None:
+    limit: int,
+    to_local_date: Callable[[datetime], date],
+) -> SenderBatch | None:
     """Lease the sender's oldest messages. Return None if there are none, or if another process has leased them.
 
-    ``day_of`` converts a time to the program's local date.
+    ``to_local_date`` converts a time to the program's local date.
     """
     await tx.run("backlog.serve", queue=queue, sender=sender)  # Moves the sender to the end of the rotation.
-    waiting_rows = await tx.rows("backlog.line", queue=queue, sender=sender, most=most)
-    if not waiting_rows or not _is_free(moment_or_none(waiting_rows[0]["leased_until"]), now):
+    waiting_rows = await tx.rows("backlog.line", queue=queue, sender=sender, most=limit)
+    if not waiting_rows or not _is_free(parse_optional_timestamp(waiting_rows[0]["leased_until"]), now):
         return None
-    rows = _select_turn(waiting_rows, day_of)
+    rows = _select_turn(waiting_rows, to_local_date)
     lease_id = secrets.token_hex(8)
     leased_range = {"first": rows[0]["no"], "last": rows[-1]["no"], "lease": lease_id}
-    await tx.run("backlog.lease", queue=queue, sender=sender, **leased_range, leased_until=as_text(leased_until))
+    await tx.run(
+        "backlog.lease", queue=queue, sender=sender, **leased_range, leased_until=format_db_timestamp(leased_until)
+    )
     bodies = _join_chunks(await tx.rows("backlog.bodies", **leased_range))
     messages = [_read_leased(row, bodies[row["no"]]) for row in rows if row["no"] in bodies]
     if not messages:  # The process whose lease had expired has just finished them.
         return None
     for message in messages:
         await attempt_log.begin(tx, message.envelope.key, now)
-    return Turn(
+    return SenderBatch(
         lease=lease_id,
         messages={message.envelope.key: message for message in messages},
         attempts=rows[0]["attempts"] + 1,
@@ -183,40 +190,40 @@ def _select_turn(rows: Sequence[Row], day_of: Callable[[datetime], date]) -> Seq
 
     A message whose attempt was lost runs alone, because it may have ended the process. Handlers judge a batch by one day's rules.
     """
-    first_day = day_of(as_moment(rows[0]["received_at"]))
+    first_day = day_of(parse_timestamp(rows[0]["received_at"]))
     total_bytes = 0
     message_ids: set[str] = set()
     for index, row in enumerate(rows):
         total_bytes += row["unpacked_bytes"]
         has_lost_attempt = rows[0]["attempts"] or row["attempts"]
-        must_run_apart = has_lost_attempt or day_of(as_moment(row["received_at"])) != first_day
-        if index > 0 and (must_run_apart or total_bytes > TURN_BYTES or row["message_id"] in message_ids):
+        must_run_apart = has_lost_attempt or day_of(parse_timestamp(row["received_at"])) != first_day
+        if index > 0 and (must_run_apart or total_bytes > BATCH_BYTES_MAX or row["message_id"] in message_ids):
             return rows[:index]
         message_ids.add(row["message_id"])
     return rows
 
 
-def _read_leased(row: Row, body: bytes) -> Leased:
+def _read_leased(row: Row, body: bytes) -> LeasedEntry:
     envelope = Envelope.from_properties(
         message_id=row["message_id"], kind=row["kind"], sender=row["sender"], properties=row["properties"], body=body
     )
-    return Leased(row["no"], envelope, as_moment(row["received_at"]))
+    return LeasedEntry(row["no"], envelope, parse_timestamp(row["received_at"]))
 
 
-async def renew(tx: Transaction, turn: Turn, leased_until: datetime) -> None:
+async def renew(tx: Transaction, turn: SenderBatch, leased_until: datetime) -> None:
     """Keep the unfinished messages of a turn for longer."""
     for message in turn.messages.values():
-        await tx.run("backlog.renew", no=message.no, lease=turn.lease, leased_until=as_text(leased_until))
+        await tx.run("backlog.renew", no=message.no, lease=turn.lease, leased_until=format_db_timestamp(leased_until))
 
 
-async def give_back(tx: Transaction, turn: Turn) -> None:
+async def release(tx: Transaction, turn: SenderBatch) -> None:
     """Free the unfinished messages of a turn. Their attempt does not count."""
     for message in turn.messages.values():
         if await tx.run("backlog.give_back", no=message.no, lease=turn.lease):
             await attempt_log.end(tx, message.envelope.key)
 
 
-async def hand_over(tx: Transaction, turn: Turn, keys: Iterable[Key], claimed: Mapping[Key, int]) -> None:
+async def move_to_inbox(tx: Transaction, turn: SenderBatch, keys: Iterable[Key], claimed: Mapping[Key, int]) -> None:
     """Remove the messages whose outcomes this transaction stores, and copy their times of receipt to the inbox.
 
     ``claimed`` has the inbox number of each message that is not a duplicate. If another process has taken over the
@@ -226,7 +233,7 @@ async def hand_over(tx: Transaction, turn: Turn, keys: Iterable[Key], claimed: M
         message = turn.messages[key]
         if key in claimed:
             await tx.run("receipts.hand_over", seq=claimed[key], no=message.no)
-            await tx.run("backlog.date_back", seq=claimed[key], received_at=as_text(message.received_at))
+            await tx.run("backlog.date_back", seq=claimed[key], received_at=format_db_timestamp(message.received_at))
         else:  # A duplicate has no outcome that would end its attempt.
             await attempt_log.end(tx, key)
         if await tx.run("backlog.remove", no=message.no, lease=turn.lease):

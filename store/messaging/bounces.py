@@ -13,10 +13,10 @@ from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import Literal
 
-from messages.message import normalise_address
-from store.contract import Row, Transaction, as_moment, as_text
-from store.fields import count_with, read, run_with, values_of
-from store.operations.audit import Operator, record_act
+from messages.message import normalize_address
+from store.contract import Row, Transaction, format_db_timestamp, parse_timestamp
+from store.fields import collect_parameters, read, read_count, run_from_fields
+from store.operations.audit import Operator, record_operator_action
 
 
 @dataclass(frozen=True, slots=True)
@@ -48,7 +48,7 @@ class Wave:
 
 
 @dataclass(frozen=True, slots=True)
-class StoppedAddress:
+class SuppressedAddress:
     """An address that gets only urgent emails, with the bounce that stopped it."""
 
     no: int
@@ -59,81 +59,89 @@ class StoppedAddress:
 
 async def record(tx: Transaction, bounce: Bounce) -> None:
     """Store an event. It is kept forever."""
-    key = normalise_address(bounce.address)
-    await run_with(tx, "bounces.record", bounce, address_key=key, acted_at=bounce.at)
+    key = normalize_address(bounce.address)
+    await run_from_fields(tx, "bounces.record", bounce, address_key=key, acted_at=bounce.at)
 
 
-async def mark(tx: Transaction, bounce: Bounce) -> bool:
+async def suppress(tx: Transaction, bounce: Bounce) -> bool:
     """Suppress an address. Return False if a later event has already decided about it."""
-    key = normalise_address(bounce.address)
-    return await run_with(tx, "bounces.mark", bounce, address_key=key, bounced_at=bounce.at) > 0
+    key = normalize_address(bounce.address)
+    return await run_from_fields(tx, "bounces.mark", bounce, address_key=key, bounced_at=bounce.at) > 0
 
 
 async def restore(tx: Transaction, address: str, now: datetime) -> bool:
     """Allow email to an address again. Return False if it was not suppressed."""
-    return bool(await tx.run("bounces.restore", address_key=normalise_address(address), restored_at=as_text(now)))
+    return bool(
+        await tx.run("bounces.restore", address_key=normalize_address(address), restored_at=format_db_timestamp(now))
+    )
 
 
 async def count_transient(tx: Transaction, address: str, since: datetime) -> int:
     """Return how many temporary bounces an address had since the given time."""
-    return await count_with(tx, "bounces.transients", address_key=normalise_address(address), since=since)
+    return await read_count(tx, "bounces.transients", address_key=normalize_address(address), since=since)
 
 
-async def marked_among(tx: Transaction, keys: Collection[str]) -> frozenset[str]:
+async def select_suppressed(tx: Transaction, keys: Collection[str]) -> frozenset[str]:
     """Return which of these normalized addresses are suppressed."""
     rows = await tx.rows("bounces.marked_among", keys=json.dumps(sorted(keys)))
     return frozenset(row["address_key"] for row in rows)
 
 
-async def count_marked(tx: Transaction) -> int:
+async def count_suppressed(tx: Transaction) -> int:
     """Return how many addresses are suppressed."""
-    return await count_with(tx, "bounces.marked_count")
+    return await read_count(tx, "bounces.marked_count")
 
 
-async def transient_since(tx: Transaction, address: str, since: datetime) -> list[tuple[str | None, datetime]]:
+async def list_transient(tx: Transaction, address: str, since: datetime) -> list[tuple[str | None, datetime]]:
     """Return status and time of an address's temporary bounces since the given time, or since its later restoration."""
-    rows = await tx.rows("bounces.since_restored", address_key=normalise_address(address), since=as_text(since))
-    return [(row["status"], as_moment(row["acted_at"])) for row in rows]
+    rows = await tx.rows(
+        "bounces.since_restored", address_key=normalize_address(address), since=format_db_timestamp(since)
+    )
+    return [(row["status"], parse_timestamp(row["acted_at"])) for row in rows]
 
 
 async def count_recipients(tx: Transaction, wave: Wave, *, limit: int) -> int:
     """Return how many addresses a wave has hit. Counting stops at the limit."""
-    (row,) = await tx.rows("bounces.recipients", **values_of("bounces.recipients", wave, limit=limit))
+    (row,) = await tx.rows("bounces.recipients", **collect_parameters("bounces.recipients", wave, limit=limit))
     return int(row["number"])
 
 
-async def charge_to_site(tx: Transaction, bounce: Bounce, wave: Wave, now: datetime) -> None:
+async def record_wave(tx: Transaction, bounce: Bounce, wave: Wave, now: datetime) -> None:
     """Store that a recorded bounce is part of a wave, and restore the addresses that the wave has already suppressed."""
     await record(tx, replace(bounce, act="site", at=now))
-    await run_with(tx, "bounces.acquit", wave)
+    await run_from_fields(tx, "bounces.acquit", wave)
 
 
-async def charged_to_site(tx: Transaction, since: datetime) -> dict[str, datetime]:
+async def list_wave_statuses(tx: Transaction, since: datetime) -> dict[str, datetime]:
     """Return the statuses that were charged to the site since the given time, each with the time of its newest such bounce."""
-    rows = await tx.rows("bounces.of_site", since=as_text(since))
-    return {row["status"]: as_moment(row["bounced_at"]) for row in rows}
+    rows = await tx.rows("bounces.of_site", since=format_db_timestamp(since))
+    return {row["status"]: parse_timestamp(row["bounced_at"]) for row in rows}
 
 
-async def stopped(tx: Transaction) -> list[StoppedAddress]:
+async def list_suppressed(tx: Transaction) -> list[SuppressedAddress]:
     """Return all suppressed addresses, the newest first."""
-    return [read(StoppedAddress, row) for row in await tx.rows("bounces.stopped")]
+    return [read(SuppressedAddress, row) for row in await tx.rows("bounces.stopped")]
 
 
-async def stopped_with_accounts(tx: Transaction) -> list[tuple[str | None, str]]:
+async def list_suppressed_with_accounts(tx: Transaction) -> list[tuple[str | None, str]]:
     """Return, for each suppressed address, the ID of its open account (or None) and the time of its bounce, newest first."""
     return [(row["account_id"], row["bounced_at"]) for row in await tx.rows("bounces.stopped_with_accounts")]
 
 
-async def get(tx: Transaction, no: int) -> Row | None:
+async def get(tx: Transaction, row_number: int) -> Row | None:
     """Return the ``address`` and ``state`` of the current or former suppression with this row number, or None."""
-    return await tx.row("bounces.get", no=no)
+    return await tx.row("bounces.get", no=row_number)
 
 
-async def restore_for_operator(tx: Transaction, no: int, *, operator: Operator, why: str, now: datetime) -> bool:
+async def restore_for_operator(
+    tx: Transaction, row_number: int, *, operator: Operator, reason: str, now: datetime
+) -> bool:
     """Allow email to an address again, and store who decided it. Return False if it was not suppressed."""
-    row = await get(tx, no)
+    row = await get(tx, row_number)
     if row is None or not await restore(tx, row["address"], now):
         return False
-    await record(tx, Bounce(row["address"], "restored", now, seq=0, actor=f"operator:{operator.name}", text=why))
-    await record_act(tx, "address restored", f"stopped address {no}", operator=operator, why=why, now=now)
+    await record(tx, Bounce(row["address"], "restored", now, seq=0, actor=f"operator:{operator.name}", text=reason))
+    await record_operator_action(
+        tx, "address restored", f"stopped address {row_number}", operator=operator, reason=reason, now=now
+    )
     return True

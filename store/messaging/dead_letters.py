@@ -14,12 +14,12 @@ from typing import Literal
 
 from messages.envelope import Envelope
 from messages.errors import FieldFault
-from store.contract import Row, Transaction, as_text
-from store.fields import run_with, values_of
+from store.contract import Row, Transaction, format_db_timestamp
+from store.fields import collect_parameters, run_from_fields
 from store.messaging import inbox
-from store.messaging.deferred import cause_of, envelope_of
+from store.messaging.deferred import hash_cause, read_envelope
 from store.messaging.deferred import put as put_deferred
-from store.operations.audit import Operator, record_act
+from store.operations.audit import Operator, record_operator_action
 
 Origin = Literal["process", "broker", "unrouted"]
 """Who gave up on the message: one of our processes, the broker, or an exchange that had no queue for it."""
@@ -69,7 +69,7 @@ async def put(
     A message in the state ``open`` waits for an operator. One in the state ``refused`` is kept for a while, to help its
     sender.
     """
-    values = values_of(
+    values = collect_parameters(
         "dead_letters.put",
         envelope,
         reason,
@@ -80,14 +80,16 @@ async def put(
         attempts=attempts,
         died_at=now,
         state=state,
-        cause=cause_of(envelope.kind, reason.code, reason.field, reason.place),
+        cause=hash_cause(envelope.kind, reason.code, reason.field, reason.place),
     )
     await tx.run("dead_letters.put", **values)
 
 
-async def listed(tx: Transaction, which: Filter, *, most: int = 200, after: int = 0) -> Sequence[Row]:
+async def list_matching(tx: Transaction, criteria: Filter, *, limit: int = 200, after: int = 0) -> Sequence[Row]:
     """Return the dead letters that match a filter and follow the row number ``after``, oldest first, without their bodies."""
-    return await tx.rows("dead_letters.listed", **values_of("dead_letters.listed", which, most=most, after=after))
+    return await tx.rows(
+        "dead_letters.listed", **collect_parameters("dead_letters.listed", criteria, most=limit, after=after)
+    )
 
 
 async def numbers_of_cause(tx: Transaction, cause: str, *, upto: int = 1 << 62) -> list[int]:
@@ -95,14 +97,14 @@ async def numbers_of_cause(tx: Transaction, cause: str, *, upto: int = 1 << 62) 
     return [row["no"] for row in await tx.rows("dead_letters.numbers_of_cause", cause=cause, upto=upto)]
 
 
-async def newest_of_cause(tx: Transaction, cause: str, *, most: int) -> Sequence[Row]:
+async def newest_of_cause(tx: Transaction, cause: str, *, limit: int) -> Sequence[Row]:
     """Return the newest open dead letters of a cause, without their bodies."""
-    return await tx.rows("dead_letters.newest_of_cause", cause=cause, most=most)
+    return await tx.rows("dead_letters.newest_of_cause", cause=cause, most=limit)
 
 
-async def get(tx: Transaction, no: int) -> Row | None:
+async def get(tx: Transaction, row_number: int) -> Row | None:
     """Return one dead letter with its body. Not everyone may see the body."""
-    return await tx.row("dead_letters.one", no=no)
+    return await tx.row("dead_letters.one", no=row_number)
 
 
 async def newest_of_message(tx: Transaction, seq: int) -> Row | None:
@@ -113,10 +115,10 @@ async def newest_of_message(tx: Transaction, seq: int) -> Row | None:
 
 async def replay(
     tx: Transaction,
-    no: int,
+    row_number: int,
     *,
     operator: Operator,
-    why: str,
+    reason: str,
     now: datetime,
     gives_up_at: datetime,
     due_at: datetime | None = None,
@@ -127,10 +129,10 @@ async def replay(
     now, or at ``due_at``, which lets the caller spread many replays over time. It may wait for a prerequisite until
     ``gives_up_at``.
     """
-    row = await get(tx, no)
-    if row is None or not await _resolve(tx, no, "replayed", operator=operator, why=why, now=now):
+    row = await get(tx, row_number)
+    if row is None or not await _resolve(tx, row_number, "replayed", operator=operator, why=reason, now=now):
         return False
-    envelope = envelope_of(row)
+    envelope = read_envelope(row)
     await inbox.settle(tx, row["seq"], "waiting", None, now)
     await put_deferred(
         tx,
@@ -146,12 +148,12 @@ async def replay(
     return True
 
 
-async def discard(tx: Transaction, no: int, *, operator: Operator, why: str, now: datetime) -> bool:
+async def discard(tx: Transaction, row_number: int, *, operator: Operator, reason: str, now: datetime) -> bool:
     """Close an open dead letter with the operator's reason. Return False if it is not open anymore."""
-    row = await get(tx, no)
-    if row is None or not await _resolve(tx, no, "discarded", operator=operator, why=why, now=now):
+    row = await get(tx, row_number)
+    if row is None or not await _resolve(tx, row_number, "discarded", operator=operator, why=reason, now=now):
         return False
-    inbox_entry = await inbox.find_known(tx, row["sender"], row["message_id"])
+    inbox_entry = await inbox.find_message(tx, row["sender"], row["message_id"])
     # A duplicate gets the same answer.
     await inbox.settle(tx, row["seq"], "discarded", inbox_entry.answer if inbox_entry else None, now)
     return True
@@ -159,18 +161,20 @@ async def discard(tx: Transaction, no: int, *, operator: Operator, why: str, now
 
 async def _resolve(tx: Transaction, no: int, state: str, *, operator: Operator, why: str, now: datetime) -> bool:
     """Close an open dead letter, and record the operator's action. Return False if it was not open."""
-    resolved = await run_with(
+    resolved = await run_from_fields(
         tx, "dead_letters.resolve", no=no, state=state, resolved_at=now, resolved_by=operator.name, resolved_why=why
     )
     if resolved:
-        await record_act(tx, f"dead letter {state}", f"dead letter {no}", operator=operator, why=why, now=now)
+        await record_operator_action(
+            tx, f"dead letter {state}", f"dead letter {no}", operator=operator, reason=why, now=now
+        )
     return resolved == 1
 
 
-async def unauthorised(tx: Transaction, *, since: datetime, least: int) -> dict[str, int]:
+async def count_unauthorized(tx: Transaction, *, since: datetime, minimum: int) -> dict[str, int]:
     """Return how many messages each sender sent without permission since the given time (rule 61).
 
-    Senders with fewer than ``least`` such messages are left out.
+    Senders with fewer than ``minimum`` such messages are left out.
     """
-    rows = await tx.rows("dead_letters.unauthorised", since=as_text(since), least=least)
+    rows = await tx.rows("dead_letters.unauthorised", since=format_db_timestamp(since), least=minimum)
     return {row["sender"]: row["number"] for row in rows}

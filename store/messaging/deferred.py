@@ -14,8 +14,8 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 
 from messages.envelope import Envelope
-from store.contract import Row, Transaction, as_moment, as_text
-from store.fields import read, values_of
+from store.contract import Row, Transaction, format_db_timestamp, parse_timestamp
+from store.fields import collect_parameters, read
 from store.operations import attempt_log
 
 CHECK_AGAIN = timedelta(minutes=5)
@@ -47,12 +47,12 @@ class Deferred:
     """Whether earlier messages with the same prerequisite must run first."""
 
 
-def cause_of(kind: str, code: str, field: str | None, place: str) -> str:
+def hash_cause(kind: str, code: str, field: str | None, code_location: str) -> str:
     """Return 8 hex digits that are the same for all messages that failed for the same reason.
 
     A line number changes with each release, so only the file and the function count.
     """
-    file_and_function = re.sub(r":\d+ ", " ", place)
+    file_and_function = re.sub(r":\d+ ", " ", code_location)
     return hashlib.blake2b("\0".join((kind, code, field or "", file_and_function)).encode(), digest_size=4).hexdigest()
 
 
@@ -69,14 +69,14 @@ async def put(
     gives_up_at: datetime,
     waits_for: str | None = None,
     is_ordered: bool = False,
-    place: str = "",
+    code_location: str = "",
 ) -> None:
     """Store the message until it is due. After ``gives_up_at`` it becomes a dead letter.
 
     ``waits_for`` names the prerequisite. With ``is_ordered``, earlier messages that wait for the same prerequisite run first.
-    ``place`` is the line of our code that failed.
+    ``code_location`` is the line of our code that failed.
     """
-    values = values_of(
+    values = collect_parameters(
         "deferred.put",
         envelope,
         seq=seq,
@@ -89,26 +89,28 @@ async def put(
         gives_up_at=gives_up_at,
         waits_for=waits_for,
         in_line=int(is_ordered),
-        place=place,
-        cause=cause_of(envelope.kind, code, None, place),
+        place=code_location,
+        cause=hash_cause(envelope.kind, code, None, code_location),
     )
     await tx.run("deferred.put", **values)
 
 
-async def lease(tx: Transaction, *, now: datetime, leased_until: datetime, most: int) -> list[Deferred]:
+async def lease(tx: Transaction, *, now: datetime, leased_until: datetime, limit: int) -> list[Deferred]:
     """Reserve the messages that are due for this process. If it dies, they are free again at ``leased_until``."""
     # First postpone the ordered messages that are due, but still wait behind an earlier one.
-    await tx.run("deferred.postpone", now=as_text(now), later=as_text(now + CHECK_AGAIN))
-    rows = await tx.rows("deferred.lease", now=as_text(now), leased_until=as_text(leased_until), most=most)
+    await tx.run("deferred.postpone", now=format_db_timestamp(now), later=format_db_timestamp(now + CHECK_AGAIN))
+    rows = await tx.rows(
+        "deferred.lease", now=format_db_timestamp(now), leased_until=format_db_timestamp(leased_until), most=limit
+    )
     for row in rows:
         await attempt_log.begin(tx, (row["sender"], row["message_id"]), now)
     return [
         read(
             Deferred,
             row,
-            envelope=envelope_of(row),
+            envelope=read_envelope(row),
             lost_attempts=row["lost_turns"],
-            handed_in_at=as_moment(row["received_at"]),
+            handed_in_at=parse_timestamp(row["received_at"]),
             is_ordered=bool(row["in_line"]),
         )
         for row in sorted(rows, key=lambda row: (row["due_at"], row["seq"]))
@@ -128,7 +130,7 @@ async def remove(tx: Transaction, waiting: Deferred) -> bool:
     return is_removed
 
 
-async def reason_to_wait(tx: Transaction, seq: int) -> Row | None:
+async def get_deferral(tx: Transaction, seq: int) -> Row | None:
     """Return a row with a deferred message's ``code``, ``text``, ``attempts`` and times, or None if it is not deferred."""
     return await tx.row("deferred.of_message", seq=seq)
 
@@ -150,10 +152,10 @@ async def make_due(tx: Transaction, prerequisites: Collection[str], now: datetim
     """Make all messages due that wait for one of these prerequisites. Return whether there are any."""
     if not prerequisites:
         return False
-    return await tx.run("deferred.wake", things=json.dumps(sorted(prerequisites)), now=as_text(now)) > 0
+    return await tx.run("deferred.wake", things=json.dumps(sorted(prerequisites)), now=format_db_timestamp(now)) > 0
 
 
-def envelope_of(row: Row) -> Envelope:
+def read_envelope(row: Row) -> Envelope:
     """Return the envelope of a stored message."""
     return Envelope.from_properties(
         message_id=row["message_id"],

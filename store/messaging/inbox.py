@@ -14,7 +14,7 @@ from datetime import datetime
 from typing import Literal, NamedTuple
 
 from messages.envelope import Envelope, Key
-from store.contract import Transaction, as_text
+from store.contract import Transaction, format_db_timestamp
 
 State = Literal["done", "refused", "waiting", "dead", "discarded"]
 
@@ -28,7 +28,7 @@ class InboxOutcome(NamedTuple):
 
 
 @dataclass(frozen=True, slots=True)
-class KnownMessage:
+class InboxEntry:
     """A message that was received before, and the answer to its sender."""
 
     seq: int
@@ -51,27 +51,27 @@ async def claim_all(tx: Transaction, envelopes: Sequence[Envelope], now: datetim
         [envelope.sender, envelope.message_id, envelope.kind, envelope.digest(), envelope.size]
         for envelope in envelopes
     ]
-    rows = await tx.rows("inbox.claim", messages=json.dumps(messages), received_at=as_text(now))
+    rows = await tx.rows("inbox.claim", messages=json.dumps(messages), received_at=format_db_timestamp(now))
     claimed = Claimed({(row["sender"], row["message_id"]): row["seq"] for row in rows})
     claimed.anyone_waits = bool(rows and rows[0]["anyone_waits"])
     return claimed
 
 
-async def find_known(tx: Transaction, sender: str, message_id: str) -> KnownMessage | None:
+async def find_message(tx: Transaction, sender: str, message_id: str) -> InboxEntry | None:
     """Return a message that was received before, or None."""
     row = await tx.row("inbox.seen", sender=sender, message_id=message_id)
-    return None if row is None else KnownMessage(row["seq"], row["digest"], row["state"], row["answer"])
+    return None if row is None else InboxEntry(row["seq"], row["digest"], row["state"], row["answer"])
 
 
-async def unknown(tx: Transaction, envelopes: Sequence[Envelope]) -> list[Envelope]:
+async def select_new(tx: Transaction, envelopes: Sequence[Envelope]) -> list[Envelope]:
     """Return those of the messages that are not in the inbox."""
-    return [envelope for envelope in envelopes if await find_known(tx, *envelope.key) is None]
+    return [envelope for envelope in envelopes if await find_message(tx, *envelope.key) is None]
 
 
 async def settle_all(tx: Transaction, outcomes: Sequence[InboxOutcome], now: datetime) -> None:
     """Store the outcomes of messages. Messages that are done need it only if they have an answer."""
     if outcomes:
-        await tx.run("inbox.settle", endings=json.dumps(outcomes), settled_at=as_text(now))
+        await tx.run("inbox.settle", endings=json.dumps(outcomes), settled_at=format_db_timestamp(now))
 
 
 async def answer_all(tx: Transaction, answers: Mapping[int, str]) -> None:
@@ -85,7 +85,7 @@ async def settle(tx: Transaction, seq: int, state: State, answer: str | None, no
     await settle_all(tx, [InboxOutcome(seq, state, answer)], now)
 
 
-async def attempts(tx: Transaction, envelope: Envelope) -> int:
+async def count_attempts(tx: Transaction, envelope: Envelope) -> int:
     """Return how many attempts of a redelivered message began without an outcome."""
     row = await tx.row("inbox.attempts", sender=envelope.sender, message_id=envelope.message_id)
     return 0 if row is None else int(row["count"])
@@ -96,7 +96,7 @@ async def set_attempts(tx: Transaction, envelope: Envelope, count: int) -> None:
     await tx.run("inbox.set_attempts", sender=envelope.sender, message_id=envelope.message_id, count=count)
 
 
-async def forget_attempts(tx: Transaction, envelope: Envelope) -> None:
+async def delete_attempts(tx: Transaction, envelope: Envelope) -> None:
     """Delete the number of attempts, because the message has an outcome."""
     await tx.run("inbox.forget_attempts", sender=envelope.sender, message_id=envelope.message_id)
 

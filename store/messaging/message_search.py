@@ -16,7 +16,7 @@ from typing import Final, get_args
 
 from messages.errors import PmpError
 from messages.message import kinds
-from store.contract import Row, Transaction, as_text
+from store.contract import Row, Transaction, format_db_timestamp
 from store.fields import read
 from store.messaging.inbox import State
 from store.operations import message_history
@@ -70,7 +70,7 @@ class ListedMessage:
 
 
 @dataclass(frozen=True, slots=True)
-class Found:
+class SearchPage:
     """One page of messages, newest first."""
 
     messages: Sequence[ListedMessage]
@@ -82,7 +82,7 @@ class Found:
     """How manymore messages match that wait in the backlog. The state ``received`` lists them."""
 
 
-async def find(tx: Transaction, search: Search, *, before: int | None = None, limit: int) -> Found:
+async def find(tx: Transaction, search: Search, *, before: int | None = None, limit: int) -> SearchPage:
     """Return the newest messages that match. ``before`` is ``next_before`` of the previous page.
 
     Raises:
@@ -93,7 +93,7 @@ async def find(tx: Transaction, search: Search, *, before: int | None = None, li
         rows = await _search_backlog(tx, search, before=before, limit=limit + 1)
         messages = [read(ListedMessage, row, seq=None, state=RECEIVED) for row in rows[:limit]]
         next_before = rows[limit - 1]["no"] if len(rows) > limit else None
-        return Found(messages, next_before, is_cut_short=False)
+        return SearchPage(messages, next_before, is_cut_short=False)
     page = await _search_inbox(tx, search, before=before, limit=limit)
     if search.state in ("", "waiting"):
         backlog_rows = await _search_backlog(tx, search, before=None, limit=1)
@@ -115,19 +115,19 @@ async def _search_backlog(tx: Transaction, search: Search, *, before: int | None
         kind=kind,
         other_than=json.dumps(excluded_kinds),
         sender=search.sender,
-        since=as_text(search.since) if search.since else "",
-        until=as_text(search.until) if search.until else _END_OF_TIME,
+        since=format_db_timestamp(search.since) if search.since else "",
+        until=format_db_timestamp(search.until) if search.until else _END_OF_TIME,
         before=before or _AFTER_ALL_ROWS,
         most=limit,
     )
 
 
-async def _search_inbox(tx: Transaction, search: Search, *, before: int | None, limit: int) -> Found:
+async def _search_inbox(tx: Transaction, search: Search, *, before: int | None, limit: int) -> SearchPage:
     if search == Search():  # no filter
-        rows = await message_history.newest(tx, before=before or _AFTER_ALL_ROWS, most=limit + 1)
+        rows = await message_history.newest(tx, before=before or _AFTER_ALL_ROWS, limit=limit + 1)
         return _build_page(rows, limit, is_cut_short=False)
     # The page ends before this time of receipt and sequence number.
-    end = (as_text(search.until) if search.until else _END_OF_TIME, 0)
+    end = (format_db_timestamp(search.until) if search.until else _END_OF_TIME, 0)
     if before is not None:
         last_shown = await message_history.get(tx, before)
         if last_shown is None:
@@ -140,7 +140,7 @@ async def _search_inbox(tx: Transaction, search: Search, *, before: int | None, 
         return await tx.rows(
             "message_search.newest",
             groups=json.dumps(groups),
-            since=as_text(search.since) if search.since else "",
+            since=format_db_timestamp(search.since) if search.since else "",
             before_at=before_at,
             before_seq=before_seq,
             each=per_group,
@@ -189,6 +189,6 @@ async def _list_kinds(tx: Transaction, kind: str) -> tuple[list[str], bool]:
     return sorted(stored), has_more
 
 
-def _build_page(rows: Sequence[Row], limit: int, *, is_cut_short: bool) -> Found:
+def _build_page(rows: Sequence[Row], limit: int, *, is_cut_short: bool) -> SearchPage:
     messages = [read(ListedMessage, row) for row in rows[:limit]]
-    return Found(messages, messages[-1].seq if len(rows) > limit else None, is_cut_short)
+    return SearchPage(messages, messages[-1].seq if len(rows) > limit else None, is_cut_short)

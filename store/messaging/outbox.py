@@ -26,16 +26,16 @@ from typing import Literal, cast
 from pydantic import JsonValue
 from pydantic_core import to_json
 
-from store.contract import Row, Transaction, Value, as_text
+from store.contract import Row, Transaction, Value, format_db_timestamp
 from store.fields import read
-from store.operations.audit import Operator, record_act
+from store.operations.audit import Operator, record_operator_action
 
 Channel = Literal["mail", "event", "answer"]
 State = Literal["due", "sent", "refused", "unknown", "held", "discarded"]
 RELEASABLE = frozenset({"held", "unknown", "refused"})
 """The states from which an operator can send a message again."""
 DISCARDABLE = RELEASABLE | {"due"}
-FOR_THE_SITE = " (the same for other recipients)"
+ALL_RECIPIENTS_SUFFIX = " (the same for other recipients)"
 """The suffix of the stored SMTP reply if the mail server refuses all our emails, whatever the recipient."""
 _AFTER_ALL_ROWS = 1 << 62
 
@@ -63,7 +63,7 @@ class OutgoingMessage:
     def as_row(self, now: str) -> tuple[Value, ...]:
         """Return the values in the order of the parameters of ``outbox.stage``."""
         facts = self.facts_json or to_json(self.facts).decode()
-        due_at = now if self.due_at is None else max(now, as_text(self.due_at))
+        due_at = now if self.due_at is None else max(now, format_db_timestamp(self.due_at))
         return (
             self.channel,
             self.name,
@@ -138,7 +138,7 @@ class SeriesEntry:
 
 async def stage_all(tx: Transaction, staged: Sequence[OutgoingMessage], now: datetime) -> int:
     """Store outgoing messages. Return how many were new."""
-    now_text = as_text(now)
+    now_text = format_db_timestamp(now)
     return await tx.insert_all("outbox.stage", [message.as_row(now_text) for message in staged])
 
 
@@ -154,24 +154,27 @@ async def lease(
     now: datetime,
     leased_until: datetime,
     leased_by: str,
-    most: int,
-    resting: Collection[str] = (),
+    limit: int,
+    skipped_destinations: Collection[str] = (),
 ) -> list[LeasedMessage]:
-    """Lease the due messages of a channel to this relay, oldest first. The destinations in ``resting`` are skipped."""
+    """Lease the due messages of a channel to this relay, oldest first.
+
+    The destinations in ``skipped_destinations`` are skipped.
+    """
     rows = await tx.rows(
         "outbox.lease",
         channel=channel,
-        now=as_text(now),
-        leased_until=as_text(leased_until),
+        now=format_db_timestamp(now),
+        leased_until=format_db_timestamp(leased_until),
         leased_by=leased_by,
-        most=most,
-        resting=json.dumps(list(resting)),
+        most=limit,
+        resting=json.dumps(list(skipped_destinations)),
     )
     return _read_leased(rows)
 
 
 async def lease_named(
-    tx: Transaction, names: Collection[str], *, now: datetime, leased_until: datetime, leased_by: str, most: int
+    tx: Transaction, names: Collection[str], *, now: datetime, leased_until: datetime, leased_by: str, limit: int
 ) -> list[LeasedMessage]:
     """Reserve the due emails that have one of these names, oldest first."""
     if not names:
@@ -179,17 +182,17 @@ async def lease_named(
     rows = await tx.rows(
         "outbox.lease_named",
         names=json.dumps(sorted(names)),
-        now=as_text(now),
-        leased_until=as_text(leased_until),
+        now=format_db_timestamp(now),
+        leased_until=format_db_timestamp(leased_until),
         leased_by=leased_by,
-        most=most,
+        most=limit,
     )
     return _read_leased(rows)
 
 
 async def is_any_due(tx: Transaction, names: Collection[str], now: datetime) -> bool:
     """Return whether an email with one of these names is due."""
-    return await tx.row("outbox.due_named", names=json.dumps(sorted(names)), now=as_text(now)) is not None
+    return await tx.row("outbox.due_named", names=json.dumps(sorted(names)), now=format_db_timestamp(now)) is not None
 
 
 def _read_leased(rows: Sequence[Row]) -> list[LeasedMessage]:
@@ -215,20 +218,20 @@ async def load_series(tx: Transaction, keys: Sequence[str]) -> list[SeriesEntry]
     return [entries[key] for key in keys if key in entries]
 
 
-async def replace_facts(tx: Transaction, leased: LeasedMessage, leased_by: str) -> None:
+async def replace_payload(tx: Transaction, leased: LeasedMessage, leased_by: str) -> None:
     """Store the updated facts of a leased email, so that the outbox shows what was sent."""
     await tx.run("outbox.replace_facts", no=leased.no, facts=leased.facts_json, leased_by=leased_by)
 
 
 async def expire_leases(tx: Transaction, now: datetime) -> int:
     """Free the messages of relays that died. Emails that they had handed over become ``unknown``."""
-    return await tx.run("outbox.expire_leases", now=as_text(now))
+    return await tx.run("outbox.expire_leases", now=format_db_timestamp(now))
 
 
 async def renew_all(tx: Transaction, numbers: Sequence[int], leased_by: str, leased_until: datetime) -> None:
     """Extend the leases of emails that this relay still works on."""
     if numbers:
-        until_text = as_text(leased_until)
+        until_text = format_db_timestamp(leased_until)
         await tx.run("outbox.renew", numbers=json.dumps(numbers), leased_by=leased_by, leased_until=until_text)
 
 
@@ -239,7 +242,7 @@ async def hand_over_all(tx: Transaction, numbers: Sequence[int], leased_by: str,
     """
     if not numbers:
         return set()
-    until_text = as_text(leased_until)
+    until_text = format_db_timestamp(leased_until)
     rows = await tx.rows("outbox.hand_over", numbers=json.dumps(numbers), leased_by=leased_by, leased_until=until_text)
     return {row["no"] for row in rows}
 
@@ -254,13 +257,13 @@ async def settle_all(tx: Transaction, settled: Sequence[SendingOutcome], leased_
     """Store the results of sending."""
     if not settled:
         return
-    now_text = as_text(now)
+    now_text = format_db_timestamp(now)
     rows = [
         [
             result.no,
             result.state,
             result.attempts,
-            as_text(result.due_at),
+            format_db_timestamp(result.due_at),
             result.reply,
             None if result.state == "due" else now_text,  # settled_at
         ]
@@ -269,101 +272,109 @@ async def settle_all(tx: Transaction, settled: Sequence[SendingOutcome], leased_
     await tx.run("outbox.settle", ended=json.dumps(rows), leased_by=leased_by)
 
 
-async def acquit_all(tx: Transaction, outcomes: Sequence[SendingOutcome]) -> None:
+async def undo_attempts(tx: Transaction, outcomes: Sequence[SendingOutcome]) -> None:
     """Take back the last attempt of emails, and make them due again. The mail server's refusal was not about them."""
     for outcome in outcomes:
         await tx.run(
             "outbox.acquit",
             no=outcome.no,
             attempts=outcome.attempts,
-            due_at=as_text(outcome.due_at),
+            due_at=format_db_timestamp(outcome.due_at),
             reply=outcome.reply,
         )
 
 
 async def awaiting_attempt(tx: Transaction, now: datetime) -> list[int]:
     """Return the numbers of the emails that wait for their next attempt."""
-    return [row["no"] for row in await tx.rows("outbox.awaiting_attempt", now=as_text(now))]
+    return [row["no"] for row in await tx.rows("outbox.awaiting_attempt", now=format_db_timestamp(now))]
 
 
-async def hurry_these(tx: Transaction, numbers: Sequence[int], *, operator: Operator, why: str, now: datetime) -> int:
+async def make_due_now(
+    tx: Transaction, numbers: Sequence[int], *, operator: Operator, reason: str, now: datetime
+) -> int:
     """Make these emails due now, if they still wait for their next attempt. Return how many."""
     count = 0
     for row_number in numbers:
-        count += await tx.run("outbox.hurry_one", no=row_number, now=as_text(now))
+        count += await tx.run("outbox.hurry_one", no=row_number, now=format_db_timestamp(now))
     if count:
-        await record_act(tx, "outbox hurried", f"e-mails: {count}", operator=operator, why=why, now=now)
+        await record_operator_action(
+            tx, "outbox hurried", f"e-mails: {count}", operator=operator, reason=reason, now=now
+        )
     return count
 
 
-async def unknown(tx: Transaction, *, most: int) -> Sequence[Row]:
+async def list_in_doubt(tx: Transaction, *, limit: int) -> Sequence[Row]:
     """Return the emails in the state ``unknown``. The column ``unknowns`` counts how often that has happened to each."""
-    return await tx.rows("outbox.unknown", most=most)
+    return await tx.rows("outbox.unknown", most=limit)
 
 
-async def judge(tx: Transaction, no: int, state: Literal["due", "held"], now: datetime) -> None:
+async def resolve_in_doubt(tx: Transaction, row_number: int, state: Literal["due", "held"], now: datetime) -> None:
     """Decide about an email in the state ``unknown``: send it once more, or hold it for an operator."""
-    await tx.run("outbox.judge", no=no, state=state, due_at=as_text(now))
+    await tx.run("outbox.judge", no=row_number, state=state, due_at=format_db_timestamp(now))
 
 
-async def listed(
+async def list_messages(
     tx: Transaction,
     *,
     channel: str = "",
     name: str = "",
     state: str = "",
     before: int = _AFTER_ALL_ROWS,
-    most: int = 100,
+    limit: int = 100,
 ) -> Sequence[Row]:
     """Return outgoing messages without their facts, newest first."""
-    return await tx.rows("outbox.listed", channel=channel, name=name, state=state, before=before, most=most)
+    return await tx.rows("outbox.listed", channel=channel, name=name, state=state, before=before, most=limit)
 
 
-async def get(tx: Transaction, no: int) -> Row | None:
+async def get(tx: Transaction, row_number: int) -> Row | None:
     """Return the state of one outgoing message, without its facts."""
-    return await tx.row("withheld.one", no=no)
+    return await tx.row("withheld.one", no=row_number)
 
 
-async def matching(
+async def list_numbers(
     tx: Transaction, states: Collection[str], *, channel: str = "", name: str = "", page: int = 500
 ) -> list[int]:
     """Return the numbers of all outgoing messages in these states, oldest first."""
     numbers: list[int] = []
     for state in states:
         before = _AFTER_ALL_ROWS
-        while rows := await listed(tx, channel=channel, name=name, state=state, before=before, most=page):
+        while rows := await list_messages(tx, channel=channel, name=name, state=state, before=before, limit=page):
             before = rows[-1]["no"]
             numbers += [row["no"] for row in rows]
     return sorted(numbers)
 
 
-async def release(tx: Transaction, no: int, *, operator: Operator, why: str, now: datetime) -> bool:
+async def release(tx: Transaction, row_number: int, *, operator: Operator, reason: str, now: datetime) -> bool:
     """Send the message again with the same Message-ID. Return False if it is not held, unknown or refused anymore.
 
     Its attempts are counted from 0 again, because an operator has checked what happened.
     """
-    if not await tx.run("withheld.release", no=no, now=as_text(now)):
+    if not await tx.run("withheld.release", no=row_number, now=format_db_timestamp(now)):
         return False
-    await record_act(tx, "outbox released", f"outbox {no}", operator=operator, why=why, now=now)
+    await record_operator_action(
+        tx, "outbox released", f"outbox {row_number}", operator=operator, reason=reason, now=now
+    )
     return True
 
 
-async def discard(tx: Transaction, no: int, *, operator: Operator, why: str, now: datetime) -> bool:
+async def discard(tx: Transaction, row_number: int, *, operator: Operator, reason: str, now: datetime) -> bool:
     """Never send the message, and store the operator's reason. Return False if it was sent, or is being sent."""
-    if not await tx.run("withheld.discard", no=no, now=as_text(now)):
+    if not await tx.run("withheld.discard", no=row_number, now=format_db_timestamp(now)):
         return False
-    await record_act(tx, "outbox discarded", f"outbox {no}", operator=operator, why=why, now=now)
+    await record_operator_action(
+        tx, "outbox discarded", f"outbox {row_number}", operator=operator, reason=reason, now=now
+    )
     return True
 
 
-async def not_sent(tx: Transaction, *, channel: str = "", name: str = "", most: int = 100) -> Sequence[Row]:
+async def list_unsent(tx: Transaction, *, channel: str = "", name: str = "", limit: int = 100) -> Sequence[Row]:
     """Return outgoing messages that were neither sent nor discarded, newest first, without their facts."""
-    return await tx.rows("outbox.not_sent", channel=channel, name=name, most=most)
+    return await tx.rows("outbox.not_sent", channel=channel, name=name, most=limit)
 
 
-async def undecided(tx: Transaction, *, name: str, state: str, most: int) -> Sequence[Row]:
+async def list_undecided(tx: Transaction, *, name: str, state: str, limit: int) -> Sequence[Row]:
     """Return messages that are held, refused or in doubt, newest first, without their facts. Empty texts select all."""
-    return await tx.rows("outbox.undecided", name=name, state=state, most=most)
+    return await tx.rows("outbox.undecided", name=name, state=state, most=limit)
 
 
 async def count_undecided(tx: Transaction) -> Sequence[Row]:
@@ -371,6 +382,6 @@ async def count_undecided(tx: Transaction) -> Sequence[Row]:
     return await tx.rows("outbox.count_undecided")
 
 
-async def next_due(tx: Transaction, channel: Channel, *, most: int) -> Sequence[Row]:
+async def next_due(tx: Transaction, channel: Channel, *, limit: int) -> Sequence[Row]:
     """Return the messages of a channel that are due first, without their facts."""
-    return await tx.rows("outbox.next_due", channel=channel, most=most)
+    return await tx.rows("outbox.next_due", channel=channel, most=limit)

@@ -10,7 +10,7 @@ from collections.abc import Collection
 from dataclasses import dataclass
 from datetime import datetime
 
-from store.contract import Row, Transaction, as_moment, as_text, moment_or_none
+from store.contract import Row, Transaction, format_db_timestamp, parse_optional_timestamp, parse_timestamp
 
 
 @dataclass(frozen=True, slots=True)
@@ -31,7 +31,7 @@ class Receipt:
     """The creation time in the submission's header, if that was later than our clock."""
 
 
-async def among(tx: Transaction, seqs: Collection[int]) -> dict[int, Receipt]:
+async def load_receipts(tx: Transaction, seqs: Collection[int]) -> dict[int, Receipt]:
     """Return the receipts of those messages that the inbox still has."""
     return {row["seq"]: _read_receipt(row) for row in await tx.rows("receipts.among", seqs=json.dumps(sorted(seqs)))}
 
@@ -39,16 +39,16 @@ async def among(tx: Transaction, seqs: Collection[int]) -> dict[int, Receipt]:
 def _read_receipt(row: Row) -> Receipt:
     return Receipt(
         place=(row["seq"], 0) if row["after_seq"] is None else (row["after_seq"], row["line_no"]),
-        taken_at=as_moment(row["taken_at"]),
-        arrived_at=as_moment(row["arrived_at"]),
-        made_at=moment_or_none(row["made_at"]),
+        taken_at=parse_timestamp(row["taken_at"]),
+        arrived_at=parse_timestamp(row["arrived_at"]),
+        made_at=parse_optional_timestamp(row["made_at"]),
     )
 
 
-async def keep_header(tx: Transaction, seq: int, made_at: datetime | None, *, received_at: datetime) -> None:
+async def store_header_time(tx: Transaction, seq: int, made_at: datetime | None, *, received_at: datetime) -> None:
     """Store the creation time in a submission's header if it is later than the time of receipt.
 
     Its records then get the earlier time, but it may be our own clock that is wrong.
     """
     if made_at is not None and made_at > received_at:
-        await tx.run("receipts.keep_header", seq=seq, made_at=as_text(made_at))
+        await tx.run("receipts.keep_header", seq=seq, made_at=format_db_timestamp(made_at))

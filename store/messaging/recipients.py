@@ -15,10 +15,10 @@ from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 
-from messages.message import normalise_address
-from store.contract import Transaction, as_moment, as_text
+from messages.message import normalize_address
+from store.contract import Transaction, format_db_timestamp, parse_timestamp
 from store.messaging import bounces, outbox
-from store.messaging.alert_order import untrue_alerts
+from store.messaging.alert_order import withhold_outdated_alerts
 from store.messaging.outbox import LeasedMessage, SendingOutcome
 
 _HOUR = timedelta(hours=1)
@@ -49,7 +49,7 @@ async def lease_mails(
     now: datetime,
     leased_until: datetime,
     leased_by: str,
-    most: int,
+    limit: int,
     first: Collection[str] = (),
 ) -> list[LeasedMessage]:
     """Reserve the emails that are due and may be sent. The same transaction refuses or delays the others.
@@ -59,13 +59,15 @@ async def lease_mails(
     priority_names = rules.urgent.union(first)
     for _ in range(_LEASES_MAX):
         leased = await outbox.lease_named(
-            tx, priority_names, now=now, leased_until=leased_until, leased_by=leased_by, most=most
+            tx, priority_names, now=now, leased_until=leased_until, leased_by=leased_by, limit=limit
         )
-        room = most - len(leased)
+        room = limit - len(leased)
         if room:
-            leased += await outbox.lease(tx, "mail", now=now, leased_until=leased_until, leased_by=leased_by, most=room)
+            leased += await outbox.lease(
+                tx, "mail", now=now, leased_until=leased_until, leased_by=leased_by, limit=room
+            )
         outcomes = await _withhold_by_recipient(tx, rules, leased, now)
-        outcomes += await untrue_alerts(tx, leased, now)
+        outcomes += await withhold_outdated_alerts(tx, leased, now)
         withheld = {
             outcome.no: outcome for outcome in outcomes
         }  # If both withhold an email, the second outcome counts.
@@ -80,15 +82,15 @@ async def _withhold_by_recipient(
     tx: Transaction, rules: RecipientRules, leased: Sequence[LeasedMessage], now: datetime
 ) -> list[SendingOutcome]:
     """Return the results for emails that may not be sent now: refused, or due later."""
-    non_urgent = [(normalise_address(mail.destination), mail) for mail in leased if mail.name not in rules.urgent]
+    non_urgent = [(normalize_address(mail.destination), mail) for mail in leased if mail.name not in rules.urgent]
     if not non_urgent:
         return []
     recipients = {recipient for recipient, _ in non_urgent}
-    suppressed = await bounces.marked_among(tx, recipients)
+    suppressed = await bounces.select_suppressed(tx, recipients)
     recent = await _count_recent_mails(tx, recipients - suppressed, now)
     counts = Counter({key: mails.number for key, mails in recent.items()})
     # The stored counts include the leased emails. Subtract them, because the loop adds them back one by one.
-    counts.subtract((normalise_address(mail.destination), mail.name) for mail in leased)
+    counts.subtract((normalize_address(mail.destination), mail.name) for mail in leased)
     outcomes: list[SendingOutcome] = []
     for recipient, mail in non_urgent:
         if recipient in suppressed:
@@ -107,10 +109,12 @@ async def _withhold_by_recipient(
 
 async def _count_recent_mails(tx: Transaction, recipients: set[str], now: datetime) -> dict[tuple[str, str], _Recent]:
     """Count the emails that are leased or were sent in the last hour, by recipient and type of notification."""
-    rows = await tx.rows("outbox.sent_lately", keys=json.dumps(sorted(recipients)), since=as_text(now - _HOUR))
+    rows = await tx.rows(
+        "outbox.sent_lately", keys=json.dumps(sorted(recipients)), since=format_db_timestamp(now - _HOUR)
+    )
     return {
         (row["recipient"], row["name"]): _Recent(
-            int(row["number"]), as_moment(row["oldest_at"]) if row["oldest_at"] else now
+            int(row["number"]), parse_timestamp(row["oldest_at"]) if row["oldest_at"] else now
         )
         for row in rows
     }

@@ -9,8 +9,8 @@ from __future__ import annotations
 from dataclasses import dataclass
 from datetime import datetime
 
-from store.contract import Transaction, as_moment, as_text
-from store.fields import run_with
+from store.contract import Transaction, format_db_timestamp, parse_timestamp
+from store.fields import run_from_fields
 
 
 @dataclass(frozen=True, slots=True)
@@ -21,13 +21,13 @@ class Sealing:
     sealed_at: datetime
 
 
-async def first(tx: Transaction, sender: str, message_id: str, new: Sealing) -> Sealing:
+async def get_or_create(tx: Transaction, sender: str, message_id: str, new: Sealing) -> Sealing:
     """Return the first sealing of a message. If it has none, ``new`` is stored and returned."""
-    await run_with(tx, "sealings.add", new, sender=sender, message_id=message_id)
+    await run_from_fields(tx, "sealings.add", new, sender=sender, message_id=message_id)
     row = await tx.row("sealings.one", sender=sender, message_id=message_id)
-    return new if row is None else Sealing(row["key_id"], as_moment(row["sealed_at"]))
+    return new if row is None else Sealing(row["key_id"], parse_timestamp(row["sealed_at"]))
 
 
-async def forget(tx: Transaction, before: datetime, *, page: int) -> int:
+async def delete_old(tx: Transaction, before: datetime, *, page: int) -> int:
     """Delete up to ``page`` sealings from before this time. Return how many."""
-    return await tx.run("sealings.forget", before=as_text(before), most=page)
+    return await tx.run("sealings.forget", before=format_db_timestamp(before), most=page)

@@ -12,13 +12,20 @@ from datetime import datetime
 from typing import Literal
 
 from messages.envelope import Key
-from store.contract import Transaction, as_text
+from store.contract import Transaction, format_db_timestamp
 
-Noted = Literal["begun", "redelivered", "failed", "waiting"]
+LoggedOutcome = Literal["begun", "redelivered", "failed", "waiting"]
 
 
 async def add(
-    tx: Transaction, key: Key, outcome: Noted, now: datetime, *, code: str = "", text: str = "", place: str = ""
+    tx: Transaction,
+    key: Key,
+    outcome: LoggedOutcome,
+    now: datetime,
+    *,
+    code: str = "",
+    text: str = "",
+    code_location: str = "",
 ) -> None:
     """Log one attempt, with its error code, an explanation without values, and the line of our code that failed."""
     sender, message_id = key
@@ -26,11 +33,11 @@ async def add(
         "attempt_log.add",
         sender=sender,
         message_id=message_id,
-        noted_at=as_text(now),
+        noted_at=format_db_timestamp(now),
         outcome=outcome,
         code=code,
         text=text,
-        place=place,
+        place=code_location,
     )
 
 
@@ -45,7 +52,7 @@ async def end(tx: Transaction, key: Key) -> None:
     await tx.run("attempt_log.end", sender=sender, message_id=message_id)
 
 
-async def forget(tx: Transaction, keys: Sequence[Key]) -> None:
+async def delete(tx: Transaction, keys: Sequence[Key]) -> None:
     """Delete the attempts of messages that leave the inbox."""
     if keys:
         await tx.run("attempt_log.forget", keys=json.dumps(keys))

@@ -24,7 +24,7 @@ from datetime import datetime
 from typing import Final, NamedTuple
 
 from messages.errors import AuditKeyMissing, StoreAway
-from store.contract import Row, Transaction, Value, as_text
+from store.contract import Row, Transaction, Value, format_db_timestamp
 from store.paging import paged
 
 _PAGE = 2000
@@ -43,7 +43,7 @@ Change = tuple[str, Mapping[str, str | None]]
 
 
 @dataclass(frozen=True, slots=True)
-class Keys:
+class AuditKeys:
     """The keys of the audit trail by their IDs. The first one is in use, the others only verify older rows.
 
     Each chain began with the key whose ID is empty.
@@ -64,7 +64,7 @@ class Keys:
         return self.by_id[self.first_id]
 
 
-class Entry(NamedTuple):
+class AuditEntry(NamedTuple):
     """One action in the audit trail."""
 
     actor: str
@@ -85,13 +85,13 @@ class Operator:
     """A person at the command line. The trail contains their acts, too."""
 
     name: str
-    audit_keys: Keys = Keys()
+    audit_keys: AuditKeys = AuditKeys()
     system_user: str = ""
     """The user ID of the operating system. People can choose their name, but not this ID."""
 
 
 @dataclass(frozen=True, slots=True)
-class Head:
+class ChainHead:
     """The end of a chain: its number of rows (``place``), and its last hash or a prefix of that hash."""
 
     chain: int
@@ -126,7 +126,7 @@ def keyed_hash(value: Value, key: bytes) -> str | None:
     return hashlib.blake2b(plain, key=key, digest_size=8).hexdigest()
 
 
-async def append(tx: Transaction, entries: Sequence[Entry], *, now: datetime, keys: Keys) -> None:
+async def append(tx: Transaction, entries: Sequence[AuditEntry], *, now: datetime, keys: AuditKeys) -> None:
     """Add entries to the end of a chain.
 
     Raises:
@@ -140,7 +140,7 @@ async def append(tx: Transaction, entries: Sequence[Entry], *, now: datetime, ke
         await _extend_chain(tx, head, entries, head["key_id"], now=now, keys=keys)
 
 
-async def begin_key(tx: Transaction, *, now: datetime, keys: Keys) -> None:
+async def begin_key(tx: Transaction, *, now: datetime, keys: AuditKeys) -> None:
     """Begin the part of a new key in every chain. Each process calls this when it starts.
 
     An earlier key does not begin again. So a machine with old settings continues with the newer key.
@@ -161,7 +161,7 @@ def _format_key_record(key_id: str) -> str:
 
 
 async def _extend_chain(
-    tx: Transaction, head: Row, entries: Sequence[Entry], key_id: str, *, now: datetime, keys: Keys
+    tx: Transaction, head: Row, entries: Sequence[AuditEntry], key_id: str, *, now: datetime, keys: AuditKeys
 ) -> None:
     """Append entries to a locked chain, hashed with the key ``key_id``, and move its head."""
     if key_id not in keys.by_id:
@@ -171,9 +171,9 @@ async def _extend_chain(
     place = head["place"]
     last_hash = head["hash"]
     if key_id and (key_id != head["key_id"] or not place):  # This is the key's first row in this chain.
-        entries = [Entry("pmp", _KEY_BEGINS, "done", record=_format_key_record(key_id)), *entries]
+        entries = [AuditEntry("pmp", _KEY_BEGINS, "done", record=_format_key_record(key_id)), *entries]
     rows: list[tuple[Value, ...]] = []
-    acted_at = as_text(now)
+    acted_at = format_db_timestamp(now)
     for entry in entries:
         place += 1
         actor, act, outcome, on_behalf, message_id, record, changed = entry
@@ -206,9 +206,9 @@ def _chain_hash(last_hash: str, chain: int, place: int, fields: Sequence[str], h
     return row_hasher.hexdigest()
 
 
-async def heads(tx: Transaction) -> list[Head]:
+async def heads(tx: Transaction) -> list[ChainHead]:
     """Return the end of each chain that has rows."""
-    return [Head(row["chain"], row["place"], row["hash"]) for row in await tx.rows("audit.heads") if row["place"]]
+    return [ChainHead(row["chain"], row["place"], row["hash"]) for row in await tx.rows("audit.heads") if row["place"]]
 
 
 async def key_starts(tx: Transaction) -> list[KeyStart]:
@@ -220,17 +220,17 @@ async def key_starts(tx: Transaction) -> list[KeyStart]:
     ]
 
 
-async def keys_in_use(tx: Transaction) -> dict[str, list[Head]]:
+async def keys_in_use(tx: Transaction) -> dict[str, list[ChainHead]]:
     """Return the ID of each key that the next entry may need, with the ends of its chains that have rows."""
-    heads_by_key: dict[str, list[Head]] = {}
+    heads_by_key: dict[str, list[ChainHead]] = {}
     for row in await tx.rows("audit.heads"):
         key_heads = heads_by_key.setdefault(row["key_id"], [])
         if row["place"]:
-            key_heads.append(Head(row["chain"], row["place"], row["hash"]))
+            key_heads.append(ChainHead(row["chain"], row["place"], row["hash"]))
     return heads_by_key
 
 
-async def is_key_of(tx: Transaction, key: bytes, first: KeyStart | Head, *, rows: int) -> bool:
+async def verifies_any_row(tx: Transaction, key: bytes, first: KeyStart | ChainHead, *, rows: int) -> bool:
     """Return whether the key verifies at least one of ``rows`` rows, beginning at ``first``."""
     last_hash = ""
     hasher = _build_hasher(key)
@@ -243,7 +243,7 @@ async def is_key_of(tx: Transaction, key: bytes, first: KeyStart | Head, *, rows
     return False
 
 
-def as_short_text(heads: Sequence[Head]) -> str:
+def format_heads(heads: Sequence[ChainHead]) -> str:
     """Return heads in the short form for `pmp audit verify --expect`: ``0:285:ce6b12ab34cd56ef,1:3:…``."""
     return ",".join(f"{head.chain}:{head.place}:{head.hash[:_HEAD_HEX]}" for head in heads)
 
@@ -256,7 +256,7 @@ class Verified:
     breaks: list[ChainBreak] = field(default_factory=list)
 
 
-async def verify(tx: Transaction, *, keys: Keys, expected: Sequence[Head] = ()) -> AsyncIterator[Verified]:
+async def verify(tx: Transaction, *, keys: AuditKeys, expected: Sequence[ChainHead] = ()) -> AsyncIterator[Verified]:
     """Check all chains. Yield the result so far after each page, so the caller can show the progress.
 
     Args:
@@ -284,7 +284,7 @@ class _ChainVerifier:
     """Verifies one chain, from its first row to its last."""
 
     number: int
-    keys: Keys
+    keys: AuditKeys
     expected: dict[int, str]
     """The hash prefixes that the chain must have, by position. Each is removed when it has been checked."""
     breaks: list[ChainBreak]
@@ -342,27 +342,34 @@ class _ChainVerifier:
         self.breaks.append(ChainBreak(self.number, place, explanation))
 
 
-async def of_record(
-    tx: Transaction, record: str, *, actor: str = "", since: str = "", most: int = 1000
+async def list_for_record(
+    tx: Transaction, record: str, *, actor: str = "", since: str = "", limit: int = 1000
 ) -> Sequence[Row]:
     """Return the last acts on a record, of everyone or of one actor, oldest first."""
-    return (await tx.rows("audit.of_record", record=record, actor=actor, since=since, most=most))[::-1]
+    return (await tx.rows("audit.of_record", record=record, actor=actor, since=since, most=limit))[::-1]
 
 
-async def of_actor(tx: Transaction, actor: str, *, since: str = "", most: int = 1000) -> Sequence[Row]:
+async def list_for_actor(tx: Transaction, actor: str, *, since: str = "", limit: int = 1000) -> Sequence[Row]:
     """Return the last acts of an actor, including those through a portal, oldest first."""
-    return (await tx.rows("audit.of_actor", actor=actor, since=since, most=most))[::-1]
+    return (await tx.rows("audit.of_actor", actor=actor, since=since, most=limit))[::-1]
 
 
-async def since(tx: Transaction, moment: str, *, most: int = 1000) -> Sequence[Row]:
+async def list_recent(tx: Transaction, start: str, *, limit: int = 1000) -> Sequence[Row]:
     """Return the last acts since the given time, oldest first."""
-    return (await tx.rows("audit.since", since=moment, most=most))[::-1]
+    return (await tx.rows("audit.since", since=start, most=limit))[::-1]
 
 
-async def record_act(tx: Transaction, act: str, object_: str, *, operator: Operator, why: str, now: datetime) -> None:
+async def record_operator_action(
+    tx: Transaction, act: str, object_: str, *, operator: Operator, reason: str, now: datetime
+) -> None:
     """Store what an operator did and why. The audit trail gets an entry, too (rule 60)."""
     await tx.run(
-        "dead_letters.record_act", act=act, object=object_, operator=operator.name, why=why, acted_at=as_text(now)
+        "dead_letters.record_act",
+        act=act,
+        object=object_,
+        operator=operator.name,
+        why=reason,
+        acted_at=format_db_timestamp(now),
     )
-    entry = Entry(f"operator:{operator.name}", act, "done", on_behalf=operator.system_user, record=object_)
+    entry = AuditEntry(f"operator:{operator.name}", act, "done", on_behalf=operator.system_user, record=object_)
     await append(tx, [entry], now=now, keys=operator.audit_keys)

@@ -10,16 +10,16 @@ from dataclasses import dataclass
 from datetime import UTC, date, datetime, timedelta
 from typing import Final
 
-from store.contract import Transaction, as_text
+from store.contract import Transaction, format_db_timestamp
 
-CLOCKS_DIFFER: Final = timedelta(minutes=5)
+CLOCK_SKEW_MAX: Final = timedelta(minutes=5)
 """A stored time that is further ahead than this came from a wrong clock."""
 _PAUSE_MAX: Final = timedelta(days=1)  # No retry waits so long.
 
 
 def is_from_future(moment: datetime, now: datetime) -> bool:
     """Return whether a stored time is too far ahead to be plausible."""
-    return moment > now + CLOCKS_DIFFER
+    return moment > now + CLOCK_SKEW_MAX
 
 
 async def database_time(tx: Transaction) -> datetime:
@@ -30,11 +30,13 @@ async def database_time(tx: Transaction) -> datetime:
 
 async def last_future_run(tx: Transaction, today: date, now: datetime) -> date | None:
     """Return the last date after today for which a daily sweep has run."""
-    (row,) = await tx.rows("clocks.future_runs", today=today.isoformat(), believed_to=as_text(now + CLOCKS_DIFFER))
+    (row,) = await tx.rows(
+        "clocks.future_runs", today=today.isoformat(), believed_to=format_db_timestamp(now + CLOCK_SKEW_MAX)
+    )
     return date.fromisoformat(row["for_date"]) if row["for_date"] else None
 
 
-async def forget_future_runs(tx: Transaction, today: date) -> int:
+async def delete_future_runs(tx: Transaction, today: date) -> int:
     """Let the daily sweeps run again on the dates after today. Return how many runs there were."""
     await tx.run("clocks.forget_steps", today=today.isoformat())
     await tx.run("clocks.forget_sections", today=today.isoformat())
@@ -56,10 +58,13 @@ class StuckWork:
         return len(self.due) + len(self.leased) + len(self.waiting)
 
 
-async def stuck_work(tx: Transaction, now: datetime, lease: timedelta) -> StuckWork:
+async def find_stuck_work(tx: Transaction, now: datetime, lease: timedelta) -> StuckWork:
     """Return some of the stuck work. ``lease`` is how long relays reserve a message."""
-    due_limits = {"believed_to": as_text(now + CLOCKS_DIFFER), "pause_to": as_text(now + _PAUSE_MAX)}
-    lease_to = as_text(now + lease + CLOCKS_DIFFER)
+    due_limits = {
+        "believed_to": format_db_timestamp(now + CLOCK_SKEW_MAX),
+        "pause_to": format_db_timestamp(now + _PAUSE_MAX),
+    }
+    lease_to = format_db_timestamp(now + lease + CLOCK_SKEW_MAX)
     return StuckWork(
         due=[row["no"] for row in await tx.rows("clocks.outgoing_ahead", **due_limits)],
         leased=[row["no"] for row in await tx.rows("clocks.leases_ahead", lease_to=lease_to)],
@@ -69,10 +74,10 @@ async def stuck_work(tx: Transaction, now: datetime, lease: timedelta) -> StuckW
 
 async def release(tx: Transaction, work: StuckWork, now: datetime, lease: timedelta) -> None:
     """Make the work due now. A lease begins again, because its holder may be alive."""
-    leased_until = as_text(now + lease)
+    leased_until = format_db_timestamp(now + lease)
     for row_number in work.due:
-        await tx.run("clocks.hurry_outgoing", no=row_number, now=as_text(now))
+        await tx.run("clocks.hurry_outgoing", no=row_number, now=format_db_timestamp(now))
     for row_number in work.leased:
         await tx.run("clocks.shorten_lease", no=row_number, leased_until=leased_until)
     for seq in work.waiting:
-        await tx.run("clocks.hurry_waiting", seq=seq, now=as_text(now), leased_until=leased_until)
+        await tx.run("clocks.hurry_waiting", seq=seq, now=format_db_timestamp(now), leased_until=leased_until)

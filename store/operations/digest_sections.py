@@ -10,12 +10,12 @@ from datetime import date
 from store.contract import Transaction
 
 
-async def keep(tx: Transaction, place: int, on: date, found: str) -> None:
+async def save(tx: Transaction, position: int, on: date, rows_json: str) -> None:
     """Store the JSON of a section, unless that of a later day is stored."""
-    await tx.run("sweeps.keep_section", place=place, for_date=on.isoformat(), found=found)
+    await tx.run("sweeps.keep_section", place=position, for_date=on.isoformat(), found=rows_json)
 
 
-async def kept(tx: Transaction, place: int) -> tuple[date, str] | None:
+async def load(tx: Transaction, position: int) -> tuple[date, str] | None:
     """Return the day and the JSON of a section, or None if no digest has stored it."""
-    row = await tx.row("sweeps.kept_section", place=place)
+    row = await tx.row("sweeps.kept_section", place=position)
     return None if row is None else (date.fromisoformat(row["for_date"]), row["found"])

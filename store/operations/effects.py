@@ -23,9 +23,9 @@ from typing import NamedTuple
 from pydantic_core import from_json
 
 from store.contract import Row, Transaction
-from store.operations.audit import ADDED, Keys, KeyStart, key_starts, keyed_hash
+from store.operations.audit import ADDED, AuditKeys, KeyStart, key_starts, keyed_hash
 from store.paging import paged
-from store.statements import INSERT, Statement, migrations, script_parts, statements
+from store.statements import INSERT, Statement, migrations, split_script, statements
 
 _PAGE = 2000
 _UPSERT = re.compile(r"ON CONFLICT \(([^)]*)\).* DO UPDATE", re.IGNORECASE | re.DOTALL)
@@ -80,7 +80,7 @@ class _ExpectedRows:
     """The statements that this release does not have."""
 
 
-async def missing(tx: Transaction, keys: Keys) -> AsyncIterator[Missing | UnknownWrite]:
+async def find_missing_rows(tx: Transaction, keys: AuditKeys) -> AsyncIterator[Missing | UnknownWrite]:
     """Yield the statements whose rows cannot be checked, and the missing rows of each table."""
     expected = await _read_expected_rows(tx, keys.lost)
     for name, count in expected.unknown.items():
@@ -112,7 +112,7 @@ async def _read_expected_rows(tx: Transaction, lost_keys: Collection[str]) -> _E
             for statement, hashes in from_json(entry["changes"]):
                 if statement not in own_statements:
                     expected.unknown[statement] += 1
-                insert = lasting_inserts().get(statement)
+                insert = list_permanent_inserts().get(statement)
                 if insert is None:
                     continue
                 if ADDED in hashes and not insert.is_upsert:  # A bulk insert records only its number of rows.
@@ -154,7 +154,7 @@ async def _read_table(tx: Transaction, table: str) -> AsyncIterator[Sequence[Row
 
 
 @cache
-def lasting_inserts() -> Mapping[str, Insert]:
+def list_permanent_inserts() -> Mapping[str, Insert]:
     """Return all statements that add rows which are never deleted, with the columns that never change."""
     writing = {name: statement for name, statement in statements("sqlite").items() if not statement.is_query}
     updated_columns, tables_with_deletes = _find_updates_and_deletes(writing.values())
@@ -194,7 +194,7 @@ def _find_updates_and_deletes(writing: Iterable[Statement]) -> tuple[defaultdict
     with closing(sqlite3.connect(":memory:")) as connection:
         connection.set_authorizer(record_access)
         for _, script in migrations("sqlite"):
-            for sql in script_parts(script):
+            for sql in split_script(script):
                 connection.execute(sql)
         for statement in writing:
             connection.execute(f"EXPLAIN {statement.sql}", [None] * len(statement.parameters))

@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Final
 
-from store.contract import Transaction, as_text
+from store.contract import Transaction, format_db_timestamp
 from store.fields import read
 
 SERVER_ENDED: Final = "server_fails ended:"
@@ -33,22 +33,22 @@ class Failure:
     """The time of the last one."""
 
 
-async def record(tx: Transaction, part: str, error: str, now: datetime) -> None:
+async def record(tx: Transaction, component: str, error: str, now: datetime) -> None:
     """Store one more failure of a component."""
-    await tx.run("troubles.note", part=part, error=error, at=as_text(now))
+    await tx.run("troubles.note", part=component, error=error, at=format_db_timestamp(now))
 
 
-async def count(tx: Transaction, part: str) -> int:
+async def count(tx: Transaction, component: str) -> int:
     """Return the component's number of consecutive failures, or 0 if it works."""
-    row = await tx.row("troubles.failures", part=part)
+    row = await tx.row("troubles.failures", part=component)
     return 0 if row is None else int(row["failures"])
 
 
-async def end(tx: Transaction, part: str, now: datetime) -> None:
+async def end(tx: Transaction, component: str, now: datetime) -> None:
     """Store that the component works again."""
-    await tx.run("troubles.finish", part=part, at=as_text(now))
+    await tx.run("troubles.finish", part=component, at=format_db_timestamp(now))
 
 
-async def current(tx: Transaction, *, after: datetime) -> Sequence[Failure]:
+async def list_current(tx: Transaction, *, after: datetime) -> Sequence[Failure]:
     """Return the components that are still failing and last failed after this time, the longest failing first."""
-    return [read(Failure, row) for row in await tx.rows("troubles.open", after=as_text(after))]
+    return [read(Failure, row) for row in await tx.rows("troubles.open", after=format_db_timestamp(after))]

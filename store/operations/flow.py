@@ -9,11 +9,11 @@ from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from typing import Final
 
-from store.contract import Transaction, as_moment, as_text
-from store.fields import read, run_with
+from store.contract import Transaction, format_db_timestamp, parse_timestamp
+from store.fields import read, run_from_fields
 
 SLOT: Final = timedelta(minutes=5)
-KEPT: Final = timedelta(days=8)
+RETENTION: Final = timedelta(days=8)
 """How long both are retained: a week, and one more day to compare with."""
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 
@@ -39,7 +39,7 @@ class Process:
 
 
 @dataclass(frozen=True, slots=True)
-class Passed:
+class SlotCount:
     """How many messages of one kind had one outcome in the five minutes that begin at ``slot``."""
 
     slot: datetime
@@ -48,41 +48,41 @@ class Passed:
     number: int
 
 
-async def beat(tx: Transaction, process: Process, counts: Counts) -> None:
+async def write_heartbeat(tx: Transaction, process: Process, counts: Counts) -> None:
     """Store that a process runs, and what it did since the last call. Delete what is too old."""
     now = process.seen_at
     time_into_slot = (now - _EPOCH) % SLOT
-    slot = as_text(now - time_into_slot)
+    slot = format_db_timestamp(now - time_into_slot)
     # In the order of the key, so that two processes on PostgreSQL never wait for each other.
     rows = [(slot, kind, outcome, number) for (kind, outcome), number in sorted(counts.items()) if number]
     await tx.insert_all("flow.add", rows)
-    queues = json.dumps({name: as_text(at) for name, at in process.queues.items()})
+    queues = json.dumps({name: format_db_timestamp(at) for name, at in process.queues.items()})
     stopped_at = now if process.is_stopped else None
-    await run_with(tx, "flow.beat", process, roles=" ".join(process.roles), queues=queues, stopped_at=stopped_at)
-    await tx.run("flow.forget", before=as_text(now - KEPT))
-    await tx.run("flow.forget_processes", before=as_text(now - KEPT))
+    await run_from_fields(tx, "flow.beat", process, roles=" ".join(process.roles), queues=queues, stopped_at=stopped_at)
+    await tx.run("flow.forget", before=format_db_timestamp(now - RETENTION))
+    await tx.run("flow.forget_processes", before=format_db_timestamp(now - RETENTION))
 
 
-async def processes(tx: Transaction, *, since: datetime) -> Sequence[Process]:
+async def list_processes(tx: Transaction, *, since: datetime) -> Sequence[Process]:
     """Return the processes that ran since the given time. The newest comes first."""
     return [
         read(
             Process,
             row,
             roles=tuple(row["roles"].split()),
-            queues={name: as_moment(at) for name, at in json.loads(row["queues"]).items()},
+            queues={name: parse_timestamp(at) for name, at in json.loads(row["queues"]).items()},
             is_stopped=row["stopped_at"] == row["seen_at"],  # an older release may have written the row since
         )
-        for row in await tx.rows("flow.processes", since=as_text(since))
+        for row in await tx.rows("flow.processes", since=format_db_timestamp(since))
     ]
 
 
-async def passed(tx: Transaction, *, since: datetime) -> Sequence[Passed]:
+async def list_slot_counts(tx: Transaction, *, since: datetime) -> Sequence[SlotCount]:
     """Return the message counts of each slot since this time, oldest first."""
-    return [read(Passed, row) for row in await tx.rows("flow.since", since=as_text(since))]
+    return [read(SlotCount, row) for row in await tx.rows("flow.since", since=format_db_timestamp(since))]
 
 
-def totals(rows: Sequence[Passed]) -> Mapping[str, int]:
+def sum_by_outcome(rows: Sequence[SlotCount]) -> Mapping[str, int]:
     """Return how many received messages had each outcome. Kinds of messages have a dot, channels have none."""
     counts: Counter[str] = Counter()
     for row in rows:

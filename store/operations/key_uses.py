@@ -13,7 +13,7 @@ from store.contract import Row, Transaction
 from store.operations import audit
 from store.paging import paged
 
-Kept = Literal["dead_letters", "waiting_messages"]
+MessageTable = Literal["dead_letters", "waiting_messages"]
 """The two tables that hold sealed message bodies: dead letters and deferred messages."""
 _QUERIES = {
     "dead_letters": ("key_uses.dead_letters", "key_uses.dead_letters_body"),
@@ -23,20 +23,20 @@ _QUERIES = {
 _PAGE = 2000
 
 
-async def messages(
-    tx: Transaction, kept: Kept, wants_body: Callable[[str], bool]
+async def iter_messages(
+    tx: Transaction, table: MessageTable, wants_body: Callable[[str], bool]
 ) -> AsyncIterator[tuple[str, str, bytes]]:
     """Yield the kind, sealing key ID and body of each message. The body is empty unless ``wants_body`` accepts the kind."""
-    list_statement, body_statement = _QUERIES[kept]
+    list_statement, body_statement = _QUERIES[table]
     async for page in paged(tx, list_statement, page=_PAGE, after={"after": ("no", 0)}):
         for row in page:
             body_row = await tx.row(body_statement, no=row["no"]) if wants_body(row["kind"]) else None
             yield row["kind"], _read_key_id(row), body_row["body"] if body_row else b""
 
 
-async def sealed_bodies(tx: Transaction, kept: Kept, key_id: str, *, limit: int) -> list[bytes]:
+async def sealed_bodies(tx: Transaction, table: MessageTable, key_id: str, *, limit: int) -> list[bytes]:
     """Return the oldest bodies that a key seals."""
-    list_statement, body_statement = _QUERIES[kept]
+    list_statement, body_statement = _QUERIES[table]
     bodies: list[bytes] = []
     async for page in paged(tx, list_statement, page=_PAGE, after={"after": ("no", 0)}):
         for row in page:
@@ -53,7 +53,7 @@ def _read_key_id(message: Row) -> str:
     return str(json.loads(message["properties"]).get("sealed_with", ""))
 
 
-async def links(tx: Transaction) -> list[str]:
+async def list_sealed_link_secrets(tx: Transaction) -> list[str]:
     """Return the sealed secrets of the links in emails that may still be sent."""
     secrets = []
     for row in await tx.rows("key_uses.links"):

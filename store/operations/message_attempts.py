@@ -11,13 +11,13 @@ from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import Final, Literal
 
-from store.contract import Row, Transaction, as_moment
+from store.contract import Row, Transaction, parse_timestamp
 
 Outcome = Literal[
     "done", "refused", "failed", "waiting", "lost", "begun", "redelivered", "given_up", "replayed", "not_recorded"
 ]
 
-WORDS: Final[Mapping[Outcome, str]] = {
+OUTCOME_LABELS: Final[Mapping[Outcome, str]] = {
     "done": "Done",
     "refused": "Refused",
     "failed": "Failed",
@@ -56,7 +56,7 @@ class PastAttempt:
     """The attempt's number, from 1. It is None if it is unknown, and for events between attempts."""
 
 
-async def attempts_of(tx: Transaction, message: Row, *, last_cause: str) -> tuple[PastAttempt, ...]:
+async def list_attempts(tx: Transaction, message: Row, *, last_cause: str) -> tuple[PastAttempt, ...]:
     """Return the attempts of a message in order.
 
     ``message`` is its inbox row. ``last_cause`` is the explanation to show for its final outcome.
@@ -68,9 +68,9 @@ async def attempts_of(tx: Transaction, message: Row, *, last_cause: str) -> tupl
     attempts = [_read_logged_attempt(row) for row in log_rows]
     for dead_letter in dead_letters:
         attempts.extend(_read_dead_letter(dead_letter))
-    attempts.sort(key=lambda attempt: attempt.at or as_moment(message["received_at"]))
+    attempts.sort(key=lambda attempt: attempt.at or parse_timestamp(message["received_at"]))
     if message["state"] in ("done", "refused"):
-        settled_at = as_moment(message["settled_at"] or message["received_at"])
+        settled_at = parse_timestamp(message["settled_at"] or message["received_at"])
         attempts.append(PastAttempt(settled_at, message["state"], last_cause))
     _mark_lost_attempts(attempts, is_waiting=message["state"] == "waiting")
 
@@ -103,15 +103,17 @@ def _was_never_deferred(message: Row, dead_letters: Sequence[Row]) -> bool:
 
 
 def _read_logged_attempt(row: Row) -> PastAttempt:
-    return PastAttempt(as_moment(row["noted_at"]), row["outcome"], _CAUSES.get(row["outcome"]) or _format_cause(row))
+    return PastAttempt(
+        parse_timestamp(row["noted_at"]), row["outcome"], _CAUSES.get(row["outcome"]) or _format_cause(row)
+    )
 
 
 def _read_dead_letter(dead_letter: Row) -> Iterator[PastAttempt]:
     has_run = dead_letter["origin"] == "process" and dead_letter["code"] != "ends_the_process"
     cause = f"{_format_cause(dead_letter)} It became dead letter {dead_letter['no']}."
-    yield PastAttempt(as_moment(dead_letter["died_at"]), "failed" if has_run else "given_up", cause)
+    yield PastAttempt(parse_timestamp(dead_letter["died_at"]), "failed" if has_run else "given_up", cause)
     if dead_letter["state"] == "replayed":
-        yield PastAttempt(as_moment(dead_letter["resolved_at"]), "replayed", f"By {dead_letter['resolved_by']}.")
+        yield PastAttempt(parse_timestamp(dead_letter["resolved_at"]), "replayed", f"By {dead_letter['resolved_by']}.")
 
 
 def _format_cause(row: Row) -> str:

@@ -11,10 +11,10 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import datetime
 
-from store.contract import Row, Transaction, as_moment
+from store.contract import Row, Transaction, parse_timestamp
 from store.fields import read
 from store.operations import unprocessed
-from store.operations.message_attempts import PastAttempt, attempts_of
+from store.operations.message_attempts import PastAttempt, list_attempts
 
 _AFTER_ALL_ROWS = 1 << 62
 _EVENT_BY_CHANNEL = {"mail": "e-mail", "event": "event", "answer": "answered"}
@@ -48,20 +48,20 @@ class MessageHistory:
     attempts: tuple[PastAttempt, ...] = ()
 
 
-async def trace(tx: Transaction, reference: str, *, most: int = 20) -> tuple[MessageHistory, ...]:
+async def trace(tx: Transaction, reference: str, *, limit: int = 20) -> tuple[MessageHistory, ...]:
     """Return what happened to the messages with this ID. Another sender or another content makes another message.
 
     If there is none, return the newest messages about this ticket, registration, account, transaction number or file.
     """
     rows = await tx.rows("overview.messages", message_id=reference)
-    rows = rows or await tx.rows("overview.messages_about", reference=reference, most=most)
-    return tuple([await story(tx, row) for row in rows])
+    rows = rows or await tx.rows("overview.messages_about", reference=reference, most=limit)
+    return tuple([await build_history(tx, row) for row in rows])
 
 
-async def in_backlog(tx: Transaction, message_id: str) -> tuple[MessageHistory, ...]:
+async def trace_in_backlog(tx: Transaction, message_id: str) -> tuple[MessageHistory, ...]:
     """Return the messages with this ID that wait for their sender's turn. They have no number yet, so ``seq`` is 0."""
     histories = []
-    for message in await unprocessed.with_id(tx, message_id):
+    for message in await unprocessed.find_by_message_id(tx, message_id):
         text = (
             f"{message.kind}, {message.body_bytes} bytes, from {message.sender}. Not processed yet: it is in the backlog. "
             f"Earlier messages of this sender: {message.ahead:,}. Attempts begun: {message.attempts}."
@@ -86,16 +86,16 @@ async def get(tx: Transaction, seq: int) -> Row | None:
     return await tx.row("overview.message", seq=seq)
 
 
-async def newest(tx: Transaction, *, before: int = _AFTER_ALL_ROWS, most: int) -> Sequence[Row]:
+async def newest(tx: Transaction, *, before: int = _AFTER_ALL_ROWS, limit: int) -> Sequence[Row]:
     """Return the newest messages before a number."""
-    return await tx.rows("overview.newest", before=before, most=most)
+    return await tx.rows("overview.newest", before=before, most=limit)
 
 
-async def story(tx: Transaction, message: Row) -> MessageHistory:
+async def build_history(tx: Transaction, message: Row) -> MessageHistory:
     """Return the history of the message with this inbox row, with its events in order."""
     seq = message["seq"]
     summary = f"{message['kind']}, {message['body_bytes']} bytes, from {message['sender']}"
-    events = [Event(as_moment(message["received_at"]), "received", summary)]
+    events = [Event(parse_timestamp(message["received_at"]), "received", summary)]
     lost_attempts = await tx.row("overview.lost_attempts", sender=message["sender"], message_id=message["message_id"])
     for row in await tx.rows("dead_letters.of_message", seq=seq):
         events.append(_describe_dead_letter(row))
@@ -104,7 +104,7 @@ async def story(tx: Transaction, message: Row) -> MessageHistory:
     events += [_describe_deferral(row) for row in await tx.rows("deferred.of_message", seq=seq)]
     explanation = _explain_outcome(message["answer"])
     if message["state"] in ("done", "refused"):
-        settled_at = as_moment(message["settled_at"] or message["received_at"])
+        settled_at = parse_timestamp(message["settled_at"] or message["received_at"])
         events.append(Event(settled_at, message["state"], explanation))
     for row in await tx.rows("outbox.of_message", seq=seq):
         events.append(_describe_outgoing(row))
@@ -114,7 +114,7 @@ async def story(tx: Transaction, message: Row) -> MessageHistory:
         message,
         lost_attempts=0 if lost_attempts is None else int(lost_attempts["count"]),
         events=tuple(sorted(events, key=lambda event: event.at)),
-        attempts=await attempts_of(tx, message, last_cause=explanation),
+        attempts=await list_attempts(tx, message, last_cause=explanation),
     )
 
 
@@ -122,21 +122,21 @@ def _describe_dead_letter(row: Row) -> Event:
     field = f", field {row['field']}" if row["field"] else ""
     code_location = f" Place: {row['place']}." if row["place"] else ""
     text = f"dead letter {row['no']}: {row['text']} ({row['code']}{field}) Attempts: {row['attempts']}.{code_location}"
-    return Event(as_moment(row["died_at"]), "dead", text)
+    return Event(parse_timestamp(row["died_at"]), "dead", text)
 
 
 def _describe_deferral(row: Row) -> Event:
-    due_at = f"{as_moment(row['due_at']):%Y-%m-%d %H:%M} UTC"
-    gives_up_at = f"{as_moment(row['gives_up_at']):%Y-%m-%d %H:%M} UTC"
+    due_at = f"{parse_timestamp(row['due_at']):%Y-%m-%d %H:%M} UTC"
+    gives_up_at = f"{parse_timestamp(row['gives_up_at']):%Y-%m-%d %H:%M} UTC"
     text = f"{row['text']} ({row['code']}) Attempts: {row['attempts']}. Next try: {due_at}. Last try: {gives_up_at}."
-    return Event(as_moment(row["deferred_at"]), "deferred", text)
+    return Event(parse_timestamp(row["deferred_at"]), "deferred", text)
 
 
 async def _load_operator_actions(tx: Transaction, object_name: str) -> list[Event]:
     events = []
     for row in await tx.rows("overview.acts", object=object_name):
         verb = row["act"].rpartition(" ")[2]  # "replayed" in "dead letter replayed"
-        events.append(Event(as_moment(row["acted_at"]), verb, f"by {row['operator']}: {row['why']}"))
+        events.append(Event(parse_timestamp(row["acted_at"]), verb, f"by {row['operator']}: {row['why']}"))
     return events
 
 
@@ -154,12 +154,12 @@ def _describe_outgoing(row: Row) -> Event:
     event_code = _EVENT_BY_CHANNEL[row["channel"]]
     reply = f" ({row['reply']})" if row["reply"] else ""
     return Event(
-        as_moment(row["settled_at"] or row["created_at"]),
+        parse_timestamp(row["settled_at"] or row["created_at"]),
         event_code,
-        f"{row['name']} to {addressee(row['destination'])}: {row['state'].replace('_', ' ')}{reply}",
+        f"{row['name']} to {format_destination(row['destination'])}: {row['state'].replace('_', ' ')}{reply}",
     )
 
 
-def addressee(destination: str) -> str:
+def format_destination(destination: str) -> str:
     """Return the destination for a person. RabbitMQ names a direct reply with a long number."""
     return "direct reply" if destination.startswith("amq.rabbitmq.reply-to.") else destination

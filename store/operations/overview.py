@@ -14,14 +14,14 @@ from datetime import datetime, timedelta
 from types import MappingProxyType
 from typing import NamedTuple
 
-from store.contract import Row, Transaction, as_moment, as_text
+from store.contract import Row, Transaction, format_db_timestamp, parse_timestamp
 from store.fields import read
 from store.operations import effects, failures, flow, integrity_checks, retention, unprocessed
-from store.operations.audit import Keys
-from store.operations.clocks import CLOCKS_DIFFER, is_from_future
+from store.operations.audit import AuditKeys
+from store.operations.clocks import CLOCK_SKEW_MAX, is_from_future
 from store.operations.failures import Failure
-from store.operations.flow import Passed, Process
-from store.operations.integrity_checks import Proof
+from store.operations.flow import Process, SlotCount
+from store.operations.integrity_checks import IntegrityResult
 from store.operations.unprocessed import SenderBacklog
 
 STATES = ("done", "refused", "waiting", "dead", "discarded")
@@ -48,7 +48,7 @@ class OutboxCount:
 
 
 @dataclass(frozen=True, slots=True)
-class Cause:
+class FailureGroup:
     """Messages that failed, or that wait, for the same reason. Kind, text and place are those of the newest."""
 
     cause: str
@@ -91,23 +91,23 @@ class Status:
     """The state of the store at ``seen_at``. Reading it takes milliseconds, however many messages there are."""
 
     seen_at: datetime
-    passed: tuple[Passed, ...]
+    passed: tuple[SlotCount, ...]
     """The message counts of the last 24 hours, in five-minute slots."""
     outbox: tuple[OutboxCount, ...]
     last_reply: str
     """What the mail server said to an email that it did not accept yet. It may contain an address."""
-    waiting: tuple[Cause, ...]
+    waiting: tuple[FailureGroup, ...]
     """The deferred messages, grouped by reason."""
     overdue_since: datetime | None
     """Since when a waiting message is due. Relays handle it within seconds."""
-    causes: tuple[Cause, ...]
+    causes: tuple[FailureGroup, ...]
     """The open dead letters, grouped by reason."""
     sweeps: tuple[LastRun, ...]
     troubles: tuple[Failure, ...]
     """The components and health checks that are failing."""
     processes: tuple[Process, ...]
     """The processes with a heartbeat in the last 24 hours, newest first."""
-    proof: Proof | None
+    proof: IntegrityResult | None
     """The result of the last integrity check."""
     backlog: tuple[SenderBacklog, ...] = ()
     """What is received and waits for its sender's turn. The sender with the oldest message comes first."""
@@ -122,7 +122,7 @@ class Count:
 
 
 @dataclass(frozen=True, slots=True)
-class Stock:
+class MessageTotals:
     """All messages and dead letters by state, and the messages that wait."""
 
     inbox: Mapping[str, Count]
@@ -216,12 +216,12 @@ async def is_ready(tx: Transaction) -> bool:
 
 async def status(tx: Transaction, now: datetime) -> Status:
     """Return the current state of the database. Rows that a wrong clock has dated in the future are left out."""
-    overdue = await tx.row("deferred.overdue", now=as_text(now))
+    overdue = await tx.row("deferred.overdue", now=format_db_timestamp(now))
     smtp_reply = await tx.row("overview.last_reply")
     last_runs = await _load_last_runs(tx, now)
-    component_failures = await failures.current(tx, after=now - DAY)
-    processes = await flow.processes(tx, since=now - DAY)
-    traffic = await flow.passed(tx, since=now - DAY)
+    component_failures = await failures.list_current(tx, after=now - DAY)
+    processes = await flow.list_processes(tx, since=now - DAY)
+    traffic = await flow.list_slot_counts(tx, since=now - DAY)
     outbox_counts = await _count_outbox(tx)
     deferred_groups = await _group_deferred(tx, now)
     return Status(
@@ -230,13 +230,13 @@ async def status(tx: Transaction, now: datetime) -> Status:
         outbox=outbox_counts,
         last_reply="" if smtp_reply is None else smtp_reply["reply"],
         waiting=deferred_groups,
-        overdue_since=None if overdue is None else as_moment(overdue["due_at"]),
-        causes=await causes(tx, now),
+        overdue_since=None if overdue is None else parse_timestamp(overdue["due_at"]),
+        causes=await group_dead_letters(tx, now),
         sweeps=last_runs,
         troubles=tuple(failure for failure in component_failures if not is_from_future(failure.last_at, now)),
         processes=tuple(process for process in processes if not is_from_future(process.seen_at, now)),
         proof=await integrity_checks.last(tx, now),
-        backlog=tuple(await unprocessed.senders(tx)),
+        backlog=tuple(await unprocessed.summarize_by_sender(tx)),
     )
 
 
@@ -244,7 +244,7 @@ async def _load_last_runs(tx: Transaction, now: datetime) -> tuple[LastRun, ...]
     """Return the last run of each scheduled job that is not dated in the future."""
     runs = [read(LastRun, row) for row in await tx.rows("sweeps.last_runs")]
     if any(run.ran_at and is_from_future(run.ran_at, now) for run in runs):
-        plausible_rows = await tx.rows("clocks.believed_runs", believed_to=as_text(now + CLOCKS_DIFFER))
+        plausible_rows = await tx.rows("clocks.believed_runs", believed_to=format_db_timestamp(now + CLOCK_SKEW_MAX))
         runs = [read(LastRun, row) for row in plausible_rows]
     return tuple(runs)
 
@@ -254,19 +254,19 @@ async def _count_outbox(tx: Transaction) -> tuple[OutboxCount, ...]:
     return tuple(read(OutboxCount, row, count=row["number"], newest_at="") for row in rows)
 
 
-async def _group_deferred(tx: Transaction, now: datetime) -> tuple[Cause, ...]:
-    rows = await tx.rows("deferred.causes", recent=as_text(now - RECENT))
+async def _group_deferred(tx: Transaction, now: datetime) -> tuple[FailureGroup, ...]:
+    rows = await tx.rows("deferred.causes", recent=format_db_timestamp(now - RECENT))
     return tuple(_read_cause(row, arrived_at=None) for row in rows)
 
 
-async def stock(tx: Transaction) -> Stock:
+async def count_messages(tx: Transaction) -> MessageTotals:
     """Return how many messages are where. Unlike ``status``, this reads the whole inbox."""
     waiting = (await tx.rows("overview.deferred"))[0]
-    return Stock(
+    return MessageTotals(
         inbox={row["state"]: _read_count(row) for row in await tx.rows("inbox.counts")},
         dead_letters={row["state"]: _read_count(row) for row in await tx.rows("dead_letters.counts")},
         deferred=_read_count(waiting),
-        next_due_at=as_moment(waiting["next_due_at"]) if waiting["next_due_at"] else None,
+        next_due_at=parse_timestamp(waiting["next_due_at"]) if waiting["next_due_at"] else None,
     )
 
 
@@ -274,34 +274,36 @@ def _read_count(row: Row) -> Count:
     return read(Count, row, count=row["number"])
 
 
-async def causes(tx: Transaction, now: datetime) -> tuple[Cause, ...]:
+async def group_dead_letters(tx: Transaction, now: datetime) -> tuple[FailureGroup, ...]:
     """Return the open dead letters by cause. The cause with the oldest one comes first."""
-    return tuple(_read_cause(row) for row in await tx.rows("dead_letters.causes", recent=as_text(now - RECENT)))
+    return tuple(
+        _read_cause(row) for row in await tx.rows("dead_letters.causes", recent=format_db_timestamp(now - RECENT))
+    )
 
 
-def _read_cause(row: Row, **more: object) -> Cause:
-    return read(Cause, row, count=row["number"], **more)
+def _read_cause(row: Row, **more: object) -> FailureGroup:
+    return read(FailureGroup, row, count=row["number"], **more)
 
 
-async def newest_acts(tx: Transaction, *, most: int) -> Sequence[Row]:
+async def list_operator_actions(tx: Transaction, *, limit: int) -> Sequence[Row]:
     """Return what operators did and why, the newest first."""
-    return await tx.rows("overview.newest_acts", most=most)
+    return await tx.rows("overview.newest_acts", most=limit)
 
 
-async def has_acts(tx: Transaction, object_: str) -> bool:
+async def has_operator_actions(tx: Transaction, object_: str) -> bool:
     """Return whether an operator has done anything to an object."""
     return bool(await tx.rows("overview.acts", object=object_))
 
 
-async def mails_not_left(tx: Transaction, *, refused_since: datetime) -> Sequence[OutboxCount]:
+async def count_unsent_emails(tx: Transaction, *, refused_since: datetime) -> Sequence[OutboxCount]:
     """Return the number of emails that wait for an operator, and of those refused since the given time."""
     return [
         read(OutboxCount, row, channel="mail", count=row["number"])
-        for row in await tx.rows("overview.mails_not_left", refused_since=as_text(refused_since))
+        for row in await tx.rows("overview.mails_not_left", refused_since=format_db_timestamp(refused_since))
     ]
 
 
-async def reconcile(tx: Transaction, keys: Keys | None = None, *, places_max: int = 50) -> Reconciliation:
+async def reconcile(tx: Transaction, keys: AuditKeys | None = None, *, places_max: int = 50) -> Reconciliation:
     """Check that every message is in exactly one place, and that the audit trail and the tables agree.
 
     Args:
@@ -312,13 +314,13 @@ async def reconcile(tx: Transaction, keys: Keys | None = None, *, places_max: in
     (deferred,) = await tx.rows("deferred.count")
     inbox = {row["state"]: int(row["number"]) for row in await tx.rows("inbox.counts")}
     dead_letters = {row["state"]: int(row["number"]) for row in await tx.rows("dead_letters.counts")}
-    deleted_by_state = await retention.tallied(tx)
+    deleted_by_state = await retention.count_deleted(tx)
     misplaced_rows = await tx.rows("overview.offending", most=places_max)
     differing_rows = await tx.rows("overview.unlike_trail", most=places_max)
     violations = (
         *_list_misplaced(misplaced_rows),
         *_list_trail_differences(differing_rows, deleted_by_state.get("refused", 0)),
-        *await _check_audited_rows(tx, keys or Keys(), places_max),
+        *await _check_audited_rows(tx, keys or AuditKeys(), places_max),
     )
     return Reconciliation(
         inbox=inbox,
@@ -326,13 +328,13 @@ async def reconcile(tx: Transaction, keys: Keys | None = None, *, places_max: in
         open_dead_letters=dead_letters.get("open", 0),
         offences=violations,
         retired=sum(deleted_by_state.values()),
-        backlog=sum(backlog.count for backlog in await unprocessed.senders(tx)),
+        backlog=sum(backlog.count for backlog in await unprocessed.summarize_by_sender(tx)),
     )
 
 
-async def _check_audited_rows(tx: Transaction, keys: Keys, examples_max: int) -> list[Violation]:
+async def _check_audited_rows(tx: Transaction, keys: AuditKeys, examples_max: int) -> list[Violation]:
     """Check that every row that the audit trail shows as inserted still exists unchanged."""
-    problems = [problem async for problem in effects.missing(tx, keys)]
+    problems = [problem async for problem in effects.find_missing_rows(tx, keys)]
     unknown_writes = [problem for problem in problems if isinstance(problem, effects.UnknownWrite)]
     missing_rows = [problem for problem in problems if isinstance(problem, effects.Missing)]
     violations = []

@@ -7,9 +7,9 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Final
 
-from store.contract import Transaction, as_text
+from store.contract import Transaction, format_db_timestamp
 from store.fields import read
-from store.operations.audit import Operator, record_act
+from store.operations.audit import Operator, record_operator_action
 
 RELAYS: Final = {"mail": "all e-mails", "publish": "all events and answers", "waiting": "all retries and replays"}
 """The services of relays that can be paused."""
@@ -30,17 +30,19 @@ async def pauses(tx: Transaction) -> Sequence[Pause]:
     return [read(Pause, row) for row in await tx.rows("paused.all")]
 
 
-async def pause(tx: Transaction, part: str, *, operator: Operator, why: str, now: datetime) -> bool:
+async def pause(tx: Transaction, component: str, *, operator: Operator, reason: str, now: datetime) -> bool:
     """Pause a component, and record the operator's action. Return False if it is already paused."""
-    if not await tx.run("paused.pause", part=part, since_at=as_text(now), paused_by=operator.name, why=why):
+    if not await tx.run(
+        "paused.pause", part=component, since_at=format_db_timestamp(now), paused_by=operator.name, why=reason
+    ):
         return False
-    await record_act(tx, "part paused", part, operator=operator, why=why, now=now)
+    await record_operator_action(tx, "part paused", component, operator=operator, reason=reason, now=now)
     return True
 
 
-async def resume(tx: Transaction, part: str, *, operator: Operator, why: str, now: datetime) -> bool:
+async def resume(tx: Transaction, component: str, *, operator: Operator, reason: str, now: datetime) -> bool:
     """Resume a component, and record the operator's action. Return False if it is not paused."""
-    if not await tx.run("paused.resume", part=part):
+    if not await tx.run("paused.resume", part=component):
         return False
-    await record_act(tx, "part resumed", part, operator=operator, why=why, now=now)
+    await record_operator_action(tx, "part resumed", component, operator=operator, reason=reason, now=now)
     return True

@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from datetime import datetime
 from operator import itemgetter
 
-from store.contract import Transaction, as_text
+from store.contract import Transaction, format_db_timestamp
 from store.operations import attempt_log
 
 _ORIGIN_COLUMNS = itemgetter("seq", "sender", "message_id", "kind", "body_bytes", "received_at", "settled_at")
@@ -28,7 +28,7 @@ class _Span:
     rows: int
 
 
-async def forget_messages(tx: Transaction, before: datetime, *, page: int) -> int:
+async def delete_messages(tx: Transaction, before: datetime, *, page: int) -> int:
     """Delete the next old messages from the inbox. Return how many were checked; 0 means that none are left.
 
     If a sender repeats such a message later, we do not recognize it. The table ``origins`` keeps who sent a message that took
@@ -40,14 +40,14 @@ async def forget_messages(tx: Transaction, before: datetime, *, page: int) -> in
     deleted_rows = await tx.rows("retention.forget_messages", after=span.after, upto=span.upto)
     origins = [_ORIGIN_COLUMNS(row) for row in deleted_rows if row["state"] == "done"]
     await tx.insert_all("retention.keep_origin", origins)
-    await attempt_log.forget(tx, [(row["sender"], row["message_id"]) for row in deleted_rows])
+    await attempt_log.delete(tx, [(row["sender"], row["message_id"]) for row in deleted_rows])
     tally = Counter((row["received_at"][:_DATE_LENGTH], row["kind"], row["state"]) for row in deleted_rows)
     for (day, kind, state), number in sorted(tally.items()):
         await tx.run("retention.tally", day=day, kind=kind, state=state, number=number)
     return span.rows
 
 
-async def forget_sent(tx: Transaction, before: datetime, *, page: int) -> int:
+async def delete_sent(tx: Transaction, before: datetime, *, page: int) -> int:
     """Delete the next old events and answers, and the content of old emails. Return how many were checked.
 
     This affects only what was sent. Of an email, recipient and time stay, and the key that prevents a second one.
@@ -60,17 +60,17 @@ async def forget_sent(tx: Transaction, before: datetime, *, page: int) -> int:
     return span.rows
 
 
-async def forget_refused(tx: Transaction, before: datetime, *, page: int) -> int:
+async def delete_refused(tx: Transaction, before: datetime, *, page: int) -> int:
     """Delete the next old messages that were refused. Return how many."""
-    return await tx.run("retention.forget_refused", before=as_text(before), most=page)
+    return await tx.run("retention.forget_refused", before=format_db_timestamp(before), most=page)
 
 
 async def erase_reports(tx: Transaction, before: datetime, *, page: int) -> int:
     """Erase the content of the next old stored reports. Return how many. Their time and SHA-256 stay."""
-    return await tx.run("retention.erase_reports", before=as_text(before), nothing=b"", most=page)
+    return await tx.run("retention.erase_reports", before=format_db_timestamp(before), nothing=b"", most=page)
 
 
-async def tallied(tx: Transaction) -> dict[str, int]:
+async def count_deleted(tx: Transaction) -> dict[str, int]:
     """Return how many messages were deleted from the inbox, by outcome."""
     return {row["state"]: int(row["number"]) for row in await tx.rows("retention.tallied")}
 
@@ -79,7 +79,9 @@ async def _next_span(tx: Transaction, cursor_name: str, statement: str, before: 
     """Return the next range of old rows, or None. Move the stored cursor past it, so that no row is checked twice."""
     cursor = await tx.row("retention.mark", chore=cursor_name)
     after = 0 if cursor is None else int(cursor["upto"])
-    old_rows = [row for row in await tx.rows(statement, after=after, most=page) if row["made_at"] < as_text(before)]
+    old_rows = [
+        row for row in await tx.rows(statement, after=after, most=page) if row["made_at"] < format_db_timestamp(before)
+    ]
     if not old_rows:
         return None
     upto = int(old_rows[-1]["no"])

@@ -11,12 +11,12 @@ from datetime import date, datetime, timedelta
 from typing import Final
 
 from store.contract import Transaction
-from store.fields import run_with
+from store.fields import run_from_fields
 
 _DAYS_MAX: Final = 366  # notifications about earlier days are of no use
 
 
-async def last_before(tx: Transaction, sweep: str, today: date) -> date | None:
+async def find_previous_run_date(tx: Transaction, sweep: str, today: date) -> date | None:
     """Return the last date before today for which a sweep ran, or None."""
     row = await tx.row("sweeps.last_before", sweep=sweep, today=today.isoformat())
     return None if row is None else date.fromisoformat(row["for_date"])
@@ -24,7 +24,7 @@ async def last_before(tx: Transaction, sweep: str, today: date) -> date | None:
 
 async def days_since_last_run(tx: Transaction, sweep: str, today: date) -> Sequence[date]:
     """Return the missed dates since the last run, and today. So the sweep can send the notifications of missed days."""
-    last_on = await last_before(tx, sweep, today)
+    last_on = await find_previous_run_date(tx, sweep, today)
     missed = 0 if last_on is None else min((today - last_on).days - 1, _DAYS_MAX)
     return [today - timedelta(days=ago) for ago in range(missed, -1, -1)]
 
@@ -36,20 +36,23 @@ async def has_run(tx: Transaction, sweep: str, on: date) -> bool:
 
 async def claim(tx: Transaction, sweep: str, on: date, *, by: str, now: datetime) -> bool:
     """Store that a machine has run a sweep for a date. Return False if another one was first."""
-    return await run_with(tx, "sweeps.claim", sweep=sweep, for_date=on, ran_at=now, ran_by=by) > 0
+    return await run_from_fields(tx, "sweeps.claim", sweep=sweep, for_date=on, ran_at=now, ran_by=by) > 0
 
 
 async def acquire_lease(tx: Transaction, sweep: str, on: date, *, by: str, now: datetime, duration: timedelta) -> bool:
     """Reserve the run of a date for a machine. Return False if it was reserved or renewed within ``duration``."""
     expired_at = now - duration
     return (
-        await run_with(tx, "sweeps.lease", sweep=sweep, for_date=on, ran_at=now, ran_by=by, expired_at=expired_at) > 0
+        await run_from_fields(
+            tx, "sweeps.lease", sweep=sweep, for_date=on, ran_at=now, ran_by=by, expired_at=expired_at
+        )
+        > 0
     )
 
 
 async def renew_lease(tx: Transaction, sweep: str, on: date, *, by: str, now: datetime) -> None:
     """Store that the machine is still working on the run that it has reserved."""
-    await run_with(tx, "sweeps.renew_lease", sweep=sweep, for_date=on, ran_at=now, ran_by=by)
+    await run_from_fields(tx, "sweeps.renew_lease", sweep=sweep, for_date=on, ran_at=now, ran_by=by)
 
 
 async def add_step(tx: Transaction, sweep: str, on: date, notices: int) -> int:
@@ -63,7 +66,7 @@ async def end_steps(tx: Transaction, sweep: str, on: date) -> None:
     await tx.run("sweeps.end_steps", sweep=sweep, for_date=on.isoformat())
 
 
-async def cut_off_before(tx: Transaction, sweep: str, today: date) -> Sequence[date]:
+async def list_interrupted_dates(tx: Transaction, sweep: str, today: date) -> Sequence[date]:
     """Return the earlier dates for which a sweep has written some steps but not the last, oldest first."""
     rows = await tx.rows("sweeps.cut_off_before", sweep=sweep, today=today.isoformat())
     return [date.fromisoformat(row["for_date"]) for row in rows]

@@ -9,7 +9,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from datetime import datetime
 
-from store.contract import Transaction, as_moment, as_text, moment_or_none
+from store.contract import Transaction, format_db_timestamp, parse_optional_timestamp, parse_timestamp
 from store.fields import read
 from store.operations.clocks import is_from_future
 
@@ -39,7 +39,7 @@ class Received:
     """The number of earlier messages of its sender that are still waiting."""
 
 
-async def senders(tx: Transaction) -> list[SenderBacklog]:
+async def summarize_by_sender(tx: Transaction) -> list[SenderBacklog]:
     """Return a summary of each sender's backlog. The sender with the oldest message comes first."""
     return [
         read(SenderBacklog, row, count=row["number"], body_bytes=int(row["body_bytes"]))
@@ -49,7 +49,7 @@ async def senders(tx: Transaction) -> list[SenderBacklog]:
 
 async def oldest_at(tx: Transaction) -> datetime | None:
     """Return when the oldest message was received, or None if none waits."""
-    return moment_or_none((await tx.rows("backlog.oldest"))[0]["received_at"])
+    return parse_optional_timestamp((await tx.rows("backlog.oldest"))[0]["received_at"])
 
 
 async def is_in_backlog(tx: Transaction, sender: str, message_id: str) -> bool:
@@ -57,43 +57,43 @@ async def is_in_backlog(tx: Transaction, sender: str, message_id: str) -> bool:
     return await tx.row("backlog.has", sender=sender, message_id=message_id) is not None
 
 
-async def with_id(tx: Transaction, message_id: str) -> list[Received]:
+async def find_by_message_id(tx: Transaction, message_id: str) -> list[Received]:
     """Return the waiting messages with this ID, from any sender."""
     return [read(Received, row) for row in await tx.rows("backlog.with_id", message_id=message_id)]
 
 
-async def mark(tx: Transaction, queue: str, read_to: datetime) -> None:
+async def set_watermark(tx: Transaction, queue: str, read_to: datetime) -> None:
     """Move a queue's watermark to this time."""
-    await tx.run("backlog.mark", queue=queue, read_to=as_text(read_to))
+    await tx.run("backlog.mark", queue=queue, read_to=format_db_timestamp(read_to))
 
 
-async def hold(tx: Transaction, queue: str, now: datetime) -> None:
+async def flag_held(tx: Transaction, queue: str, now: datetime) -> None:
     """Store that messages are waiting in a paused queue. The next move of its watermark clears that."""
-    await tx.run("backlog.hold", queue=queue, read_to=as_text(now))
+    await tx.run("backlog.hold", queue=queue, read_to=format_db_timestamp(now))
 
 
-async def waiting(tx: Transaction) -> tuple[datetime | None, bool]:
+async def find_unprocessed_start(tx: Transaction) -> tuple[datetime | None, bool]:
     """Return the time from which submissions may be unprocessed, and whether a pause is holding any back."""
     (row,) = await tx.rows("backlog.waiting")
     oldest_in_backlog, lowest_watermark, held_queue_count = row
     earliest = min(filter(None, (oldest_in_backlog, lowest_watermark)), default=None)
-    return moment_or_none(earliest), bool(held_queue_count)
+    return parse_optional_timestamp(earliest), bool(held_queue_count)
 
 
-async def marks(tx: Transaction) -> dict[str, datetime]:
+async def load_watermarks(tx: Transaction) -> dict[str, datetime]:
     """Return each queue's watermark. A queue that no worker has emptied yet is missing."""
-    return {row["queue"]: as_moment(row["read_to"]) for row in await tx.rows("backlog.marks")}
+    return {row["queue"]: parse_timestamp(row["read_to"]) for row in await tx.rows("backlog.marks")}
 
 
-async def is_processed_to(tx: Transaction, moment: datetime, now: datetime | None = None) -> bool:
+async def is_caught_up(tx: Transaction, cutoff: datetime, now: datetime | None = None) -> bool:
     """Return whether every submission that arrived before this time is processed, as far as we know.
 
     With ``now``, a time that a wrong clock has put in the future makes the answer False.
     """
     oldest_in_backlog = await oldest_at(tx)
-    watermarks = list((await marks(tx)).values())
+    watermarks = list((await load_watermarks(tx)).values())
     if oldest_in_backlog:
         watermarks.append(oldest_in_backlog)
     if now and any(is_from_future(watermark, now) for watermark in watermarks):
         return False
-    return all(watermark >= moment for watermark in watermarks)
+    return all(watermark >= cutoff for watermark in watermarks)

@@ -2,7 +2,7 @@
 
 A clinical alert is raised when a patient's fills reach a threshold, such as a high daily opioid dose in morphine milligram
 equivalents (MME). Alerts are recalculated whenever the patient's records change. A ``Risk`` is an alert as just calculated,
-and a ``Notice`` is the stored state of its notification.
+and a ``NotificationState`` is the stored state of its notification.
 
 A late, revised or voided record can move the day of an alert, so alerts are compared by their periods and not by their
 days. For example, a late record moves an alert from March 10 to March 8. The new alert inherits the old one's state, and so
@@ -46,7 +46,7 @@ class Risk:
     """For how many days after ``continued_on`` the alert is listed and can be emailed."""
 
 
-class Notice(NamedTuple):
+class NotificationState(NamedTuple):
     """The stored state of one alert. The fields are the columns of ``clinical_alerts`` after its key.
 
     Args:
@@ -76,7 +76,7 @@ class StoredAlert(NamedTuple):
     """The day on which a stored alert was raised, and its state."""
 
     raised_on: date
-    notice: Notice
+    notice: NotificationState
 
 
 def has_risen_by_half(earlier_mme_tenths: int, mme_tenths: int) -> bool:
@@ -94,7 +94,9 @@ def is_news(risk: Risk, *, notified_mme_tenths: int, was_certain: bool) -> bool:
     return has_risen_by_half(notified_mme_tenths, risk.mme_tenths)
 
 
-def decide_notices(stored: Collection[StoredAlert], risks: Mapping[date, Risk], today: date) -> dict[date, Notice]:
+def decide_notifications(
+    stored: Collection[StoredAlert], risks: Mapping[date, Risk], today: date
+) -> dict[date, NotificationState]:
     """Return the state of each alert of one patient, rule and prescriber, by the day on which it is raised.
 
     The latest alert is decided first. So if an alert and its rise are found together, the email counts only the rise.
@@ -143,15 +145,17 @@ def _is_same_period(first_on: date, last_on: date, risk: Risk) -> bool:
     return is_short_gap(last_on, risk.first_on) and is_short_gap(risk.last_on, first_on)
 
 
-def _is_email_due(notice: Notice, window_days: int, today: date) -> bool:
+def _is_email_due(notice: NotificationState, window_days: int, today: date) -> bool:
     is_recently_found = today - date.fromisoformat(notice.noticed_on) < EMAIL_PERIOD
     is_listed = (today - date.fromisoformat(notice.continued_on)).days < window_days
     return is_recently_found and is_listed and not notice.is_quiet
 
 
-def _decide_unannounced(risk: Risk, notice: Notice | None, today: date) -> Notice:
+def _decide_unannounced(risk: Risk, notice: NotificationState | None, today: date) -> NotificationState:
     """Return the state of an alert that the prescriber does not know of. It is emailed if a new fill counts toward it."""
-    new_notice = Notice(today.isoformat(), notified_mme_tenths=risk.mme_tenths, was_certain=int(risk.is_certain))
+    new_notice = NotificationState(
+        today.isoformat(), notified_mme_tenths=risk.mme_tenths, was_certain=int(risk.is_certain)
+    )
     if risk.new_fill_on is None:
         return notice or new_notice._replace(is_quiet=1)
     if notice is None or notice.is_quiet:

@@ -1,8 +1,8 @@
 """Store the alerts that users post about patients (rule 28), and the clinical alerts that the records cause (rule 29).
 
 A clinical alert is also called a crossing, because the patient's fills crossed a threshold, such as a high daily opioid
-dose. Its ``Notice`` is the stored state of the email to the prescriber. A series is all clinical alerts of one patient,
-rule and prescriber.
+dose. Its ``NotificationState`` is the stored state of the email to the prescriber. A series is all clinical alerts of one
+patient, rule and prescriber.
 
 A patient key is a hash of the patient's identifying details. If two people share a key, ``part`` is the suffix that says
 which of them is meant.
@@ -20,12 +20,12 @@ from typing import Literal, NamedTuple
 
 from messages.patient import PatientAlertPosted
 from messages.values.alert_gaps import is_short_gap
-from store.contract import Row, Transaction, as_text
-from store.fields import read, read_one, run_with
-from store.operations.audit import Operator, record_act
+from store.contract import Row, Transaction, format_db_timestamp
+from store.fields import read, read_one, run_from_fields
+from store.operations.audit import Operator, record_operator_action
 from store.paging import paged
 from store.patients import patients
-from store.patients.alert_notices import Notice, Risk, StoredAlert, decide_notices
+from store.patients.alert_notices import NotificationState, Risk, StoredAlert, decide_notifications
 from store.reviews import additional_dea_numbers
 
 _Series = tuple[str, str, str]  # The patient ID, the rule and the prescriber.
@@ -50,7 +50,7 @@ class Crossing(NamedTuple):
     prescriber: str
 
 
-class Basis(NamedTuple):
+class AlertEvidence(NamedTuple):
     """What a clinical alert rests on.
 
     Args:
@@ -85,7 +85,7 @@ async def post(
 ) -> bool:
     """Store an alert with its author. Return False if it exists already."""
     columns = {"patient_key": patient_key, "part": part, "author_id": message.author, "posted_at": now, "seq": seq}
-    return await run_with(tx, "alerts.post", message, **columns) == 1
+    return await run_from_fields(tx, "alerts.post", message, **columns) == 1
 
 
 async def get(tx: Transaction, alert_id: str) -> PostedAlert | None:
@@ -95,16 +95,18 @@ async def get(tx: Transaction, alert_id: str) -> PostedAlert | None:
 
 async def withdraw(tx: Transaction, alert_id: str, *, by: str, now: datetime) -> bool:
     """Withdraw an alert. The store keeps it. Return False if it is already withdrawn."""
-    return await tx.run("alerts.withdraw", alert_id=alert_id, withdrawn_at=as_text(now), withdrawn_by=by) == 1
+    return (
+        await tx.run("alerts.withdraw", alert_id=alert_id, withdrawn_at=format_db_timestamp(now), withdrawn_by=by) == 1
+    )
 
 
-async def listed(tx: Transaction, *, state: str, before: int, most: int) -> Sequence[Row]:
+async def load_page(tx: Transaction, *, state: str, before: int, limit: int) -> Sequence[Row]:
     """Return a page of posted alerts without patient and text, newest first. An empty ``state`` selects all."""
-    return await tx.rows("alerts.listed", state=state, before=before, most=most)
+    return await tx.rows("alerts.listed", state=state, before=before, most=limit)
 
 
-async def reveal(
-    tx: Transaction, alert_id: str, *, operator: Operator, why: str, now: datetime
+async def reveal_alert(
+    tx: Transaction, alert_id: str, *, operator: Operator, reason: str, now: datetime
 ) -> tuple[Row, str] | None:
     """Return an alert with its text, and the patient's current ID. Return None if there is no such alert.
 
@@ -113,26 +115,26 @@ async def reveal(
     row = await tx.row("alerts.whole", alert_id=alert_id)
     if row is None:
         return None
-    await record_act(tx, "alert revealed", f"alert {alert_id}", operator=operator, why=why, now=now)
+    await record_operator_action(tx, "alert revealed", f"alert {alert_id}", operator=operator, reason=reason, now=now)
     _is_shared, patient_id = await patients.resolve(tx, row["patient_key"], row["part"])
     return row, patient_id
 
 
-async def posted(
+async def page_posted(
     tx: Transaction, *, from_at: datetime, to_at: datetime, page: int = 1000
 ) -> AsyncIterator[Sequence[PostedAlert]]:
     """Yield the alerts that were posted in a period and are not withdrawn, page by page."""
-    period = {"from_at": as_text(from_at), "to_at": as_text(to_at)}
+    period = {"from_at": format_db_timestamp(from_at), "to_at": format_db_timestamp(to_at)}
     async for rows in paged(tx, "alerts.posted", page=page, after={"after": ("no", 0)}, **period):
         yield [read(PostedAlert, row) for row in rows]
 
 
-async def of_keys(tx: Transaction, keys: Collection[str]) -> Sequence[Row]:
+async def load_by_patient_keys(tx: Transaction, keys: Collection[str]) -> Sequence[Row]:
     """Return the alerts about patients with these keys, with their texts. Withdrawn ones are left out."""
     return await tx.rows("alerts.of_keys", keys=json.dumps(sorted(keys)))
 
 
-async def earlier_seq(tx: Transaction) -> int:
+async def load_upgrade_seq(tx: Transaction) -> int:
     """Return the sequence number of the last message whose records an earlier release evaluated; 0 in a new database."""
     (row,) = await tx.rows("alerts.earlier_seq")  # The migration makes the row.
     return int(row["passed_seq"])
@@ -159,7 +161,7 @@ async def replace_crossings(
     crossings: Sequence[Crossing],
     *,
     noticed_on: date,
-    bases: Mapping[Crossing, Basis] = MappingProxyType({}),
+    bases: Mapping[Crossing, AlertEvidence] = MappingProxyType({}),
 ) -> None:
     """Replace each patient's clinical alerts from the day in ``since`` on. ``bases`` has the evidence for each new alert.
 
@@ -173,17 +175,17 @@ async def replace_crossings(
     risks_by_series: dict[_Series, dict[date, Risk]] = defaultdict(dict)
     for crossing in crossings:
         raised_on = date.fromisoformat(crossing.raised_on)
-        basis = bases.get(crossing, Basis())
+        basis = bases.get(crossing, AlertEvidence())
         risks_by_series[_get_series(crossing)][raised_on] = basis.risk or _build_single_day_risk(raised_on, basis)
     old_alerts_by_series = await _group_by_current_series(tx, old_notices, risks_by_series.keys())
 
     new_notices = {}
     for series, risks in risks_by_series.items():
         patient_id, rule, prescriber = series
-        notices_by_day = decide_notices(old_alerts_by_series.get(series, ()), risks, noticed_on)
+        notices_by_day = decide_notifications(old_alerts_by_series.get(series, ()), risks, noticed_on)
         for raised_on, notice in notices_by_day.items():
             crossing = Crossing(patient_id, rule, raised_on.isoformat(), prescriber)
-            basis = bases.get(crossing, Basis())
+            basis = bases.get(crossing, AlertEvidence())
             new_notices[crossing] = notice._replace(
                 is_doubtful=int(basis.is_doubtful), has_doubted_fill=int(basis.has_doubted_fill)
             )
@@ -194,14 +196,16 @@ async def replace_crossings(
     await tx.insert_all("alerts.put_clinical", [(*crossing, *notice) for crossing, notice in changed])
 
 
-async def _load_notices(tx: Transaction, patient_ids: Collection[str]) -> dict[Crossing, Notice]:
+async def _load_notices(tx: Transaction, patient_ids: Collection[str]) -> dict[Crossing, NotificationState]:
     """Return all stored clinical alerts of these patients, each with the state of its notification."""
     rows = await tx.rows("alerts.clinical_of", patients=json.dumps(sorted(patient_ids)))
-    key_length = len(Crossing._fields)  # Each row has the fields of a ``Crossing``, and then those of a ``Notice``.
-    return {Crossing._make(row[:key_length]): Notice._make(row[key_length:]) for row in rows}
+    key_length = len(
+        Crossing._fields
+    )  # Each row has the fields of a ``Crossing``, and then those of a ``NotificationState``.
+    return {Crossing._make(row[:key_length]): NotificationState._make(row[key_length:]) for row in rows}
 
 
-def _build_single_day_risk(raised_on: date, basis: Basis) -> Risk:
+def _build_single_day_risk(raised_on: date, basis: AlertEvidence) -> Risk:
     return Risk(
         persons=frozenset({raised_on.isoformat()}),  # A dummy person keeps it apart from the alerts of other days.
         first_on=raised_on,
@@ -213,21 +217,23 @@ def _build_single_day_risk(raised_on: date, basis: Basis) -> Risk:
 
 
 async def _group_by_current_series(
-    tx: Transaction, stored: Mapping[Crossing, Notice], current: Collection[_Series]
+    tx: Transaction, stored: Mapping[Crossing, NotificationState], current: Collection[_Series]
 ) -> dict[_Series, list[StoredAlert]]:
     """Return the stored alerts under the patient and the prescriber that they belong to now.
 
     That way, neither a merge of patients nor an additional DEA number makes an old alert look new.
     """
     vanished = [crossing for crossing in stored if _get_series(crossing) not in current]
-    main_numbers = await additional_dea_numbers.counted_as(tx, {crossing.prescriber for crossing in vanished})
+    main_numbers = await additional_dea_numbers.load_main_numbers(tx, {crossing.prescriber for crossing in vanished})
     alerted_prescribers = {(rule, prescriber) for _, rule, prescriber in current}
     grouped: dict[_Series, list[StoredAlert]] = defaultdict(list)
     for crossing, notice in stored.items():
         patient_id, rule, prescriber = _get_series(crossing)
         prescriber = main_numbers.get(prescriber, prescriber)
         if (patient_id, rule, prescriber) not in current and (rule, prescriber) in alerted_prescribers:
-            patient_id = await patients.patient_of(tx, patient_id)  # The patient may have been merged into another.
+            patient_id = await patients.find_patient_id(
+                tx, patient_id
+            )  # The patient may have been merged into another.
         grouped[patient_id, rule, prescriber].append(StoredAlert(date.fromisoformat(crossing.raised_on), notice))
     return grouped
 
@@ -247,7 +253,7 @@ async def mark_sent(tx: Transaction, counts: Iterable[CrossingCount], *, raised_
         )
 
 
-async def crossing_counts(
+async def page_crossing_counts(
     tx: Transaction, *, from_on: date, today: date, raised_from: date, page: int = 1000
 ) -> AsyncIterator[Sequence[CrossingCount]]:
     """Yield how many clinical alerts were found for each prescriber on each day before today, page by page."""

@@ -14,7 +14,7 @@ from store.contract import Row, Transaction
 from store.reviews.spans import Span
 
 
-class Clue(NamedTuple):
+class BlockingKey(NamedTuple):
     """A blocking key, and the patient whose record had it."""
 
     clue: str
@@ -24,17 +24,17 @@ class Clue(NamedTuple):
     zip: str
 
 
-async def records_in(tx: Transaction, span: Span) -> Sequence[Row]:
+async def load_span_records(tx: Transaction, span: Span) -> Sequence[Row]:
     """Return the key, the patient and the original text of each active record in a range of the record stream."""
     return await tx.rows("clues.records", **span.parameters)
 
 
-async def add(tx: Transaction, found: Iterable[Clue]) -> None:
+async def add_blocking_keys(tx: Transaction, blocking_keys: Iterable[BlockingKey]) -> None:
     """Store blocking keys. Those that exist stay as they are."""
     # Slicing makes plain tuples, which the database drivers read faster.
-    await tx.insert_all("clues.add", sorted(blocking_key[:] for blocking_key in found))
+    await tx.insert_all("clues.add", sorted(blocking_key[:] for blocking_key in blocking_keys))
 
 
-async def holders(tx: Transaction, clues: Iterable[str]) -> Sequence[Clue]:
+async def load_holders(tx: Transaction, hashes: Iterable[str]) -> Sequence[BlockingKey]:
     """Return the stored blocking keys with these hashes: one for each patient and ZIP code that had the value."""
-    return [Clue._make(row) for row in await tx.rows("clues.holders", clues=json.dumps(sorted(clues)))]
+    return [BlockingKey._make(row) for row in await tx.rows("clues.holders", clues=json.dumps(sorted(hashes)))]

@@ -31,12 +31,12 @@ IdentityRow = tuple[str, int, str, str, str, str, str, str]
 """The values of an ``Identity``, and the sound of its names."""
 
 
-async def add(tx: Transaction, found: Sequence[IdentityRow]) -> None:
+async def add_identities(tx: Transaction, rows: Sequence[IdentityRow]) -> None:
     """Add name variants to the index. Those that exist stay as they are."""
-    await tx.insert_all("identities.add", found)
+    await tx.insert_all("identities.add", rows)
 
 
-async def candidates(
+async def load_candidates(
     tx: Transaction, *, born_on: str, sounds: str, zip_code: str, is_animal: bool
 ) -> Sequence[Identity]:
     """Return the variants with this birth date, and those with similar-sounding names and a nearby birth date or ZIP code."""
@@ -46,42 +46,46 @@ async def candidates(
     return [Identity._make(row) for row in rows]
 
 
-def is_near(one: Identity, *, born_on: str, zip_code: str) -> bool:
+def has_similar_birth_or_zip(identity: Identity, *, born_on: str, zip_code: str) -> bool:
     """Return whether a variant has the same birth year, the same birthday or the same ZIP code.
 
-    This is the condition that ``candidates`` applies in SQL to names that sound the same. Dates are YYYY-MM-DD.
+    This is the condition that ``load_candidates`` applies in SQL to names that sound the same. Dates are YYYY-MM-DD.
     """
-    return one.born_on[:4] == born_on[:4] or one.born_on[5:] == born_on[5:] or one.zip == zip_code
+    return identity.born_on[:4] == born_on[:4] or identity.born_on[5:] == born_on[5:] or identity.zip == zip_code
 
 
-def is_namesake(one: Identity, form: Identity) -> bool:
+def is_namesake_variant(identity: Identity, other: Identity) -> bool:
     """Return whether the first variant is a person with another birth date, but the second one's names or ZIP code.
 
-    This is the condition that ``same_name`` applies in SQL to names that sound the same.
+    This is the condition that ``load_namesakes`` applies in SQL to names that sound the same.
     """
-    has_same_spelling = (one.last_name, one.first_name) == (form.last_name, form.first_name)
-    return not one.is_animal and one.born_on != form.born_on and (one.zip == form.zip or has_same_spelling)
+    has_same_spelling = (identity.last_name, identity.first_name) == (other.last_name, other.first_name)
+    return (
+        not identity.is_animal
+        and identity.born_on != other.born_on
+        and (identity.zip == other.zip or has_same_spelling)
+    )
 
 
-async def same_name(tx: Transaction, one: Identity, *, sounds: str, most: int) -> Sequence[Identity]:
+async def load_namesakes(tx: Transaction, identity: Identity, *, sounds: str, limit: int) -> Sequence[Identity]:
     """Return the people with a variant's name who were born on another day. Those with its ZIP code come first."""
-    names = {"last_name": one.last_name, "first_name": one.first_name, "sounds": sounds}
-    rows = await tx.rows("identities.same_name", **names, born_on=one.born_on, zip=one.zip, most=most)
+    names = {"last_name": identity.last_name, "first_name": identity.first_name, "sounds": sounds}
+    rows = await tx.rows("identities.same_name", **names, born_on=identity.born_on, zip=identity.zip, most=limit)
     return [Identity._make(row) for row in rows]
 
 
-async def not_compared(tx: Transaction, *, most: int) -> Sequence[Identity]:
+async def load_uncompared(tx: Transaction, *, limit: int) -> Sequence[Identity]:
     """Return some name variants that have not been compared with others yet. Animals are never compared."""
-    return [Identity._make(row) for row in await tx.rows("identities.not_compared", most=most)]
+    return [Identity._make(row) for row in await tx.rows("identities.not_compared", most=limit)]
 
 
-async def same_home(tx: Transaction, *, last_sound: str, zip_code: str) -> Sequence[Identity]:
+async def load_by_zip_and_sound(tx: Transaction, *, last_sound: str, zip_code: str) -> Sequence[Identity]:
     """Return the already compared people with this ZIP code whose last names have this sound."""
     rows = await tx.rows("identities.same_home", last_sound=last_sound, zip=zip_code)
     return [Identity._make(row) for row in rows]
 
 
-async def note_compared(tx: Transaction, sounds: Mapping[Identity, str]) -> None:
+async def mark_compared(tx: Transaction, sounds: Mapping[Identity, str]) -> None:
     """Mark name variants as compared, by storing the sound of each one's last name."""
     for identity, last_sound in sounds.items():
         await tx.run("identities.note_compared", **identity._asdict(), last_sound=last_sound)
@@ -90,10 +94,10 @@ async def note_compared(tx: Transaction, sounds: Mapping[Identity, str]) -> None
 async def compare_again(tx: Transaction, key: str) -> None:
     """Mark all name variants of a patient key for another comparison."""
     # The index is searched by birth date, which is the same in all fills under the key.
-    for row in await fills.newest(tx, [key]):
+    for row in await fills.load_newest_by_variant(tx, [key]):
         await tx.run("identities.compare_again", patient_key=key, born_on=row["patient_born_on"])
 
 
-async def is_known(tx: Transaction, patient_key: str, *, born_on: str) -> bool:
+async def is_indexed(tx: Transaction, patient_key: str, *, born_on: str) -> bool:
     """Return whether the index has a name variant with this patient key and birth date."""
     return await tx.row("identities.known", patient_key=patient_key, born_on=born_on) is not None

@@ -16,7 +16,7 @@ from dataclasses import dataclass
 from datetime import datetime
 
 from store.contract import Transaction
-from store.fields import run_with
+from store.fields import run_from_fields
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -31,24 +31,24 @@ class Decision:
     """The sequence number of the message that contained the decision."""
 
 
-async def patient_of(tx: Transaction, key: str) -> str:
+async def find_patient_id(tx: Transaction, key: str) -> str:
     """Return the patient ID of a key. It is the key itself, unless the key was merged into another patient."""
-    return (await patients_of(tx, [key]))[key]
+    return (await find_patient_ids(tx, [key]))[key]
 
 
-async def patients_of(tx: Transaction, keys: Iterable[str]) -> Mapping[str, str]:
+async def find_patient_ids(tx: Transaction, keys: Iterable[str]) -> Mapping[str, str]:
     """Return the patient ID of each key."""
     unique_keys = sorted(set(keys))
     aliases = await tx.rows("patients.aliases", keys=json.dumps(unique_keys)) if unique_keys else ()
     return {key: key for key in unique_keys} | {row["patient_key"]: row["patient_id"] for row in aliases}
 
 
-async def merged_or_told_apart(tx: Transaction, keys: Iterable[str]) -> set[str]:
+async def select_merged_or_split(tx: Transaction, keys: Iterable[str]) -> set[str]:
     """Return those of these keys that were merged or split. Every other key is its own patient ID."""
     return {row["patient_key"] for row in await tx.rows("patients.not_alone", keys=json.dumps(list(keys)))}
 
 
-async def keys_of(tx: Transaction, patients: Iterable[str]) -> Mapping[str, Sequence[str]]:
+async def load_keys(tx: Transaction, patients: Iterable[str]) -> Mapping[str, Sequence[str]]:
     """Return all keys of each patient. A key that was merged into another patient has none."""
     patient_ids = sorted(set(patients))
     merged = {row["patient_key"] for row in await tx.rows("patients.aliases", keys=json.dumps(patient_ids))}
@@ -60,7 +60,7 @@ async def keys_of(tx: Transaction, patients: Iterable[str]) -> Mapping[str, Sequ
 
 async def with_current_patients(tx: Transaction, keys: Iterable[str]) -> set[str]:
     """Return the keys together with their current patient IDs. A change to a key affects all of these."""
-    patient_by_key = await patients_of(tx, keys)
+    patient_by_key = await find_patient_ids(tx, keys)
     return {*patient_by_key, *patient_by_key.values()}
 
 
@@ -70,17 +70,19 @@ async def merge(tx: Transaction, key: str, *, was: str, becomes: str, decision: 
     await record_decision(tx, "merged", key, was=was, becomes=becomes, decision=decision)
 
 
-async def moved_by(tx: Transaction, merge_seq: int) -> Mapping[str, str]:
+async def load_moved_keys(tx: Transaction, merge_seq: int) -> Mapping[str, str]:
     """Return the keys that the merge in message ``merge_seq`` moved, each with its previous patient ID."""
     rows = await tx.rows("patients.moved", merge_seq=merge_seq, patient_id="")
     return {row["patient_key"]: row["from_patient_id"] for row in rows}
 
 
-async def part(tx: Transaction, act: str, decision: Decision, *, merge_seq: int = 0, patient: str = "") -> set[str]:
+async def undo_merges(
+    tx: Transaction, action: str, decision: Decision, *, merge_seq: int = 0, patient: str = ""
+) -> set[str]:
     """Undo merges, by giving keys back to the patients to whom they belonged before (rule 119).
 
     These are the keys that the merge in message ``merge_seq`` moved, or those that were merged away from ``patient``. Later
-    merges of the same keys are undone too. ``act`` names the decision in the history. Return the affected keys, together with
+    merges of the same keys are undone too. ``action`` names the decision in the history. Return the affected keys, together with
     their patient IDs before and after.
     """
     moves = await tx.rows("patients.moved", merge_seq=merge_seq, patient_id=patient)
@@ -89,14 +91,14 @@ async def part(tx: Transaction, act: str, decision: Decision, *, merge_seq: int 
     for move in sorted(moves, key=lambda row: bool(row["patient_key"] != row["from_patient_id"])):
         key = move["patient_key"]
         original_id = move["from_patient_id"]
-        current_id = await patient_of(tx, key)
-        restored_id = key if key == original_id else await patient_of(tx, original_id)
+        current_id = await find_patient_id(tx, key)
+        restored_id = key if key == original_id else await find_patient_id(tx, original_id)
         await tx.run("patients.undo", patient_key=key, no=move["no"], undone_seq=decision.seq)
         if key == restored_id:
             await tx.run("patients.unpoint", patient_key=key)  # The key is no longer an alias.
         else:
             await tx.run("patients.point", patient_key=key, patient_id=restored_id)
-        await record_decision(tx, act, key, was=current_id, becomes=restored_id, decision=decision)
+        await record_decision(tx, action, key, was=current_id, becomes=restored_id, decision=decision)
         affected |= {key, current_id, restored_id}
     return affected
 
@@ -108,7 +110,7 @@ async def lock_decisions(tx: Transaction) -> None:
 
 async def record_decision(tx: Transaction, act: str, key: str, *, was: str, becomes: str, decision: Decision) -> None:
     """Add a decision about a key to the history. ``was`` and ``becomes`` are its patient IDs before and after."""
-    await run_with(
+    await run_from_fields(
         tx,
         "patients.note",
         decision,
@@ -131,13 +133,13 @@ async def resolve(tx: Transaction, key: str, part: str) -> tuple[bool, str]:
     return False, row["key_means"] or key
 
 
-async def told_apart(tx: Transaction, keys: Iterable[str]) -> Mapping[str, bool]:
+async def load_split_keys(tx: Transaction, keys: Iterable[str]) -> Mapping[str, bool]:
     """Return those of these keys that were ever split, each with whether it still is."""
     rows = await tx.rows("sharing.among", keys=json.dumps(sorted(set(keys))))
     return {row["patient_key"]: row["is_apart"] == 1 for row in rows}
 
 
-async def tell_apart(tx: Transaction, key: str, decision: Decision) -> bool:
+async def split_key(tx: Transaction, key: str, decision: Decision) -> bool:
     """Store that two people share a key. Return False if the key is already split."""
     if not await tx.run("sharing.tell", patient_key=key):
         return False
@@ -153,7 +155,7 @@ async def rejoin(tx: Transaction, key: str, decision: Decision) -> bool:
     return True
 
 
-async def persons_with_data(tx: Transaction, key: str) -> set[str]:
+async def load_split_patient_ids(tx: Transaction, key: str) -> set[str]:
     """Return the IDs of the people who share a key, if they have treatments, clinical alerts or merges."""
     return {row["patient_id"] for row in await tx.rows("sharing.standing", key=key)}
 

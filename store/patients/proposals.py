@@ -14,7 +14,7 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Final, Literal
 
-from store.contract import Row, Transaction, as_text
+from store.contract import Row, Transaction, format_db_timestamp
 from store.fields import read
 from store.paging import paged
 from store.patients import patients
@@ -57,31 +57,31 @@ class Proposal:
         return any(":" in fact for fact in self.evidence)
 
 
-async def propose(
+async def propose_match(
     tx: Transaction,
-    one: str,
-    other: str,
+    patient: str,
+    other_patient: str,
     evidence: Iterable[str],
     *,
     now: datetime,
     text: str = "",
     bits: int | None = None,
 ) -> None:
-    """Store that two patients may be one person or, if ``other`` is empty, that one patient may be two people.
+    """Store that two patients may be one person or, if ``other_patient`` is empty, that one patient may be two people.
 
     A declined proposal opens again only if there is new evidence (rule 118). A user's new ``text`` counts as evidence, and is
     appended to the earlier texts. People who were split are never proposed. ``bits`` is the match weight, by which open
     proposals are ranked.
     """
-    patient_id = await patients.patient_of(tx, one)
-    other_id = await patients.patient_of(tx, other) if other else ""
-    keys = await patients.keys_of(tx, [patient_id, other_id])
+    patient_id = await patients.find_patient_id(tx, patient)
+    other_id = await patients.find_patient_id(tx, other_patient) if other_patient else ""
+    keys = await patients.load_keys(tx, [patient_id, other_id])
     base_keys = {key[:_KEY_DIGITS] for key in keys[patient_id]}
     other_base_keys = {key[:_KEY_DIGITS] for key in keys[other_id]}
     if patient_id == other_id or base_keys & other_base_keys:  # They were already merged, or deliberately split.
         return
 
-    existing = await between(tx, keys[patient_id], keys[other_id])
+    existing = await load_by_key_pairs(tx, keys[patient_id], keys[other_id])
     stored_evidence = {item for proposal in existing for item in proposal.evidence}
     new_evidence = set(evidence) - stored_evidence
     stored_text = existing[0].text if existing else ""
@@ -92,7 +92,7 @@ async def propose(
     if existing:
         first_id = existing[0].patient_id
         second_id = existing[0].other_id
-    elif other:
+    elif other_patient:
         first_id, second_id = sorted((patient_id, other_id))
     else:
         first_id = patient_id
@@ -103,13 +103,13 @@ async def propose(
         other_id=second_id,
         evidence=json.dumps(sorted(stored_evidence | new_evidence)),
         text=f"{stored_text}\n\n{text}".lstrip() if has_new_text else stored_text,
-        found_at=as_text(now),
+        found_at=format_db_timestamp(now),
     )
     if bits is not None:
         await tx.run("proposals.weigh", patient_id=first_id, other_id=second_id, bits=bits, is_first=int(not existing))
 
 
-async def between(tx: Transaction, keys: Iterable[str], others: Collection[str]) -> Sequence[Proposal]:
+async def load_by_key_pairs(tx: Transaction, keys: Iterable[str], others: Collection[str]) -> Sequence[Proposal]:
     """Return the proposals, in any state, that pair one of ``keys`` with one of ``others``."""
     proposals = []
     for key in keys:
@@ -121,20 +121,20 @@ async def between(tx: Transaction, keys: Iterable[str], others: Collection[str])
     return proposals
 
 
-async def about(tx: Transaction, patient_id: str, other_id: str) -> Sequence[Proposal]:
+async def load_by_patients(tx: Transaction, patient_id: str, other_id: str) -> Sequence[Proposal]:
     """Return all proposals about two current patients, including those from before a merge."""
-    keys = await patients.keys_of(tx, [patient_id, other_id])
-    return await between(tx, keys[patient_id], keys[other_id])
+    keys = await patients.load_keys(tx, [patient_id, other_id])
+    return await load_by_key_pairs(tx, keys[patient_id], keys[other_id])
 
 
-async def proposed_with(tx: Transaction, patient_ids: Collection[str]) -> set[str]:
+async def find_match_partners(tx: Transaction, patient_ids: Collection[str]) -> set[str]:
     """Return the other patients in the open matches of these patients, under both their proposed and their current IDs."""
     matches = await _load_open_matches(tx, patient_ids)
     all_ids: set[str] = set().union(*matches.keys(), *matches.values())
     return all_ids.difference(patient_ids)
 
 
-async def open_pairs(tx: Transaction, patient_ids: Collection[str]) -> set[tuple[str, str]]:
+async def load_open_pairs(tx: Transaction, patient_ids: Collection[str]) -> set[tuple[str, str]]:
     """Return the current IDs of both patients in each open match that involves one of these patients."""
     matches = await _load_open_matches(tx, patient_ids)
     return {(first_id, second_id) for first_id, second_id in matches.values() if first_id != second_id}
@@ -143,7 +143,7 @@ async def open_pairs(tx: Transaction, patient_ids: Collection[str]) -> set[tuple
 async def _load_open_matches(tx: Transaction, patient_ids: Collection[str]) -> dict[tuple[str, str], tuple[str, str]]:
     """Map the two IDs in each open match of these patients to what those IDs are after all merges."""
     rows = await tx.rows("proposals.open_with", patient_ids=json.dumps(sorted(patient_ids)))
-    current_ids = await patients.patients_of(tx, (patient_id for row in rows for patient_id in row))
+    current_ids = await patients.find_patient_ids(tx, (patient_id for row in rows for patient_id in row))
     return {(first, second): (current_ids[first], current_ids[second]) for first, second in rows}
 
 
@@ -153,18 +153,18 @@ async def get(tx: Transaction, no: int) -> Proposal | None:
     return None if row is None else _read_proposal(row)
 
 
-async def listed(tx: Transaction, state: State, *, before: int, most: int) -> Sequence[Proposal]:
+async def load_page(tx: Transaction, state: State, *, before: int, limit: int) -> Sequence[Proposal]:
     """Return a page of the proposals in a state, newest first. ``before`` is the last row number of the previous page."""
-    return [_read_proposal(row) for row in await tx.rows("proposals.listed", state=state, before=before, most=most)]
+    return [_read_proposal(row) for row in await tx.rows("proposals.listed", state=state, before=before, most=limit)]
 
 
-async def ranked(tx: Transaction, state: State, *, before: int, limit: int) -> Sequence[Proposal]:
+async def load_ranked_page(tx: Transaction, state: State, *, before: int, limit: int) -> Sequence[Proposal]:
     """Return a page of the proposals in a state. Open ones are sorted by match weight, and all others newest first.
 
     ``before`` is the row number of the last proposal on the previous page.
     """
     if state != "open":
-        return await listed(tx, state, before=before, most=limit)
+        return await load_page(tx, state, before=before, limit=limit)
     previous = await tx.row("proposals.bits", no=before)
     rows = await tx.rows(
         "proposals.ranked", bits=previous["bits"] if previous else sys.maxsize, before=before, limit=limit
@@ -172,26 +172,26 @@ async def ranked(tx: Transaction, state: State, *, before: int, limit: int) -> S
     return [_read_proposal(row) for row in rows]
 
 
-async def naming(tx: Transaction, keys: Iterable[str]) -> Sequence[Proposal]:
+async def load_by_keys(tx: Transaction, keys: Iterable[str]) -> Sequence[Proposal]:
     """Return all proposals that name one of these ids, newest first."""
     rows = {row["no"]: row for key in keys for row in await tx.rows("proposals.of_key", patient_key=key)}
     return [_read_proposal(rows[number]) for number in sorted(rows, reverse=True)]
 
 
-async def merges_of(tx: Transaction, key: str) -> Sequence[int]:
+async def load_merge_numbers(tx: Transaction, key: str) -> Sequence[int]:
     """Return the row numbers of a patient key's merged proposals. These merges can be undone."""
     return [row["no"] for row in await tx.rows("proposals.of_key", patient_key=key) if row["state"] == "merged"]
 
 
-async def mixes(tx: Transaction, *, page: int = 1000) -> AsyncIterator[Sequence[Proposal]]:
+async def page_mix_ups(tx: Transaction, *, page: int = 1000) -> AsyncIterator[Sequence[Proposal]]:
     """Yield the pending mix-ups, page by page."""
     async for rows in paged(tx, "proposals.mixes", page=page, after={"after": ("no", 0)}):
         yield [_read_proposal(row) for row in rows]
 
 
-async def counts(tx: Transaction, from_at: datetime, to_at: datetime) -> tuple[int, int]:
+async def count_pending(tx: Transaction, from_at: datetime, to_at: datetime) -> tuple[int, int]:
     """Return how many matches are pending, and how many of those were found in a period."""
-    (row,) = await tx.rows("proposals.counts", from_at=as_text(from_at), to_at=as_text(to_at))
+    (row,) = await tx.rows("proposals.counts", from_at=format_db_timestamp(from_at), to_at=format_db_timestamp(to_at))
     return row["number"], row["new"]
 
 
@@ -200,46 +200,48 @@ async def decide(tx: Transaction, no: int, state: State, decision: Decision) -> 
     return await tx.run("proposals.decide", no=no, state=state, **_build_decision_columns(decision)) == 1
 
 
-async def reopen_mix(tx: Transaction, patient_id: str, decision: Decision) -> None:
+async def reopen_mix_up(tx: Transaction, patient_id: str, decision: Decision) -> None:
     """Make a patient's mix-up pending again."""
     await tx.run("proposals.decide_mix", patient_key=patient_id, state="open", **_build_decision_columns(decision))
 
 
-async def note_merge(tx: Transaction, was: Iterable[str], into: str, keys: Iterable[str], decision: Decision) -> int:
-    """Record that the patients in ``was`` were merged into the patient ``into``, who now has ``keys``.
+async def record_merge(
+    tx: Transaction, merged_ids: Iterable[str], into: str, keys: Iterable[str], decision: Decision
+) -> int:
+    """Record that the patients in ``merged_ids`` were merged into the patient ``into``, who now has ``keys``.
 
     Other proposals that the merge settles are marked as merged too. Return the row number by which the merge can be undone.
     """
     columns = _build_decision_columns(decision)
-    for merged_id in sorted(was):
+    for merged_id in sorted(merged_ids):
         first_id, second_id = sorted((merged_id, into))
         await tx.run("proposals.put_merged", patient_id=first_id, other_id=second_id, merge_seq=decision.seq, **columns)
     for key in keys:
         await tx.run("proposals.join", patient_key=key, merge_seq=decision.seq, **columns)
-    merged_proposals = await between(tx, [into], set(was))
+    merged_proposals = await load_by_key_pairs(tx, [into], set(merged_ids))
     return min(proposal.no for proposal in merged_proposals)
 
 
-async def note_parting(tx: Transaction, keys: Iterable[str], decision: Decision) -> None:
+async def record_unmerge(tx: Transaction, keys: Iterable[str], decision: Decision) -> None:
     """Record that the merges of these keys were undone. The proposals that led to them count as declined."""
     for key in keys:
         await tx.run("proposals.part", patient_key=key, **_build_decision_columns(decision))
 
 
-async def end_for(tx: Transaction, key: str, state: State, decision: Decision) -> None:
+async def end_key_proposals(tx: Transaction, key: str, state: State, decision: Decision) -> None:
     """End the open proposals about a key, because it stands for other people now. Its mix-up, if any, gets ``state``."""
     await tx.run("proposals.decide_mix", patient_key=key, state=state, **_build_decision_columns(decision))
     for row in await tx.rows("proposals.of_key", patient_key=key):
         await decide(tx, row["no"], "ended", decision)
 
 
-async def shared_prescriptions_in(tx: Transaction, span: Span) -> Sequence[Row]:
+async def load_shared_prescriptions(tx: Transaction, span: Span) -> Sequence[Row]:
     """Return the prescriptions in a range of the record stream that were reported under two names or birth dates."""
     return await tx.rows("proposals.shared_prescriptions", **span.parameters)
 
 
 def _build_decision_columns(decision: Decision) -> dict[str, str]:
-    return {"decided_at": as_text(decision.now), "decided_by": decision.by, "reason": decision.reason}
+    return {"decided_at": format_db_timestamp(decision.now), "decided_by": decision.by, "reason": decision.reason}
 
 
 def _read_proposal(row: Row) -> Proposal:

@@ -13,10 +13,10 @@ from collections.abc import Sequence
 from store.contract import Row, Transaction, Value
 from store.fill_rows import FillKey
 from store.reviews.spans import Span
-from store.reviews.treatments import month_of
+from store.reviews.treatments import to_month_number
 
 
-async def passed(tx: Transaction) -> int | None:
+async def load_progress(tx: Transaction) -> int | None:
     """Return the sequence number of the last message whose records have their current keys, or None if the job is done."""
     row = await tx.row("rekeying.passed")
     return None if row is None else int(row["passed_seq"])
@@ -27,32 +27,32 @@ async def has_former_names(tx: Transaction) -> bool:
     return await tx.row("rekeying.has_former_names") is not None
 
 
-async def pass_to(tx: Transaction, upto: int, *, is_last: bool) -> None:
+async def save_progress(tx: Transaction, upto: int, *, is_last: bool) -> None:
     """Store that the records up to message ``upto`` have their current keys. With ``is_last``, the job is done."""
     await tx.run("rekeying.pass_to", upto=upto)
     if is_last:
         await tx.run("rekeying.finish")
 
 
-async def records_in(tx: Transaction, span: Span) -> Sequence[Row]:
+async def load_rekeying_records(tx: Transaction, span: Span) -> Sequence[Row]:
     """Return the records that the messages in a range added or replaced, each with its patient and original text."""
     return await tx.rows("rekeying.records", **span.parameters)
 
 
-async def note_species(tx: Transaction, row: Row, *, species: str, marks: str) -> bool:
+async def update_species(tx: Transaction, row: Row, *, species: str, marks: str) -> bool:
     """Store a record's corrected species and flags (``marks``). Return False if it has changed since it was read."""
     return await tx.run("rekeying.note_species", **_record(row), seq=row["seq"], species=species, marks=marks) == 1
 
 
 async def move_with_duty(tx: Transaction, row: Row, *, was: str, becomes: str, has_duty: int) -> None:
     """Move a record to another patient key, and set whether it obliges its prescriber to review the patient's history."""
-    month = month_of(row["filled_on"])
+    month = to_month_number(row["filled_on"])
     await tx.run("rekeying.move_with_duty", **_record(row), was=was, becomes=becomes, month=month, has_duty=has_duty)
 
 
 async def move(tx: Transaction, row: Row, *, was: str, becomes: str, is_animal: bool) -> None:
     """Move a record to another patient key, if the projection has it. An animal's record loses its duty to review."""
-    columns = {"month": month_of(row["filled_on"]), "is_person": int(not is_animal)}
+    columns = {"month": to_month_number(row["filled_on"]), "is_person": int(not is_animal)}
     await tx.run("rekeying.move", **_record(row), was=was, becomes=becomes, **columns)
 
 

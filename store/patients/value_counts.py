@@ -16,13 +16,13 @@ Uncounted = Mapping[tuple[str, str], Sequence[str]]
 """For a patient key and one of its values: the hashes whose counts rise by one."""
 
 
-async def among(tx: Transaction, hashes: Iterable[str]) -> Mapping[str, int]:
+async def load_counts(tx: Transaction, hashes: Iterable[str]) -> Mapping[str, int]:
     """Return how many patient keys have each of these hashes. Hashes that nobody has are left out."""
     rows = await tx.rows("value_counts.among", hashes=json.dumps(sorted(hashes)))
     return {row["value"]: row["patient_keys"] for row in rows}
 
 
-async def counted(tx: Transaction, keys: Iterable[str]) -> set[tuple[str, str]]:
+async def load_counted_values(tx: Transaction, keys: Iterable[str]) -> set[tuple[str, str]]:
     """Return the pairs of patient key and value that have already been counted for these keys."""
     rows = await tx.rows("value_counts.counted", keys=json.dumps(sorted(keys)))
     return {(row["patient_key"], row["value"]) for row in rows}
@@ -30,7 +30,7 @@ async def counted(tx: Transaction, keys: Iterable[str]) -> set[tuple[str, str]]:
 
 async def add(tx: Transaction, uncounted: Uncounted) -> None:
     """Count the values that have not been counted for their patient key yet. Repeating the call changes nothing."""
-    already_counted = await counted(tx, {patient_key for patient_key, _ in uncounted})
+    already_counted = await load_counted_values(tx, {patient_key for patient_key, _ in uncounted})
     new_pairs = sorted(uncounted.keys() - already_counted)
     await tx.insert_all("value_counts.note_counted", new_pairs)
     increments = Counter(value_hash for pair in new_pairs for value_hash in uncounted[pair])

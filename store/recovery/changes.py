@@ -103,7 +103,7 @@ async def stop_capturing(tx: Transaction) -> None:
         else:
             for name in names:
                 await engine.execute(f"DROP TRIGGER IF EXISTS journal_{name}_{event}")
-    await forget(tx)
+    await discard_captured(tx)
 
 
 async def take(tx: Transaction) -> list[str]:
@@ -115,17 +115,17 @@ async def take(tx: Transaction) -> list[str]:
     return [f"{number} {change}" for number, change in rows]
 
 
-async def forget(tx: Transaction) -> None:
+async def discard_captured(tx: Transaction) -> None:
     """Remove the changes that are in no change record."""
     await tx.run("journal.forget_changes")
 
 
-async def apply(tx: Transaction, known: Mapping[str, Table], lines: Iterable[str]) -> None:
+async def apply(tx: Transaction, tables_by_name: Mapping[str, Table], lines: Iterable[str]) -> None:
     """Write changes, as ``take`` returned them, in their order."""
     engine = cast("EngineTransaction", tx)
     changes = (line.split(" ", 2) for line in lines)  # number, sign with table name, row image
     for signed_name, group in groupby(changes, lambda fields: fields[1]):
-        table = known[signed_name[1:]]
+        table = tables_by_name[signed_name[1:]]
         images = [image for _number, _signed_name, image in group]
         if signed_name.startswith("-"):
             await _delete_rows(engine, table, images)
@@ -160,9 +160,9 @@ def _bind_images(
     return source, [[image] for image in images]
 
 
-async def advance_sequences(tx: Transaction, known: Mapping[str, Table]) -> None:
+async def advance_sequences(tx: Transaction, tables_by_name: Mapping[str, Table]) -> None:
     """Let PostgreSQL give out numbers above those that ``apply`` wrote. SQLite does this by itself."""
-    for table in known.values():
+    for table in tables_by_name.values():
         for column in table.identities:
             sequence = f"pg_get_serial_sequence('{table.name}', '{column}')"
             await cast("EngineTransaction", tx).execute(

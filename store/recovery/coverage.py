@@ -10,13 +10,13 @@ from __future__ import annotations
 from dataclasses import dataclass
 from datetime import datetime
 
-from store.contract import Transaction, as_text, moment_or_none
+from store.contract import Transaction, format_db_timestamp, parse_optional_timestamp
 from store.recovery import journal
-from store.recovery.journal import Head
+from store.recovery.journal import JournalHead
 
 
 @dataclass(frozen=True, slots=True)
-class Mark:
+class Checkpoint:
     """A checkpoint: an empty message in the journal, which later checks must find again."""
 
     message_id: str
@@ -41,9 +41,9 @@ class Backup:
 class Coverage:
     """What the checks of the journal and the backups have left in the store."""
 
-    head: Head
+    head: JournalHead
     """The database's newest change record."""
-    mark: Mark | None
+    mark: Checkpoint | None
     backup: Backup | None
     backup_note_no: int
     """The number of the newest change record that the last backup contains."""
@@ -64,9 +64,9 @@ async def read(tx: Transaction) -> Coverage:
     """Return the current state."""
     head = await journal.head(tx)
     (row,) = await tx.rows("coverage.read")
-    mark = Mark(row["mark_id"], row["mark_offset"], row["mark_note_no"]) if row["mark_id"] else None
+    mark = Checkpoint(row["mark_id"], row["mark_offset"], row["mark_note_no"]) if row["mark_id"] else None
     backup = None
-    made_at = moment_or_none(row["backup_at"])
+    made_at = parse_optional_timestamp(row["backup_at"])
     if made_at and row["backup_format"] == head.format:
         backup = Backup(made_at, row["backup_offset"], bool(row["is_backup_outgrown"]))
     # ``watched_since`` is the time of the first journal check under the format ``watched_format``.
@@ -79,11 +79,11 @@ async def read(tx: Transaction) -> Coverage:
         backup_note_no=row["backup_note_no"],
         lost_note_no=row["lost_note_no"],
         is_given_up=bool(row["is_given_up"]),
-        backups_due_since=moment_or_none(row["watched_since"]) if expects_backups else None,
+        backups_due_since=parse_optional_timestamp(row["watched_since"]) if expects_backups else None,
     )
 
 
-async def read_if_kept(tx: Transaction) -> Coverage | None:
+async def read_if_present(tx: Transaction) -> Coverage | None:
     """Return the current state, or None for the store of a release that kept none."""
     return await read(tx) if await tx.row("age.has_table", name="journal_coverage") else None
 
@@ -96,7 +96,9 @@ async def newest_confirmed(tx: Transaction) -> int:
     return newest if oldest_kept is None else min(newest, int(oldest_kept) - 1)
 
 
-async def move_mark(tx: Transaction, checked: Mark | None, to: Mark, *, format_: int, now: datetime) -> None:
+async def move_checkpoint(
+    tx: Transaction, checked: Checkpoint | None, to: Checkpoint, *, format_: int, now: datetime
+) -> None:
     """Replace the checkpoint that was checked, unless another process has done so."""
     await tx.run(
         "coverage.move_mark",
@@ -105,11 +107,11 @@ async def move_mark(tx: Transaction, checked: Mark | None, to: Mark, *, format_:
         mark_offset=to.offset,
         note_no=to.note_no,
         format=format_,
-        now=as_text(now),
+        now=format_db_timestamp(now),
     )
 
 
-async def forget_mark(tx: Transaction) -> None:
+async def clear_checkpoint(tx: Transaction) -> None:
     """Let the next check begin at the end of the journal."""
     await tx.run("coverage.forget_mark")
 
@@ -126,7 +128,7 @@ async def record_backup(tx: Transaction, before: Coverage, made_at: datetime) ->
     """Store that a backup is complete. ``before`` is the state when it began."""
     await tx.run(
         "coverage.record_backup",
-        made_at=as_text(made_at),
+        made_at=format_db_timestamp(made_at),
         note_no=before.head.note_no,
         format=before.head.format,
         mark_offset=before.mark.offset if before.mark else None,

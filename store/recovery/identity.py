@@ -5,11 +5,11 @@ from __future__ import annotations
 from dataclasses import dataclass
 from datetime import datetime
 
-from store.contract import Transaction, as_text, moment_or_none
+from store.contract import Transaction, format_db_timestamp, parse_optional_timestamp
 
 
 @dataclass(frozen=True, slots=True)
-class Identity:
+class StoreIdentity:
     """What a store knows of itself. The default is that of a store which does not exist."""
 
     store_id: str = ""
@@ -21,19 +21,21 @@ class Identity:
     """When it took over the virtual host of another store, as a new one. The journal before that is not its own."""
 
 
-async def get(tx: Transaction) -> Identity:
+async def get(tx: Transaction) -> StoreIdentity:
     """Return the identity of the store."""
     if await tx.row("age.has_table", name="inbox") is None:
-        return Identity()
+        return StoreIdentity()
     is_used = await tx.row("identity.is_used") is not None
     row = await tx.row("identity.get") if await tx.row("age.has_table", name="store_identity") else None
     if row is None:
-        return Identity(is_created=False, is_used=is_used)
+        return StoreIdentity(is_created=False, is_used=is_used)
     store_id, began_at = row
-    return Identity(store_id, is_created=not store_id, is_used=is_used, began_at=moment_or_none(began_at))
+    return StoreIdentity(
+        store_id, is_created=not store_id, is_used=is_used, began_at=parse_optional_timestamp(began_at)
+    )
 
 
-async def note_creation(tx: Transaction) -> None:
+async def flag_as_created(tx: Transaction) -> None:
     """Store that the tables were made because none were found, unless the store has an ID by now."""
     await tx.run("identity.propose", store_id="")
 
@@ -46,4 +48,4 @@ async def propose(tx: Transaction, store_id: str) -> str:
 
 async def begin(tx: Transaction, now: datetime) -> None:
     """Store that this new store takes over a virtual host."""
-    await tx.run("identity.begin", began_at=as_text(now))
+    await tx.run("identity.begin", began_at=format_db_timestamp(now))

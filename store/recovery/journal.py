@@ -9,11 +9,11 @@ from __future__ import annotations
 from dataclasses import dataclass
 from datetime import datetime
 
-from store.contract import Row, Transaction, as_text, moment_or_none, text_or_none
+from store.contract import Row, Transaction, format_db_timestamp, format_optional_timestamp, parse_optional_timestamp
 
 
 @dataclass(frozen=True, slots=True)
-class Head:
+class JournalHead:
     """The database's newest change record."""
 
     note_no: int = 0
@@ -27,35 +27,35 @@ class Head:
 
 
 @dataclass(frozen=True, slots=True)
-class Finding:
+class RecoveryFinding:
     """Something that a recovery could not restore. The text has no personal data."""
 
     code: str
     text: str
 
 
-async def head(tx: Transaction, *, lock: bool = False) -> Head:
+async def head(tx: Transaction, *, lock: bool = False) -> JournalHead:
     """Return the newest change record. A backup of release 0.1.0 has none."""
     if not lock and await tx.row("age.has_table", name="journal_head") is None:
-        return Head()
+        return JournalHead()
     (row,) = await tx.rows("journal.lock_head" if lock else "journal.head")
     return _read_head(row)
 
 
-async def free_head(tx: Transaction) -> Head | None:
+async def try_lock_head(tx: Transaction) -> JournalHead | None:
     """Lock and return the newest change record. Return None at once if another transaction is making change records."""
     row = await tx.row("journal.free_head")
     return None if row is None else _read_head(row)
 
 
-def _read_head(row: Row) -> Head:
+def _read_head(row: Row) -> JournalHead:
     note_no, note_id, noted_at, format_, migrations = row
-    return Head(note_no, note_id, moment_or_none(noted_at), format_, migrations)
+    return JournalHead(note_no, note_id, parse_optional_timestamp(noted_at), format_, migrations)
 
 
-async def move_head(tx: Transaction, to: Head) -> None:
+async def move_head(tx: Transaction, to: JournalHead) -> None:
     """Store which change record is the newest."""
-    noted_at = text_or_none(to.noted_at)
+    noted_at = format_optional_timestamp(to.noted_at)
     await tx.run("journal.move_head", note_no=to.note_no, note_id=to.note_id, noted_at=noted_at, format=to.format)
 
 
@@ -64,36 +64,36 @@ async def has_work(tx: Transaction, confirmed: int) -> bool:
     return await tx.row("journal.has_work", confirmed=confirmed) is not None
 
 
-async def add_note(tx: Transaction, no: int, box: bytes) -> None:
+async def add_record(tx: Transaction, number: int, box: bytes) -> None:
     """Keep a change record until the journal has it."""
-    await tx.run("journal.add_note", no=no, box=box)
+    await tx.run("journal.add_note", no=number, box=box)
 
 
-async def notes(tx: Transaction) -> list[tuple[int, bytes]]:
+async def list_records(tx: Transaction) -> list[tuple[int, bytes]]:
     """Return the kept change records with their numbers, oldest first."""
     return [(row["no"], row["box"]) for row in await tx.rows("journal.notes")]
 
 
-async def forget_notes(tx: Transaction, confirmed: int) -> None:
+async def delete_records(tx: Transaction, confirmed: int) -> None:
     """Delete the change records up to this number."""
     await tx.run("journal.forget_notes", confirmed=confirmed)
 
 
-async def add_finding(tx: Transaction, finding: Finding, now: datetime) -> None:
+async def add_finding(tx: Transaction, finding: RecoveryFinding, now: datetime) -> None:
     """Store a finding for the operators."""
-    await tx.run("journal.add_finding", code=finding.code, text=finding.text, found_at=as_text(now))
+    await tx.run("journal.add_finding", code=finding.code, text=finding.text, found_at=format_db_timestamp(now))
 
 
-async def open_findings(tx: Transaction) -> list[Finding]:
+async def open_findings(tx: Transaction) -> list[RecoveryFinding]:
     """Return the findings that no operator has checked."""
-    return [Finding(*row) for row in await tx.rows("journal.open_findings")]
+    return [RecoveryFinding(*row) for row in await tx.rows("journal.open_findings")]
 
 
-async def check_findings(tx: Transaction, now: datetime) -> int:
+async def acknowledge_findings(tx: Transaction, now: datetime) -> int:
     """Store that an operator has dealt with all findings. Return how many were open."""
-    return await tx.run("journal.check_findings", checked_at=as_text(now))
+    return await tx.run("journal.check_findings", checked_at=format_db_timestamp(now))
 
 
 async def last_finding_at(tx: Transaction) -> datetime | None:
     """Return when a recovery last found something missing."""
-    return moment_or_none((await tx.rows("journal.last_finding"))[0]["found_at"])
+    return parse_optional_timestamp((await tx.rows("journal.last_finding"))[0]["found_at"])

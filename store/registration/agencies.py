@@ -11,9 +11,9 @@ from dataclasses import dataclass
 from datetime import date, datetime
 
 from messages.approval import ApprovalAgencyListReceived
-from messages.message import normalise_address
+from messages.message import normalize_address
 from store.contract import Transaction
-from store.fields import run_with
+from store.fields import run_from_fields
 from store.paging import paged
 
 
@@ -31,7 +31,7 @@ def normalise_agency(name: str) -> str:
     return " ".join(name.split()).casefold()
 
 
-async def listed_on(tx: Transaction, agency: str) -> date | None:
+async def get_list_date(tx: Transaction, agency: str) -> date | None:
     """Return the date of an agency's current list, or None if it never sent one."""
     row = await tx.row("agencies.last_list", agency_key=normalise_agency(agency))
     return None if row is None else date.fromisoformat(row["sent_on"])
@@ -44,8 +44,8 @@ async def replace_list(tx: Transaction, message: ApprovalAgencyListReceived, *, 
     """
     agency_key = normalise_agency(message.agency)
     sent_on = message.sent_on.isoformat()
-    names_by_address = {normalise_address(person.email): person.name for person in message.persons}
-    await run_with(
+    names_by_address = {normalize_address(person.email): person.name for person in message.persons}
+    await run_from_fields(
         tx,
         "agencies.insert_list",
         message,
@@ -64,12 +64,12 @@ async def replace_list(tx: Transaction, message: ApprovalAgencyListReceived, *, 
 async def is_listed(tx: Transaction, agency: str, email: str) -> bool:
     """Return whether an address is on the current list of this agency."""
     key = normalise_agency(agency)
-    return await tx.row("agencies.is_listed", agency_key=key, email_key=normalise_address(email)) is not None
+    return await tx.row("agencies.is_listed", agency_key=key, email_key=normalize_address(email)) is not None
 
 
-async def listing(tx: Transaction, email: str) -> tuple[str, ...]:
+async def list_agencies(tx: Transaction, email: str) -> tuple[str, ...]:
     """Return the names of the agencies whose current lists have this address."""
-    rows = await tx.rows("agencies.listing", email_key=normalise_address(email))
+    rows = await tx.rows("agencies.listing", email_key=normalize_address(email))
     return tuple(sorted(row["agency"] for row in rows))
 
 
@@ -79,23 +79,23 @@ async def delisted_accounts(tx: Transaction, *, page: int = 500) -> AsyncIterato
         yield [DelistedAccount(row["account_id"], row["agency"], date.fromisoformat(row["dropped_on"])) for row in rows]
 
 
-async def dropped_by(tx: Transaction, email: str) -> str | None:
+async def find_dropping_agency(tx: Transaction, email: str) -> str | None:
     """Return the agency that dropped this address, if the account still awaits an administrator's review, or None."""
-    rows = await tx.rows("agencies.dropped_by", email_key=normalise_address(email))
+    rows = await tx.rows("agencies.dropped_by", email_key=normalize_address(email))
     return min((row["agency"] for row in rows), default=None)
 
 
-async def keep(tx: Transaction, email: str, today: date) -> bool:
+async def keep_account_open(tx: Transaction, email: str, today: date) -> bool:
     """Store that a dropped person's account stays open, until a list drops them again. Return False if none was dropped."""
-    if await dropped_by(tx, email) is None:
+    if await find_dropping_agency(tx, email) is None:
         return False
-    await run_with(tx, "agencies.keep", email_key=normalise_address(email), kept_on=today)
+    await run_from_fields(tx, "agencies.keep", email_key=normalize_address(email), kept_on=today)
     return True
 
 
-async def train(tx: Transaction, registration_id: str, *, trained_on: date, by: str, now: datetime) -> bool:
+async def record_training(tx: Transaction, registration_id: str, *, trained_on: date, by: str, now: datetime) -> bool:
     """Store a completed training. Return False if there is one already."""
-    inserted = await run_with(
+    inserted = await run_from_fields(
         tx, "agencies.train", registration_id=registration_id, recorded_by=by, trained_on=trained_on, recorded_at=now
     )
     return inserted == 1

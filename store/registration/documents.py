@@ -13,7 +13,7 @@ from typing import Literal
 from messages.approval import ApprovalDocumentJudged
 from messages.registration import RegistrationDocumentReceived
 from store.contract import Row, Transaction
-from store.fields import run_with, values_of
+from store.fields import collect_parameters, run_from_fields
 
 
 @dataclass(frozen=True, slots=True)
@@ -28,15 +28,15 @@ class Document:
 
 async def insert(tx: Transaction, message: RegistrationDocumentReceived, *, seq: int) -> bool:
     """Store a reference to a document. Return False if the registration already has a document with this ID."""
-    is_new = await run_with(tx, "documents.insert", message, seq=seq) == 1
+    is_new = await run_from_fields(tx, "documents.insert", message, seq=seq) == 1
     if is_new and message.administrator is not None:
-        await run_with(tx, "documents.added_by", message, added_by=message.administrator)
+        await run_from_fields(tx, "documents.added_by", message, added_by=message.administrator)
     return is_new
 
 
-async def judge(tx: Transaction, message: ApprovalDocumentJudged, *, now: datetime) -> bool:
+async def record_decision(tx: Transaction, message: ApprovalDocumentJudged, *, now: datetime) -> bool:
     """Store an administrator's decision about a document. Return False if there is no such document."""
-    values = values_of(
+    values = collect_parameters(
         "documents.judge",
         message,
         state=message.verdict,
@@ -47,7 +47,7 @@ async def judge(tx: Transaction, message: ApprovalDocumentJudged, *, now: dateti
     return await tx.run("documents.judge", **values) == 1
 
 
-async def judge_again(tx: Transaction, registration_id: str) -> None:
+async def reopen_identity_documents(tx: Transaction, registration_id: str) -> None:
     """Take back the acceptance of the identity documents, because the form now names another person."""
     await tx.run("documents.judge_again", registration_id=registration_id)
 
@@ -61,6 +61,6 @@ async def latest(tx: Transaction, registration_id: str) -> Mapping[str, Document
     return documents_by_type
 
 
-async def listed(tx: Transaction, registration_id: str) -> Sequence[Row]:
+async def list_all(tx: Transaction, registration_id: str) -> Sequence[Row]:
     """Return a row for each document of a registration, with its type, file details and state, oldest first."""
     return await tx.rows("documents.listed", registration_id=registration_id)

@@ -1,6 +1,6 @@
 """Store registrations (applications for an account), their states, and the decisions about them.
 
-The form is the applicant's answers (``Applicant``), stored as JSON. ``run_with`` fills a statement's parameters from
+The form is the applicant's answers (``Applicant``), stored as JSON. ``run_from_fields`` fills a statement's parameters from
 its keywords, and the rest from the attributes of the objects that it is given. ``seq`` is the inbox number of a
 message.
 """
@@ -13,15 +13,15 @@ from datetime import datetime
 from types import MappingProxyType
 from typing import Literal
 
-from messages.message import normalise_address
+from messages.message import normalize_address
 from messages.registration import Applicant, RegistrationSubmitted
-from messages.values.sentences import whole_name
-from store.contract import Row, Transaction, as_moment, as_text
-from store.fields import read, run_with, values_of
-from store.paging import Key, paged
+from messages.values.sentences import format_full_name
+from store.contract import Row, Transaction, format_db_timestamp, parse_timestamp
+from store.fields import collect_parameters, read, run_from_fields
+from store.paging import PageKey, paged
 
 Closed = Literal["approved", "rejected", "withdrawn", "expired"]
-_LONGEST_WAITING_FIRST: Key = MappingProxyType({"after_since": ("state_since", ""), "after_no": ("no", 0)})
+_LONGEST_WAITING_FIRST: PageKey = MappingProxyType({"after_since": ("state_since", ""), "after_no": ("no", 0)})
 
 
 @dataclass(frozen=True, slots=True)
@@ -56,7 +56,7 @@ class Registration:
     @property
     def name(self) -> str:
         """Return the applicant's name, as emails address them."""
-        return whole_name(self.applicant.first_name, self.applicant.last_name)
+        return format_full_name(self.applicant.first_name, self.applicant.last_name)
 
     @property
     def verified_name(self) -> str | None:
@@ -79,7 +79,7 @@ class WaitingRegistration:
 
 async def address_in_use(tx: Transaction, email: str) -> bool:
     """Return whether an address belongs to an open registration or account (rule 2)."""
-    return await tx.row("registrations.address_in_use", email_key=normalise_address(email)) is not None
+    return await tx.row("registrations.address_in_use", email_key=normalize_address(email)) is not None
 
 
 async def insert(
@@ -97,13 +97,13 @@ async def insert(
     """Store a new registration with the accepted terms (rule 1). ``role`` is the name in the table of roles."""
     form = message.applicant
     consent = message.consent
-    await run_with(
+    await run_from_fields(
         tx,
         "registrations.insert",
         message,
         form,
         consent,
-        email_key=normalise_address(message.email),
+        email_key=normalize_address(message.email),
         role=role,
         state=state,
         applicant=form.model_dump_json(exclude_none=True),
@@ -138,27 +138,27 @@ async def save(tx: Transaction, changed: Registration) -> bool:
     """Store the changes of a registration. Return False if it changed or was decided since it was read."""
     form = changed.applicant
     form_json = form.model_dump_json(exclude_none=True)
-    return await run_with(tx, "registrations.save", changed, form, applicant=form_json) == 1
+    return await run_from_fields(tx, "registrations.save", changed, form, applicant=form_json) == 1
 
 
 async def amend(tx: Transaction, changed: Registration) -> None:
     """Store the role and form of an approved registration. The account's history keeps the earlier values (rule 125)."""
     form = changed.applicant
-    await run_with(tx, "registrations.amend", changed, form, applicant=form.model_dump_json(exclude_none=True))
+    await run_from_fields(tx, "registrations.amend", changed, form, applicant=form.model_dump_json(exclude_none=True))
 
 
-async def deciders(tx: Transaction, registration_id: str) -> set[str]:
+async def list_deciders(tx: Transaction, registration_id: str) -> set[str]:
     """Return the addresses of those who authorized and decided a registration."""
     rows = await tx.rows("registrations.deciders", registration_id=registration_id)
     return {address for row in rows for address in (row["decided_by"], row["authorised_by"]) if address}
 
 
 async def decide(
-    tx: Transaction, known: Registration, state: Closed, *, now: datetime, by: str, reason: str | None
+    tx: Transaction, registration: Registration, state: Closed, *, now: datetime, by: str, reason: str | None
 ) -> bool:
     """Store the decision. Return False if the registration changed or was decided since it was read."""
-    values = values_of(
-        "registrations.decide", known, state=state, decided_at=now, decided_by=by, decision_reason=reason
+    values = collect_parameters(
+        "registrations.decide", registration, state=state, decided_at=now, decided_by=by, decision_reason=reason
     )
     return await tx.run("registrations.decide", **values) == 1
 
@@ -166,7 +166,11 @@ async def decide(
 async def waiting_on_applicants(tx: Transaction, *, before: datetime, page: int = 500) -> AsyncIterator[Sequence[str]]:
     """Yield the IDs of registrations that wait for the applicant or a supervisor since before the given time (rule 12)."""
     async for rows in paged(
-        tx, "registrations.waiting_on_applicants", page=page, after=_LONGEST_WAITING_FIRST, before=as_text(before)
+        tx,
+        "registrations.waiting_on_applicants",
+        page=page,
+        after=_LONGEST_WAITING_FIRST,
+        before=format_db_timestamp(before),
     ):
         yield [row["registration_id"] for row in rows]
 
@@ -174,7 +178,7 @@ async def waiting_on_applicants(tx: Transaction, *, before: datetime, page: int 
 async def waiting_on_programme(tx: Transaction, *, page: int = 500) -> AsyncIterator[Sequence[WaitingRegistration]]:
     """Yield the registrations that wait for an administrator or the program manager, oldest first (rule 11)."""
     async for rows in paged(tx, "registrations.waiting_on_programme", page=page, after=_LONGEST_WAITING_FIRST):
-        yield [read(WaitingRegistration, row, since=as_moment(row["state_since"])) for row in rows]
+        yield [read(WaitingRegistration, row, since=parse_timestamp(row["state_since"])) for row in rows]
 
 
 async def pending_on_list(tx: Transaction, agency_key: str, *, page: int = 500) -> AsyncIterator[Sequence[str]]:
@@ -184,10 +188,14 @@ async def pending_on_list(tx: Transaction, agency_key: str, *, page: int = 500) 
         yield [row["registration_id"] for row in rows]
 
 
-async def ask(tx: Transaction, registration_id: str, question: str, *, by: str, now: datetime) -> None:
+async def add_question(tx: Transaction, registration_id: str, question: str, *, by: str, now: datetime) -> None:
     """Store an administrator's question. The registration waits for the answer (rule 6)."""
     await tx.run(
-        "registrations.ask", registration_id=registration_id, asked_by=by, question=question, asked_at=as_text(now)
+        "registrations.ask",
+        registration_id=registration_id,
+        asked_by=by,
+        question=question,
+        asked_at=format_db_timestamp(now),
     )
 
 
@@ -196,9 +204,11 @@ async def has_open_question(tx: Transaction, registration_id: str) -> bool:
     return await tx.row("registrations.open_question", registration_id=registration_id) is not None
 
 
-async def answer(tx: Transaction, registration_id: str, text: str | None, *, now: datetime) -> None:
+async def answer_questions(tx: Transaction, registration_id: str, text: str | None, *, now: datetime) -> None:
     """Store the applicant's answer to all open questions."""
-    await tx.run("registrations.answer", registration_id=registration_id, answer=text, answered_at=as_text(now))
+    await tx.run(
+        "registrations.answer", registration_id=registration_id, answer=text, answered_at=format_db_timestamp(now)
+    )
 
 
 async def questions(tx: Transaction, registration_id: str) -> Sequence[Row]:

@@ -10,40 +10,40 @@ import json
 from collections.abc import Iterable, Sequence
 
 from messages.values.identifiers import DEA_LENGTH, prescribing_number
-from messages.values.typed import plain_number
+from messages.values.typed import normalize_identifier
 from store.contract import Transaction
 from store.reviews import treatments
 from store.reviews.treatments import PatientRecord
 
 
-def as_reported(number_key: str) -> str:
+def format_reported_number(number_key: str) -> str:
     """Return a normalized DEA number as records have it, with a dash before its suffix."""
     return prescribing_number(number_key[:DEA_LENGTH], number_key[DEA_LENGTH:])
 
 
 async def add(tx: Transaction, account_id: str, number: str, *, counts_as: str) -> None:
     """Add a number to an account. The main number (``counts_as``) of the account's first one applies to all later ones."""
-    keys = {"number_key": plain_number(number), "counts_as": plain_number(counts_as)}
+    keys = {"number_key": normalize_identifier(number), "counts_as": normalize_identifier(counts_as)}
     if await tx.run("further_numbers.add", account_id=account_id, **keys):
-        await recount(tx, [as_reported(keys["number_key"])])
+        await recount(tx, [format_reported_number(keys["number_key"])])
 
 
 async def remove(tx: Transaction, account_id: str, number: str) -> None:
     """Remove an additional number from an account."""
-    await tx.run("further_numbers.remove", account_id=account_id, number_key=plain_number(number))
+    await tx.run("further_numbers.remove", account_id=account_id, number_key=normalize_identifier(number))
     await recount(tx, [number])
 
 
-async def count_as(tx: Transaction, account_id: str, number: str) -> None:
+async def set_main_number(tx: Transaction, account_id: str, number: str) -> None:
     """Make this the main number for an account's additional numbers, because the earlier one was wrong."""
-    await tx.run("further_numbers.count_as", account_id=account_id, counts_as=plain_number(number))
-    await recount(tx, await of_account(tx, account_id))
+    await tx.run("further_numbers.count_as", account_id=account_id, counts_as=normalize_identifier(number))
+    await recount(tx, await load_account_numbers(tx, account_id))
 
 
-async def of_account(tx: Transaction, account_id: str) -> list[str]:
+async def load_account_numbers(tx: Transaction, account_id: str) -> list[str]:
     """Return an account's additional numbers, as records have them. One of them may be its main number by now."""
     rows = await tx.rows("further_numbers.of_account", account_id=account_id)
-    return [as_reported(row["number_key"]) for row in rows]
+    return [format_reported_number(row["number_key"]) for row in rows]
 
 
 async def recount(tx: Transaction, numbers: Iterable[str]) -> None:
@@ -51,19 +51,19 @@ async def recount(tx: Transaction, numbers: Iterable[str]) -> None:
     for number in numbers:
         for month in await treatments.months(tx):
             rows = await tx.rows("further_numbers.patients", month=month, number=number)
-            await treatments.mark(tx, (row["patient_key"] for row in rows))
+            await treatments.mark_for_recount(tx, (row["patient_key"] for row in rows))
 
 
-async def counted_as(tx: Transaction, numbers: Iterable[str]) -> dict[str, str]:
+async def load_main_numbers(tx: Transaction, numbers: Iterable[str]) -> dict[str, str]:
     """Return the main number for each of these numbers that is an additional number of an open account."""
     keys = {number.replace("-", "") for number in numbers}
     rows = await tx.rows("further_numbers.counted_as", numbers=json.dumps(sorted(keys))) if keys else ()
-    return {as_reported(row["number_key"]): as_reported(row["counts_as"]) for row in rows}
+    return {format_reported_number(row["number_key"]): format_reported_number(row["counts_as"]) for row in rows}
 
 
-async def by_person(tx: Transaction, records: Sequence[PatientRecord]) -> Sequence[PatientRecord]:
+async def apply_main_numbers(tx: Transaction, records: Sequence[PatientRecord]) -> Sequence[PatientRecord]:
     """Return the records in the same order, with each additional number replaced by its prescriber's main number."""
-    main_numbers = await counted_as(tx, {record.prescriber for record in records})
+    main_numbers = await load_main_numbers(tx, {record.prescriber for record in records})
     if not main_numbers:
         return records
     return [

@@ -20,7 +20,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 
-from store.contract import Row, Transaction, as_text
+from store.contract import Row, Transaction, format_db_timestamp
 from store.fill_rows import RecordKey
 from store.reviews.reviews import Review, review_from_row
 from store.reviews.spans import Span
@@ -78,7 +78,11 @@ async def progress(tx: Transaction) -> Progress:
 
 async def lease(tx: Transaction, *, leased_by: str, now: datetime, leased_until: datetime) -> bool:
     """Reserve the projection for one process, or extend its lease. Return False if another process has it."""
-    values = {"leased_by": leased_by, "now": as_text(now), "leased_until": as_text(leased_until)}
+    values = {
+        "leased_by": leased_by,
+        "now": format_db_timestamp(now),
+        "leased_until": format_db_timestamp(leased_until),
+    }
     return await tx.run("stream.lease", **values) == 1
 
 
@@ -88,7 +92,7 @@ async def horizon(tx: Transaction) -> Horizon:
     return Horizon(newest["seq"], frozenset(row["writer"] for row in await tx.rows("stream.writers")))
 
 
-async def page_of(tx: Transaction, span: Span) -> Page:
+async def load_page(tx: Transaction, span: Span) -> Page:
     """Return the records that a range of the stream changed, and the reviews of the messages that the range completes."""
     after_seq = span.start.seq - 1
     last_seq = span.upto
@@ -98,40 +102,40 @@ async def page_of(tx: Transaction, span: Span) -> Page:
     return Page(upto=last_seq, records=records, reviews=reviews, late=[row["seq"] for row in late_rows])
 
 
-async def versions(tx: Transaction, keys: Iterable[RecordKey]) -> Sequence[Row]:
+async def load_earlier_versions(tx: Transaction, keys: Iterable[RecordKey]) -> Sequence[Row]:
     """Return the earlier versions of these records."""
     return await tx.rows("stream.versions", keys=json.dumps(sorted(keys)))
 
 
-async def take_turn(tx: Transaction, turn: int) -> bool:
+async def claim_write(tx: Transaction, turn: int) -> bool:
     """Increase the version number before writing. Return False if it is no longer ``turn``: what was read is then stale."""
     return await tx.run("stream.take_turn", turn=turn) == 1
 
 
-async def begin_to(tx: Transaction, upto: int) -> None:
+async def mark_begun(tx: Transaction, upto: int) -> None:
     """Store that records of messages up to ``upto`` may exist from now on."""
     await tx.run("stream.begin_to", upto=upto)
 
 
-async def pass_to(tx: Transaction, upto: int, *, late: Sequence[int]) -> None:
+async def mark_read(tx: Transaction, upto: int, *, late: Sequence[int]) -> None:
     """Store that all messages up to ``upto`` are read, except the late ones."""
     await tx.run("stream.pass_to", upto=upto)
     await tx.insert_all("stream.keep_late", [(seq,) for seq in late])
     await tx.run("unread.forget_read")  # Searches no longer need the temporary index of these messages' patients.
 
 
-async def late(tx: Transaction, *, most: int) -> list[int]:
+async def load_settled_late(tx: Transaction, *, limit: int) -> list[int]:
     """Return the sequence numbers of the late messages that have an outcome now."""
-    return [row["seq"] for row in await tx.rows("stream.late", most=most)]
+    return [row["seq"] for row in await tx.rows("stream.late", most=limit)]
 
 
-async def forget_late(tx: Transaction, seq: int) -> None:
+async def delete_late(tx: Transaction, seq: int) -> None:
     """Remove a late message from the list, because it has been read."""
     await tx.run("stream.forget_late", seq=seq)
     await tx.run("unread.forget_read")
 
 
-async def begin_again(tx: Transaction) -> None:
+async def start_rebuild(tx: Transaction) -> None:
     """Start a rebuild, which reads all records again. The projection first deletes its old copies of them.
 
     Treatments, missed reviews and alerts stay until their patients are recalculated.

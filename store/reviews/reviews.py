@@ -15,10 +15,10 @@ from datetime import date, datetime
 from typing import NamedTuple
 
 from messages.values.identifiers import prescribing_number
-from store.contract import Row, Transaction, as_text
-from store.fields import full_name, run_with
+from store.contract import Row, Transaction, format_db_timestamp
+from store.fields import full_name, run_from_fields
 from store.paging import paged
-from store.reviews.additional_dea_numbers import as_reported
+from store.reviews.additional_dea_numbers import format_reported_number
 
 
 @dataclass(frozen=True, slots=True)
@@ -71,7 +71,7 @@ class RefusalCount:
     last_at: str = field(default="", compare=False)
 
 
-async def numbers_of(tx: Transaction, account_id: str) -> Numbers:
+async def load_prescriber_numbers(tx: Transaction, account_id: str) -> Numbers:
     """Return the DEA numbers and the NPI of an account's holder."""
     row = await tx.row("reviews.numbers", account_id=account_id)
     return Numbers() if row is None else _read_numbers(row)
@@ -81,7 +81,7 @@ async def all_numbers(tx: Transaction, number: str) -> set[str]:
     """Return a prescriber's number, and the other numbers of the accounts that have it."""
     numbers = {number}
     for row in await tx.rows("reviews.accounts_with", number=number):
-        numbers.update(await numbers_of(tx, row["account_id"]))
+        numbers.update(await load_prescriber_numbers(tx, row["account_id"]))
     return numbers
 
 
@@ -91,7 +91,7 @@ def _read_numbers(row: Row) -> Numbers:
         institution_number = ""
     additional_keys = sorted(set((row["further"] or "").split()))  # The column lists additional DEA numbers.
     # ``held_dea`` is the account's current DEA number, which may differ from the one on its registration form.
-    others = dict.fromkeys((row["held_dea"], institution_number, *map(as_reported, additional_keys)))
+    others = dict.fromkeys((row["held_dea"], institution_number, *map(format_reported_number, additional_keys)))
     return Numbers(dea=row["dea"].upper(), npi=row["npi"], others=tuple(filter(None, others)))
 
 
@@ -129,12 +129,12 @@ async def insert(
         prescriber_npi=numbers.npi,
         prescriber_others=" ".join(numbers.others),
         reviewed_on=reviewed_on.isoformat(),
-        reviewed_at=as_text(reviewed_at),
+        reviewed_at=format_db_timestamp(reviewed_at),
         seq=seq,
     )
 
 
-async def since(tx: Transaction, days: Mapping[str, str]) -> list[Review]:
+async def load_reviews_by_start_day(tx: Transaction, days: Mapping[str, str]) -> list[Review]:
     """Return the reviews of some patients. ``days`` maps each patient key to the first day to include."""
     return [review_from_row(row) for row in await tx.rows("reviews.since", days=json.dumps(days))]
 
@@ -163,7 +163,7 @@ async def is_case_active(tx: Transaction, case_number: str, account_id: str, *, 
     return row is not None
 
 
-async def note_query(
+async def log_query(
     tx: Transaction,
     patient_key: str,
     *,
@@ -182,16 +182,16 @@ async def note_query(
         requester_id=requester_id,
         on_behalf_of=on_behalf_of,
         case_number=case_number,
-        asked_at=as_text(now),
+        asked_at=format_db_timestamp(now),
         seq=seq,
     )
 
 
-async def note_refusal(
+async def log_refusal(
     tx: Transaction, *, requester_id: str, on_behalf_of: str | None, code: str, now: datetime, seq: int
 ) -> None:
     """Log a refused query: who asked, when, and the error code. The patient is not stored (rule 24)."""
-    await run_with(
+    await run_from_fields(
         tx,
         "reviews.note_refusal",
         requester_id=requester_id,
@@ -202,17 +202,17 @@ async def note_refusal(
     )
 
 
-async def refusals_of(tx: Transaction, requester_id: str, codes: Iterable[str], *, since: datetime) -> int:
+async def count_refusals(tx: Transaction, requester_id: str, codes: Iterable[str], *, since: datetime) -> int:
     """Return how often an account was refused a patient's record for one of these reasons since a time."""
-    rows = await tx.rows("reviews.refusals_of", requester_id=requester_id, since=as_text(since))
+    rows = await tx.rows("reviews.refusals_of", requester_id=requester_id, since=format_db_timestamp(since))
     return sum(row["queries"] for row in rows if row["code"] in set(codes))
 
 
-async def refusals(
+async def page_refusals(
     tx: Transaction, *, from_at: datetime, to_at: datetime, page: int = 1000
 ) -> AsyncIterator[Sequence[RefusalCount]]:
     """Yield how often each account was refused a patient's record in a period, by reason, page by page (rule 24)."""
     after = {"after_requester": ("requester_id", ""), "after_code": ("code", "")}
-    period = {"from_at": as_text(from_at), "to_at": as_text(to_at)}
+    period = {"from_at": format_db_timestamp(from_at), "to_at": format_db_timestamp(to_at)}
     async for rows in paged(tx, "reviews.refusals", page=page, after=after, **period):
         yield [RefusalCount(row["requester_id"], row["code"], row["queries"], row["last_at"]) for row in rows]

@@ -70,6 +70,6 @@ async def position(tx: Transaction, job: _Job) -> Position:
     return stored if stored.seq == next_seq else Position(next_seq)
 
 
-async def move_to(tx: Transaction, job: _Job, end: Position) -> None:
+async def save_position(tx: Transaction, job: _Job, end: Position) -> None:
     """Store that a job has done everything before this position."""
     await tx.run("spans.move_to", job=job, passed_seq=end.seq - 1, resumes_at=json.dumps(end))

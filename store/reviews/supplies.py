@@ -12,12 +12,12 @@ from store.contract import Row, Transaction
 from store.fill_rows import KEY_COLUMNS, RecordKey
 
 
-async def originals(tx: Transaction, keys: Collection[RecordKey]) -> Mapping[RecordKey, str]:
+async def load_original_texts(tx: Transaction, keys: Collection[RecordKey]) -> Mapping[RecordKey, str]:
     """Return the original text of each record, by key. A record that was deleted in the meantime is left out."""
-    return {key: row["original"] for key, row in (await as_sent(tx, keys)).items()}
+    return {key: row["original"] for key, row in (await load_submitted_rows(tx, keys)).items()}
 
 
-async def as_sent(tx: Transaction, keys: Collection[RecordKey]) -> Mapping[RecordKey, Row]:
+async def load_submitted_rows(tx: Transaction, keys: Collection[RecordKey]) -> Mapping[RecordKey, Row]:
     """Return each record's row, by key. It has the original text, the patient, the prescriber and the times of reporting."""
     rows = await tx.rows("supplies.originals", keys=json.dumps(sorted(keys))) if keys else ()
     return {row[KEY_COLUMNS]: row for row in rows}

@@ -27,7 +27,7 @@ _NO_LIMIT = 2**31 - 1  # This makes a paged statement return all rows.
 
 
 @lru_cache(maxsize=1024)
-def month_of(day: str) -> int:
+def to_month_number(day: str) -> int:
     """Return the month of a day as a number: 2026-12-17 is 202612. An empty day gives 0."""
     return int(day[:4] + day[5:7]) if day else 0
 
@@ -107,7 +107,7 @@ class Treatment(NamedTuple):
     """The dates written of the prescriptions that had no review in time, separated by spaces (rule 51)."""
 
 
-class Mark(NamedTuple):
+class RecountMark(NamedTuple):
     """A patient who is marked for a recount."""
 
     patient_key: str
@@ -122,11 +122,11 @@ _RECORD_KEY_LENGTH = PatientRecord._fields.index("partial_fill") + 1
 _TREATMENT_KEY_LENGTH = Treatment._fields.index("began_on") + 1
 
 
-def duty_of(marks: str, *, is_animal: bool) -> int:
-    """Return the value of ``has_duty`` for a record with these flags (``marks``)."""
-    if is_animal or "exempt:" in marks:
+def compute_duty(flags: str, *, is_animal: bool) -> int:
+    """Return the value of ``has_duty`` for a record with these flags (``flags``)."""
+    if is_animal or "exempt:" in flags:
         return 0
-    return FUTURE_DUTY if RETURNED in marks else 1
+    return FUTURE_DUTY if RETURNED in flags else 1
 
 
 async def add_records(tx: Transaction, records: Sequence[PatientRecord], *, may_exist: bool = True) -> bool:
@@ -146,12 +146,12 @@ async def drop_records(tx: Transaction, records: Iterable[PatientRecord]) -> Non
     await tx.insert_all("treatments.drop_record", sorted({record[:_RECORD_KEY_LENGTH] for record in records}))
 
 
-async def mark(tx: Transaction, patient_keys: Iterable[str]) -> None:
+async def mark_for_recount(tx: Transaction, patient_keys: Iterable[str]) -> None:
     """Mark patients for a recount of all their records."""
-    await mark_since(tx, dict.fromkeys(patient_keys, ""))
+    await mark_for_recount_from_days(tx, dict.fromkeys(patient_keys, ""))
 
 
-async def mark_since(tx: Transaction, days: Mapping[str, str]) -> None:
+async def mark_for_recount_from_days(tx: Transaction, days: Mapping[str, str]) -> None:
     """Mark patients for a recount. ``days`` maps each patient key to the first day to recalculate."""
     await tx.insert_all("treatments.mark", [(key, 1, day) for key, day in sorted(days.items())])
 
@@ -172,23 +172,23 @@ async def drop_page(tx: Transaction, month: int, patient_keys: Sequence[str]) ->
     await tx.run("treatments.drop_page", month=month, first=patient_keys[0], last=patient_keys[-1])
 
 
-async def next_patients(tx: Transaction, *, month: int | None, after: str, most: int) -> list[str]:
+async def load_next_patients(tx: Transaction, *, month: int | None, after: str, limit: int) -> list[str]:
     """Return the next patient keys that have treatments or, given a month, that have records in it but no treatments."""
     if month is None:
-        rows = await tx.rows("treatments.next_treated", after=after, most=most)
+        rows = await tx.rows("treatments.next_treated", after=after, most=limit)
     else:
-        rows = await tx.rows("treatments.next_untreated", month=month, after=after, most=most)
+        rows = await tx.rows("treatments.next_untreated", month=month, after=after, most=limit)
     return [row["patient_key"] for row in rows]
 
 
-async def count_by(tx: Transaction, numbers: str) -> None:
+async def save_policy_fingerprint(tx: Transaction, fingerprint: str) -> None:
     """Store the fingerprint of the policy settings with which all patients have been calculated."""
-    await tx.run("treatments.count_by", numbers=numbers)
+    await tx.run("treatments.count_by", numbers=fingerprint)
 
 
 async def request_recount(tx: Transaction) -> None:
     """Have all patients recalculated soon, because the drug table has changed. An empty fingerprint causes that."""
-    await count_by(tx, "")
+    await save_policy_fingerprint(tx, "")
 
 
 async def is_any_stale(tx: Transaction) -> bool:
@@ -196,39 +196,39 @@ async def is_any_stale(tx: Transaction) -> bool:
     return await tx.row("treatments.is_any_stale") is not None
 
 
-async def stale(tx: Transaction, *, most: int) -> list[Mark]:
+async def load_recount_marks(tx: Transaction, *, limit: int) -> list[RecountMark]:
     """Return some of the patients who are marked for a recount."""
-    return [Mark._make(row) for row in await tx.rows("treatments.stale", most=most)]
+    return [RecountMark._make(row) for row in await tx.rows("treatments.stale", most=limit)]
 
 
-async def unmark(tx: Transaction, marks: Iterable[Mark]) -> None:
+async def clear_recount_marks(tx: Transaction, marks: Iterable[RecountMark]) -> None:
     """Remove these marks after the recount, except for patients who were marked again in the meantime."""
     await tx.insert_all("treatments.unmark", [(patient_key, count) for patient_key, count, _since_on in marks])
 
 
-async def records_since(tx: Transaction, months: Mapping[str, int]) -> list[PatientRecord]:
+async def load_patient_records(tx: Transaction, months: Mapping[str, int]) -> list[PatientRecord]:
     """Return the records of some patients. ``months`` maps each patient key to the first month to include."""
     rows = await tx.rows("treatments.records_since", months=json.dumps(months))
     return [PatientRecord._make(row) for row in rows]
 
 
-async def zips_of(tx: Transaction, keys: Iterable[str]) -> Sequence[tuple[str, str]]:
+async def load_zip_codes(tx: Transaction, keys: Iterable[str]) -> Sequence[tuple[str, str]]:
     """Return the distinct pairs of patient key and ZIP code in the records of these keys, sorted."""
     first_months = dict.fromkeys(sorted(set(keys)), 0)
     if not first_months:
         return ()
-    records = await records_since(tx, first_months)
+    records = await load_patient_records(tx, first_months)
     return sorted({(record.patient_key, record.zip) for record in records})
 
 
-async def of_patients(tx: Transaction, patients: Iterable[str]) -> list[Treatment]:
+async def load_by_patients(tx: Transaction, patients: Iterable[str]) -> list[Treatment]:
     """Return all treatments of these patients."""
     return [
         Treatment._make(row) for row in await tx.rows("treatments.of_patients", patients=json.dumps(sorted(patients)))
     ]
 
 
-async def of_pairs(tx: Transaction, since: Mapping[tuple[str, str], str]) -> list[Treatment]:
+async def load_by_pairs(tx: Transaction, since: Mapping[tuple[str, str], str]) -> list[Treatment]:
     """Return the treatments of pairs of patient and prescriber that ended on or after the pair's day in ``since``."""
     pairs = json.dumps([(*pair, day) for pair, day in since.items()])
     return [Treatment._make(row) for row in await tx.rows("treatments.of_pairs", pairs=pairs)]
@@ -305,7 +305,9 @@ class ReviewCounts:
         return ReviewCounts(self.due + other.due, self.overdue + other.overdue, self.has_turn or other.has_turn)
 
 
-async def due(tx: Transaction, *, today: date, to_on: date, reminded_on: Sequence[date]) -> Mapping[str, ReviewCounts]:
+async def count_due_reviews(
+    tx: Transaction, *, today: date, to_on: date, reminded_on: Sequence[date]
+) -> Mapping[str, ReviewCounts]:
     """Return the reviews that each prescriber must still do (rule 55).
 
     Reviews of running treatments count if they are due by ``to_on``. A reminder is sent if a due date is in ``reminded_on``.
@@ -335,7 +337,7 @@ async def load_due_treatments(tx: Transaction, prescriber: str, *, today: date, 
     if not rows:
         return []
     listed = {(row["patient_id"], row["due_on"]) for row in rows}
-    running = await of_pairs(tx, {(patient_id, prescriber): today.isoformat() for patient_id, _ in listed})
+    running = await load_by_pairs(tx, {(patient_id, prescriber): today.isoformat() for patient_id, _ in listed})
     return [treatment for treatment in running if (treatment.patient_id, treatment.due_on) in listed]
 
 

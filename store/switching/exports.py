@@ -45,17 +45,17 @@ QUERIES: Final = Query("exports.queries", {"patient_key": "", "asked_at": "", "n
 MERGES: Final = Query("exports.merges", {"no": 0})
 
 
-async def numbers_of(tx: Transaction, account_id: str) -> Mapping[str, str]:
+async def load_credential_numbers(tx: Transaction, account_id: str) -> Mapping[str, str]:
     """Return the current, normalized number of each of an account's credentials, by type of credential."""
     return {row["credential"]: row["number_key"] for row in await tx.rows("exports.numbers", account_id=account_id)}
 
 
-async def suspension_of(tx: Transaction, account_id: str) -> tuple[str | None, str | None]:
+async def load_suspension(tx: Transaction, account_id: str) -> tuple[str | None, str | None]:
     """Return the cause and the last day of an account's suspension, if it has one."""
     row = await tx.row("exports.suspension", account_id=account_id)
     return (None, None) if row is None else (row["cause"], row["until_on"])
 
 
-async def documents_of(tx: Transaction, account_id: str) -> Mapping[str, Row]:
+async def load_documents(tx: Transaction, account_id: str) -> Mapping[str, Row]:
     """Return an account's newest accepted document of each type."""
     return {row["document"]: row for row in await tx.rows("exports.documents", account_id=account_id)}

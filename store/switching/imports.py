@@ -12,13 +12,13 @@ from typing import Final
 
 from messages.import_ import ImportedAccount
 from messages.lists.accounts import NO_PASSWORD_ON
-from messages.message import normalise_address
+from messages.message import normalize_address
 from messages.registration import Applicant
 from store.accounts import credentials
 from store.accounts.credentials import CredentialStatus
-from store.contract import Transaction, as_text
-from store.dispensing.dispensations import Content, identity_of
-from store.fields import read, run_with
+from store.contract import Transaction, format_db_timestamp
+from store.dispensing.dispensations import Content, build_key_parameters
+from store.fields import read, run_from_fields
 
 IMPORT: Final = "import"
 """The name that is recorded in place of the administrator who approved or suspended an imported account."""
@@ -56,7 +56,7 @@ class FillVersion:
 
 async def load_fill_versions(tx: Transaction, content: Content) -> list[FillVersion]:
     """Return all versions of the stored fill that has the same record key, beginning with the current one."""
-    rows = await tx.rows("dispensations.said", **identity_of(content))
+    rows = await tx.rows("dispensations.said", **build_key_parameters(content))
     return [read(FillVersion, row) for row in rows]
 
 
@@ -68,7 +68,7 @@ async def insert_account(
     columns = {
         "account_id": row.account_id,
         "email": row.email,
-        "email_key": normalise_address(row.email),
+        "email_key": normalize_address(row.email),
         "role": role,
         "state": row.state,
         "approved_at": approved_at,
@@ -79,11 +79,11 @@ async def insert_account(
         "facility": form.employer_name or "",
     }
     for statement in ("imports.registration", "imports.account"):
-        await run_with(tx, statement, form, **columns)
+        await run_from_fields(tx, statement, form, **columns)
     await credentials.set_numbers(tx, row.account_id, form)
     for name, document in (("identity_form", row.identity_form), ("photo_id", row.photo_id)):
         if document is not None:
-            await run_with(tx, "imports.document", document, document=name, **columns)
+            await run_from_fields(tx, "imports.document", document, document=name, **columns)
 
 
 async def insert_link(
@@ -91,10 +91,10 @@ async def insert_link(
 ) -> bool:
     """Store an approved link between a delegate and a supervisor. Return False if the two have or had one."""
     ids = {"delegate_id": delegate_id, "supervisor_id": supervisor_id}
-    if not await tx.run("imports.link", **ids, linked_at=as_text(linked_at)):
+    if not await tx.run("imports.link", **ids, linked_at=format_db_timestamp(linked_at)):
         return False
     # Supervisors must confirm their list of delegates regularly. The first interval begins now.
-    await tx.run("imports.start_roster", supervisor_id=supervisor_id, confirmed_at=as_text(now))
+    await tx.run("imports.start_roster", supervisor_id=supervisor_id, confirmed_at=format_db_timestamp(now))
     return True
 
 
@@ -129,6 +129,6 @@ async def has_review(
         reviewer_id=reviewer_id,
         prescriber_id=prescriber_id,
         reviewed_on=on.isoformat(),
-        reviewed_at=as_text(at),
+        reviewed_at=format_db_timestamp(at),
     )
     return row is not None

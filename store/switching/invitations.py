@@ -12,7 +12,7 @@ from datetime import date
 
 from messages.lists.accounts import NO_PASSWORD_ON
 from store.contract import Transaction
-from store.fields import count_with, read
+from store.fields import read, read_count
 from store.paging import paged
 
 
@@ -28,49 +28,49 @@ class Invitee:
     """How many invitations may be sent each day. It is the same for the whole queue."""
 
 
-async def line_up(tx: Transaction, per_day: int) -> int:
+async def fill_queue(tx: Transaction, per_day: int) -> int:
     """Replace the queue with all users who have neither a password nor an invitation. Return its length.
 
     With ``per_day=0``, the queue stays empty.
     """
-    await forget_waiting(tx)
+    await clear_queue(tx)
     if not per_day:
         return 0
     # ``never`` is the placeholder date of accounts whose password was never set.
     return await tx.run("invitations.line_up", per_day=per_day, never=NO_PASSWORD_ON.isoformat())
 
 
-async def forget_waiting(tx: Transaction) -> None:
+async def clear_queue(tx: Transaction) -> None:
     """Empty the queue."""
     await tx.run("invitations.forget_waiting")
 
 
-async def in_line(tx: Transaction, *, page: int = 1000) -> AsyncIterator[Sequence[str]]:
+async def page_queue(tx: Transaction, *, page: int = 1000) -> AsyncIterator[Sequence[str]]:
     """Yield the IDs of the queued accounts, whether or not they still need an invitation, page by page."""
     async for rows in paged(tx, "invitations.in_line", page=page, after={"after": ("no", 0)}):
         yield [row["account_id"] for row in rows]
 
 
-async def forget_if_needless(tx: Transaction, account_id: str) -> None:
+async def remove_if_needless(tx: Transaction, account_id: str) -> None:
     """Remove a user from the queue if the user has set a password or lost access."""
     await tx.run("invitations.forget_if_needless", account_id=account_id)
 
 
-async def count_in_line(tx: Transaction) -> int:
+async def count_queued(tx: Transaction) -> int:
     """Return the length of the queue."""
-    return await count_with(tx, "invitations.count_in_line")
+    return await read_count(tx, "invitations.count_in_line")
 
 
-async def count_on(tx: Transaction, day: date) -> int:
+async def count_invited(tx: Transaction, day: date) -> int:
     """Return how many users were invited on a day."""
-    return await count_with(tx, "invitations.count_on", invited_on=day)
+    return await read_count(tx, "invitations.count_on", invited_on=day)
 
 
-async def waiting(tx: Transaction, *, limit: int) -> Sequence[Invitee]:
+async def load_next_invitees(tx: Transaction, *, limit: int) -> Sequence[Invitee]:
     """Return the next users in the queue who are still active and still have no password."""
     return [read(Invitee, row) for row in await tx.rows("invitations.waiting", most=limit)]
 
 
-async def mark(tx: Transaction, account_id: str, day: date) -> bool:
+async def mark_invited(tx: Transaction, account_id: str, day: date) -> bool:
     """Record that a user was invited on this day. Return False if the user is no longer in the queue."""
     return await tx.run("invitations.mark", account_id=account_id, invited_on=day.isoformat()) == 1

@@ -1,7 +1,7 @@
 """Find and void the imported fills that are missing from a later extract (rule 130).
 
 An extract is a file of fills exported from the state's previous system. It is imported in batches, each of which is a
-message with a sequence number (``seq``). A fill carries the time and the message (a ``Said``) of the last extract that
+message with a sequence number (``seq``). A fill carries the time and the message (a ``MessageStamp``) of the last extract that
 contained it, so the database knows what an extract lacks, however many runs it took to import.
 
 Fills are read in pages of whole messages, which keeps each transaction short.
@@ -18,8 +18,8 @@ from messages.import_ import ComparedFills, ImportComparison, ImportWithdrawal, 
 from store.contract import Row, Transaction
 from store.dispensing import dispensations, dispensers
 from store.dispensing.dispensers import Dispenser
-from store.dispensing.extracts import said_at_of
-from store.dispensing.order import Said
+from store.dispensing.extracts import backdate_extract_time
+from store.dispensing.order import MessageStamp
 from store.fill_rows import read_fill_key
 
 _PAGE_ROWS: Final = 10_000
@@ -38,25 +38,25 @@ class _Page(NamedTuple):
         return None if self.is_last else self.to_seq
 
 
-async def compare(tx: Transaction, asked: ImportComparison, *, seq: int) -> ComparedFills:
+async def compare_extract(tx: Transaction, request: ImportComparison, *, seq: int) -> ComparedFills:
     """Count the imported fills of the next page by whether this extract, an older one or a newer one last contained them.
 
     Active fills that only older extracts contained are the missing ones. ``seq`` is the request's own message.
     """
-    page = await _find_page(tx, asked.after_seq, asked.before_seq or seq)
+    page = await _find_page(tx, request.after_seq, request.before_seq or seq)
     rows = await tx.rows(
         "snapshots.imported",
-        after_seq=asked.after_seq,
+        after_seq=request.after_seq,
         to_seq=page.to_seq,
-        first_on=min(period.first_on for period in asked.periods).isoformat(),
-        last_on=max(period.last_on for period in asked.periods).isoformat(),
+        first_on=min(period.first_on for period in request.periods).isoformat(),
+        last_on=max(period.last_on for period in request.periods).isoformat(),
     )
-    batch_seqs = set(asked.batch_seqs)
-    extract = Said(said_at_of(asked.extracted_at), max(batch_seqs, default=0))
+    batch_seqs = set(request.batch_seqs)
+    extract = MessageStamp(backdate_extract_time(request.extracted_at), max(batch_seqs, default=0))
     counts = Counter[str]()
     missing_rows: list[Row] = []
     present_rows: list[Row] = []
-    for row in _select_requested_rows(rows, asked):  # Each row is a group of fills, and ``fills`` is its size.
+    for row in _select_requested_rows(rows, request):  # Each row is a group of fills, and ``fills`` is its size.
         age = _classify_age(row, extract, batch_seqs)
         if row["state"] == "active":
             counts[age] += row["fills"]
@@ -66,14 +66,14 @@ async def compare(tx: Transaction, asked: ImportComparison, *, seq: int) -> Comp
                 present_rows.append(row)
         elif age == "newer":
             counts["withdrawn_later"] += row["fills"]
-    pharmacy_months = await _count_pharmacy_months(tx, missing_rows, present_rows) if asked.by_pharmacy else ()
+    pharmacy_months = await _count_pharmacy_months(tx, missing_rows, present_rows) if request.by_pharmacy else ()
     return ComparedFills(**counts, pharmacy_months=pharmacy_months, next_seq=page.next_seq)
 
 
-def _classify_age(row: Row, extract: Said, batch_seqs: set[int]) -> str:
+def _classify_age(row: Row, extract: MessageStamp, batch_seqs: set[int]) -> str:
     """Return whether the last extract that contained some fills is the ``same`` as this one, ``older`` or ``newer``."""
-    stored_by = Said(row["said_at"], row["seq"])
-    repeated_by = Said(row["confirmed_at"], row["confirmed_seq"])
+    stored_by = MessageStamp(row["said_at"], row["seq"])
+    repeated_by = MessageStamp(row["confirmed_at"], row["confirmed_seq"])
     last_message = max(stored_by, repeated_by)
     # An extract is recognized by its batches if they are known, and otherwise by its time.
     is_same = last_message.seq in batch_seqs if batch_seqs else last_message.at == extract.at
@@ -86,7 +86,7 @@ async def _count_pharmacy_months(
     tx: Transaction, missing_rows: Sequence[Row], present_rows: Sequence[Row]
 ) -> tuple[PharmacyMonth, ...]:
     numbers = {row["dispenser"] for row in (*missing_rows, *present_rows)}
-    register = await dispensers.by_number(tx, numbers) or {}
+    register = await dispensers.load_by_number(tx, numbers) or {}
     missing = _group_by_pharmacy_month(missing_rows, register)
     present = _group_by_pharmacy_month(present_rows, register)
     return tuple(
@@ -128,29 +128,29 @@ def _select_requested_rows(rows: Sequence[Row], request: ImportComparison) -> It
     return (row for row in rows if row["filled_on"] in days and (not numbers or row["dispenser"] in numbers))
 
 
-async def withdraw(tx: Transaction, asked: ImportWithdrawal, *, now: datetime, seq: int) -> WithdrawnFills:
+async def withdraw_missing(tx: Transaction, request: ImportWithdrawal, *, now: datetime, seq: int) -> WithdrawnFills:
     """Void the next active fills of the period that only older extracts have contained."""
-    page = await _find_page(tx, asked.after_seq, seq)
-    said_at = said_at_of(asked.extracted_at)
+    page = await _find_page(tx, request.after_seq, seq)
+    said_at = backdate_extract_time(request.extracted_at)
     rows = await tx.rows(
         "snapshots.older",
-        after_seq=asked.after_seq,
+        after_seq=request.after_seq,
         to_seq=page.to_seq,
-        first_on=asked.period.first_on.isoformat(),
-        last_on=asked.period.last_on.isoformat(),
+        first_on=request.period.first_on.isoformat(),
+        last_on=request.period.last_on.isoformat(),
         said_at=said_at,
-        limit=asked.limit,
+        limit=request.limit,
     )
     keys = [read_fill_key(row) for row in rows]
     withdrawn = 0
     # Read them again under their locks, because a pharmacy may just have sent one.
-    current_versions = await dispensations.last_versions(tx, keys)
+    current_versions = await dispensations.lock_last_versions(tx, keys)
     for key, version in current_versions.items():
         if version.is_active and version.said.at < said_at:
-            await dispensations.void_stored(tx, key, Said(said_at, seq), now=now)
+            await dispensations.void_stored(tx, key, MessageStamp(said_at, seq), now=now)
             withdrawn += 1
     # If the limit was reached, the last message may have more fills, so the next request starts with it again.
-    next_seq = rows[-1]["seq"] - 1 if len(rows) == asked.limit else page.next_seq
+    next_seq = rows[-1]["seq"] - 1 if len(rows) == request.limit else page.next_seq
     return WithdrawnFills(withdrawn=withdrawn, next_seq=next_seq)
 
 

@@ -23,9 +23,9 @@ from tests.helpers.servers import fresh_database, fresh_vhost
 from tests.helpers.site import Site, site_on
 from workers.broker.declare import declare
 from workers.broker.topology import plan
-from workers.factory import management_of
+from workers.factory import build_management_client
 from workers.infrastructure import logs
-from workers.infrastructure.process import new_loop
+from workers.infrastructure.process import find_loop_factory
 from workers.local.rabbitmq import private_rabbitmq
 
 _DISK_MB = 600
@@ -63,7 +63,7 @@ def faults(
         site = site_on(broker, stack.enter_context(fresh_vhost(broker)), folder, place)
         full = {name: disk for name, disk in disks.items() if disk.is_mount()}
         numbers = range(int(first), int(last or first) + 1)
-        with asyncio.Runner(loop_factory=new_loop()) as runner:
+        with asyncio.Runner(loop_factory=find_loop_factory()) as runner:
             is_clean = runner.run(
                 _run(site, numbers, only, journal, broker_node=broker.node, store_node=node, disks=full)
             )
@@ -77,7 +77,7 @@ def faults(
 
 
 async def _run(site: Site, seeds: Iterable[int], only: str, journal: bool, **servers: Any) -> bool:
-    await declare(site.amqp_url, management_of(site.settings()), plan(), journal=journal)
+    await declare(site.amqp_url, build_management_client(site.settings()), plan(), journal=journal)
     async with running(site, **servers) as whole, campaign(whole, _say, has_journal=journal) as made:
         for number, seed in enumerate(seeds, 1):
             await made.run(seed, only)

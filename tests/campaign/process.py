@@ -17,10 +17,10 @@ from workers.consumer.queue_consumer import QueueConsumer
 from workers.infrastructure import logs
 from workers.infrastructure.process import run
 from workers.settings import load_settings
-from workers.startup.consumers import Consumers
+from workers.startup.consumers import ConsumerBuilder
 
 handlers(), sweeps()
-_renderer = factory.renderer_of(load_settings())
+_renderer = factory.build_renderer(load_settings())
 """All processes are copies of one that has loaded the modules and the templates. This takes seconds."""
 _QUEUES = frozenset({"pmp.ticket", "pmp.dispensation", "pmp.dispenser", UNROUTED, DEAD})
 """The queues that the rounds use. The connections of all the others would need most of the time."""
@@ -44,8 +44,8 @@ def main(roles: Sequence[bootstrap.Role], variables: Mapping[str, str], log: Pat
     def interactive(*given: Any) -> list[QueueConsumer]:
         return [consumer for consumer in all_interactive(*given) if consumer.queue in _QUEUES]
 
-    all_interactive, Consumers.interactive = Consumers.interactive, interactive
-    bootstrap.renderer_of, bootstrap._checked = lambda _settings: _renderer, lambda renderer: renderer
+    all_interactive, ConsumerBuilder.interactive = ConsumerBuilder.interactive, interactive
+    bootstrap.build_renderer, bootstrap._checked = lambda _settings: _renderer, lambda renderer: renderer
     use_shared_clock()
     logs.configure()
     run(bootstrap.run(load_settings(), roles, bulk_command=(sys.executable, "-m", "tests.campaign.clock")))

@@ -49,7 +49,7 @@ async def test_a_corrected_quantity_that_comes_as_a_new_record_proves_nothing(cl
     seqs = [
         seq for (seq,) in await rows(store, f"SELECT seq FROM dispensations WHERE prescription_number = '{number}'")
     ]
-    assert [*(await store.read(lambda tx: dispensations.repeating(tx, seqs))).values()] == [max(seqs)]
+    assert [*(await store.read(lambda tx: dispensations.find_possible_repeats(tx, seqs))).values()] == [max(seqs)]
 
 
 async def test_300_days_typed_for_30_are_doubted(clinic):

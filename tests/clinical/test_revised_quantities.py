@@ -8,7 +8,7 @@ from messages.dispensation import DispensationFileSubmitted
 from tests.clinical import products as p
 from tests.clinical.reading import MME, OVERLAP, assessed, says, today
 from tests.helpers.pharmacy_files import CREATED, dispensing, file
-from workers.patient_report.view import view
+from workers.patient_report.view import build_view
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
 
@@ -91,7 +91,7 @@ async def test_days_that_only_the_older_record_covers_do_not_count(clinic):
     report = await clinic.report()
     assert assessed(report, OVERLAP) == ("cannot_tell", 0)
     assert report.summary.active_mme == 0
-    assert [drug.fill.drug for drug in view(report).active] == ["Alprazolam"]
+    assert [drug.fill.drug for drug in build_view(report).active] == ["Alprazolam"]
     assert await clinic.alerted() == []
 
 

@@ -54,7 +54,7 @@ async def defer(
 async def lease(store: Store, *, at: datetime = NOW, seconds: float = 60, most: int = 100) -> list[Deferred]:
     """Lease the deferred messages that are due."""
     until = at + timedelta(seconds=seconds)
-    return await store.write(lambda tx: deferred.lease(tx, now=at, leased_until=until, most=most))
+    return await store.write(lambda tx: deferred.lease(tx, now=at, leased_until=until, limit=most))
 
 
 async def store_dead_letter(store: Store, envelope: Envelope, *, code: str = "invalid") -> int:
@@ -67,7 +67,7 @@ async def store_dead_letter(store: Store, envelope: Envelope, *, code: str = "in
         await dead_letters.put(
             tx, seq=seq, envelope=envelope, reason=reason, origin="process", attempts=1, now=NOW
         )  # fmt: skip
-        (row,) = [row for row in await dead_letters.listed(tx, dead_letters.Filter()) if row["seq"] == seq]
+        (row,) = [row for row in await dead_letters.list_matching(tx, dead_letters.Filter()) if row["seq"] == seq]
         return int(row["no"])
 
     return await store.write(unit)

@@ -8,7 +8,7 @@ import pytest
 
 from store.contract import Store, Transaction
 from store.dispensing import dispensations
-from store.dispensing.dispensations import Content, Counts, identity_of
+from store.dispensing.dispensations import Content, Counts, build_key_parameters
 from tests.conformance.conftest import OpenStore
 from tests.conformance.examples import NOW
 
@@ -44,7 +44,7 @@ async def test_many_rows_are_read_back_equal(store: Store) -> None:
 
     async def unit(tx: Transaction) -> object:
         await dispensations.revise(tx, _content(7), now=NOW, seq=2, counts=counts)
-        row = await tx.row("dispensations.one", **identity_of(_content(7)))
+        row = await tx.row("dispensations.one", **build_key_parameters(_content(7)))
         return (row["state"], row["revision"], row["seq"]) if row else None
 
     assert await store.write(unit) == ("active", 2, 2)

@@ -8,7 +8,7 @@ from datetime import timedelta
 import pytest
 
 from messages.errors import StoreAway
-from store.contract import Conflict, Store, Transaction, as_text
+from store.contract import Conflict, Store, Transaction, format_db_timestamp
 from store.dispensing import dispensations
 from store.dispensing.dispensations import Content, Counts
 from tests.conformance.conftest import OpenStore
@@ -22,7 +22,7 @@ def content(minute: int) -> Content:
     return Content(
         "AB1234563", "RX1", "2026-06-11", 0, "30", 0, "active", "2026-06-15", "2026-06-10", minute + 1, "00093005801",
         "AB1234563", "", "EXAMPLE", "ROBIN", "1980-01-01", "F", "06103", "01", "04", f"DSP~{minute}", "",
-        said_at=as_text(NOW + timedelta(minutes=minute)),
+        said_at=format_db_timestamp(NOW + timedelta(minutes=minute)),
     )  # fmt: skip
 
 
@@ -55,7 +55,7 @@ async def test_rule_49_the_newest_transaction_decides(open_store: OpenStore, las
     await asyncio.gather(
         *(store_statement(store, *one) for store, one in zip(stores, statements[-WORKERS:][::-1], strict=True))
     )
-    identity = dispensations.identity_of(content(0))
+    identity = dispensations.build_key_parameters(content(0))
     rows = await stores[0].read(lambda tx: tx.rows("dispensations.said", **identity))
     assert rows[0]["state"] == ("active" if last == "revise" else "voided")
     if last == "revise":

@@ -76,7 +76,7 @@ async def test_migration_0012_keeps_closings_and_exemptions(
     assert list(await store.migrate()) == [name for name, _ in migrations(engine) if name >= "0012"]
 
     async def unit(tx: Transaction) -> list[Sequence[OverdueDispenser]]:
-        return [page async for page in dispensers.overdue(tx, "pharmacy", covered_to=date(2026, 6, 30))]
+        return [page async for page in dispensers.page_overdue(tx, "pharmacy", covered_to=date(2026, 6, 30))]
 
     found = {one.dispenser: one for page in await store.read(unit) for one in page}
     first, exempt = date(2026, 6, 1), (date(2026, 6, 5), date(2026, 6, 9))
@@ -103,5 +103,5 @@ async def test_migration_0112_lets_the_latest_report_count_for_all_forms_of_a_cs
         patch.setattr(f"store.{engine}.migrations", lambda _: [*before, ("rows", _BEFORE_0112)])
         await store.migrate()
     await store.migrate()
-    held = await store.read(lambda tx: credentials.of_account(tx, "DOC"))
+    held = await store.read(lambda tx: credentials.list_for_account(tx, "DOC"))
     assert held == [credentials.HeldCredential("DOC", "csp", date(2026, 2, 1))]

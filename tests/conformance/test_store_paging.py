@@ -10,10 +10,10 @@ from store.contract import Store, Transaction
 from store.dispensing import drugs
 from store.dispensing.drugs import Drug
 from store.help_desk import conduct
-from store.paging import Key, paged
+from store.paging import PageKey, paged
 
 NOW = datetime(2026, 6, 15, 15, 0, tzinfo=UTC)
-BY_NUMBER: Key = {"after": ("ndc", "")}
+BY_NUMBER: PageKey = {"after": ("ndc", "")}
 
 
 def _drugs(*numbers: int) -> list[Drug]:
@@ -53,7 +53,7 @@ async def test_rows_with_equal_times_are_ordered_by_the_rest_of_the_key(store: S
 
     async def unit(tx: Transaction) -> list[str]:
         for number in range(5):
-            report = conduct.Report(f"C-{number}", "policy_violation", "Example")
+            report = conduct.Complaint(f"C-{number}", "policy_violation", "Example")
             await conduct.insert(tx, report, year=2026, now=NOW, seq=1)
         return [case.case_id async for page in conduct.open_cases(tx, page=2) for case in page]
 

@@ -19,7 +19,7 @@ from typing import Self, TypeVar
 
 from messages.envelope import Envelope
 from notifier.render import Mail
-from notifier.transport import Accepted, BeforeFinal, Sent, ServerMisconfigured, Temporary, Transport
+from notifier.transport import Accepted, BeforeFinal, SendResult, ServerMisconfigured, Temporary, Transport
 from store.contract import Store, Transaction
 from tests.helpers import site
 from workers import bootstrap, factory
@@ -99,7 +99,7 @@ class StruckTransport:
     ) -> None:
         await self.transport.__aexit__(kind, error, trace)
 
-    async def send(self, mail: Mail, before_final: BeforeFinal) -> Sent:
+    async def send(self, mail: Mail, before_final: BeforeFinal) -> SendResult:
         sent = await self.transport.send(mail, before_final)
         if isinstance(sent, Accepted):
             self.strike.passed("mail_taken")
@@ -122,7 +122,7 @@ class StruckAnswers(PrivateAnswers):
 def main(roles: Sequence[str]) -> None:
     """Run the real process with a store and a transport that pass the points."""
     strike = ordered(os.environ["STRUCK"])
-    open_store, transport_of = factory.open_store, factory.transport_of
+    open_store, transport_of = factory.open_store, factory.build_transport
 
     @asynccontextmanager
     async def open_struck(settings: Settings) -> AsyncIterator[Store]:
@@ -133,7 +133,11 @@ def main(roles: Sequence[str]) -> None:
         return StruckTransport(transport_of(settings), strike)
 
     StruckAnswers.strike = strike
-    process.open_store, process.PrivateAnswers, bootstrap.transport_of = open_struck, StruckAnswers, struck_transport_of
+    process.open_store, process.PrivateAnswers, bootstrap.build_transport = (
+        open_struck,
+        StruckAnswers,
+        struck_transport_of,
+    )
     site.main(roles)
 
 

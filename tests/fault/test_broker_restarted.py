@@ -14,10 +14,10 @@ from messages.ticket import TicketOpened
 from tests.fault.load import accounted, each_once, settled, under_load
 from tests.helpers.servers import fresh_vhost
 from tests.helpers.site import Site, site_on, until
-from workers.broker.database_marker import Mark, new_id
+from workers.broker.database_marker import DatabaseMarker, new_id
 from workers.local.private import Say
 from workers.local.rabbitmq import Broker, answers_amqp, private_rabbitmq
-from workers.recovery.ownership import look_at_host
+from workers.recovery.ownership import inspect_host
 
 
 @pytest.fixture(scope="module")
@@ -54,12 +54,12 @@ async def test_a_broker_that_goes_away_under_load_loses_nothing(
             await publishing.enter_async_context(under_load(site.amqp_url, load))
         await until(lambda: all(settled(site.counted) > 100 for site, _ in loads), "the load has begun")
         idle_host = publishing.enter_context(fresh_vhost(rabbitmq))  # no process would mark it again
-        async with aclosing(Mark(idle_host)) as mark:
+        async with aclosing(DatabaseMarker(idle_host)) as mark:
             owner = await mark.claim(new_id())
         await asyncio.to_thread(getattr(rabbitmq, signal_name))
         assert not answers_amqp(address.hostname, address.port)
         await asyncio.to_thread(rabbitmq.start)
-        assert (await look_at_host(idle_host)).owner == owner
+        assert (await inspect_host(idle_host)).owner == owner
     for site, load in loads:
         await each_once(site, load)
         await accounted(site, len(load))

@@ -7,10 +7,10 @@ import pytest
 from aio_pika import Message
 from tenacity import stop_after_attempt
 
-from handlers.operations.recoverability import risk
+from handlers.operations.recoverability import find_worst_risk
 from messages.errors import BrokerAway
 from store.operations import failures
-from store.operations.intake import part_of
+from store.operations.intake import format_intake_key
 from store.recovery import coverage
 from tests.helpers.databases import change
 from tests.helpers.journal import cut_power, declare_journal, journal_sizes
@@ -20,12 +20,12 @@ from workers.broker.connection import connected
 from workers.broker.topology import JOURNAL, JOURNAL_ARGUMENTS
 from workers.consumer.queue_consumer import ConsumerSettings, QueueConsumer
 from workers.infrastructure.retry import retrying
-from workers.infrastructure.service_loop import Failures
+from workers.infrastructure.service_loop import FailureTracker
 from workers.local.rabbitmq import private_rabbitmq
-from workers.recovery.change_records import NoteWriter
+from workers.recovery.change_records import ChangeRecordWriter
 from workers.recovery.journal_check import JournalCheck
-from workers.recovery.journal_checkpoints import JournalMarks
-from workers.recovery.journal_publisher import JournalNotes
+from workers.recovery.journal_checkpoints import JournalCheckpoints
+from workers.recovery.journal_publisher import JournalPublisher
 
 
 @pytest.fixture(scope="module")
@@ -37,7 +37,7 @@ def rabbitmq(say):
 @dataclass
 class Checked:
     site: Site
-    notes: NoteWriter
+    notes: ChangeRecordWriter
     check: JournalCheck
     changes: int = 0
 
@@ -51,21 +51,21 @@ class Checked:
 
     async def risk(self):
         await self.check.run_once()
-        found = risk(await self.notes.store.read(coverage.read), factory.now())
+        found = find_worst_risk(await self.notes.store.read(coverage.read), factory.now())
         return found and found.name
 
     async def failing(self):
         await self.check.run_once()
         since = factory.now() - timedelta(hours=1)
-        return [found.part for found in await self.notes.store.read(lambda tx: failures.current(tx, after=since))]
+        return [found.part for found in await self.notes.store.read(lambda tx: failures.list_current(tx, after=since))]
 
 
 @pytest.fixture
 async def checked(file_site):
-    sender = JournalNotes(file_site.amqp_url)
+    sender = JournalPublisher(file_site.amqp_url)
     async with factory.open_store(file_site.settings()) as store:
-        notes = NoteWriter(store, file_site.settings().private_keys(), factory.now, sender.send)
-        check = JournalCheck(file_site.amqp_url, notes, Failures(store, factory.now, "app1"))
+        notes = ChangeRecordWriter(store, file_site.settings().private_keys(), factory.now, sender.send)
+        check = JournalCheck(file_site.amqp_url, notes, FailureTracker(store, factory.now, "app1"))
         yield Checked(file_site, notes, check)
         await check.close()
     await sender.close()
@@ -108,7 +108,7 @@ async def until_confirmed(site):
 
     async def ask():
         async with connected(site.amqp_url, 10) as connection:
-            await JournalMarks(connection).has_dropped(0)
+            await JournalCheckpoints(connection).has_dropped(0)
 
     await retrying(BrokerAway, stop=stop_after_attempt(10))(ask)
 
@@ -146,11 +146,11 @@ async def test_a_journal_that_confirms_nothing_is_blamed_unless_the_whole_broker
 
     await declare_journal(checked.site)
     await begin(checked)
-    monkeypatch.setattr(JournalMarks, "publish", refuse)
+    monkeypatch.setattr(JournalCheckpoints, "publish", refuse)
     assert await checked.failing() == ["journal_unconfirmed on app1"]
-    await checked.check.failures.report(part_of("broker", "app1"), "An alarm")
-    assert await checked.failing() == [part_of("broker", "app1")]
-    await checked.check.failures.report(part_of("broker", "app1"), None)
+    await checked.check.failures.report(format_intake_key("broker", "app1"), "An alarm")
+    assert await checked.failing() == [format_intake_key("broker", "app1")]
+    await checked.check.failures.report(format_intake_key("broker", "app1"), None)
     monkeypatch.undo()
     assert await checked.failing() == []
 

@@ -8,7 +8,7 @@ from collections.abc import Awaitable, Callable
 import pytest
 
 from notifier.smtp import SmtpSettings, SmtpTransport
-from notifier.transport import Accepted, Refused, Sent, ServerMisconfigured, Temporary, Unknown
+from notifier.transport import Accepted, Refused, SendResult, ServerMisconfigured, Temporary, Unknown
 from tests.helpers.mail_sink import Action, HangUp, MailSink, Say, Stage, Stall, example_mail
 from tests.helpers.servers import patience_ends
 
@@ -27,7 +27,7 @@ def settings(sink: MailSink) -> SmtpSettings:
 
 async def outcome_of(
     stage: Stage, action: Action, before_final: Callable[[], Awaitable[None]] = nothing
-) -> tuple[Sent, MailSink]:
+) -> tuple[SendResult, MailSink]:
     """Return the outcome of a mail whose stage fails. The next mail on the same transport always arrives."""
     async with MailSink() as sink, SmtpTransport(settings(sink)) as transport:
         sink.fail(stage, action)
@@ -172,7 +172,7 @@ async def test_a_storm_of_faults_loses_and_doubles_nothing() -> None:
             sink.fail(stage, action, recipient=None if stage == "mail" else f"robin{n * 3}@")
         mails = [example_mail(f"robin{n}@example.org", str(n)) for n in range(30)]
         outcomes = [await transport.send(mail, nothing) for mail in mails]
-    by_kind: dict[type[Sent], set[str]] = {}
+    by_kind: dict[type[SendResult], set[str]] = {}
     for mail, outcome in zip(mails, outcomes, strict=True):
         by_kind.setdefault(type(outcome), set()).add(mail.message_id)
     arrived = [mail.message_id for mail in sink.mails]

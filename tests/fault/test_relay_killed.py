@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from notifier.catalog import catalogue
+from notifier.catalog import load_catalog
 from store.messaging import outbox
 from store.messaging.outbox import OutgoingMessage
 from tests.fault.load import accounted
@@ -23,7 +23,7 @@ MAILS, TAKEN = 10, 3
 
 async def stage(site: Site, notice: str, number: int = MAILS) -> None:
     """Stage so many mails of this notice, each to another address."""
-    facts: Any = next(template.sample for template in catalogue() if template.name == notice)
+    facts: Any = next(template.sample for template in load_catalog() if template.name == notice)
     mails = [
         OutgoingMessage("mail", notice, f"robin{n}@example.org", facts, key=f"{notice}/{n}") for n in range(number)
     ]

@@ -10,10 +10,10 @@ from starlette.applications import Starlette
 
 from messages.dispensation import DispensationRecordSubmitted
 from messages.values.identifier_systems import NPI
-from notifier.pages import pages
+from notifier.pages import page_url_builder
 from tests.helpers.records import know_drugs, record
 from tests.portal.in_process import URL, Portal, portal_in
-from workers.web.fhir_routes import fhir
+from workers.web.fhir_routes import mount_fhir_routes
 
 ROBIN = {"name": [{"family": "Example", "given": ["Robin"]}], "birthDate": "1980-01-01"}
 
@@ -34,7 +34,9 @@ class Ehr:
         return nullcontext(self.portal.site.publisher)
 
     async def post(self, body, **headers):
-        app = Starlette(routes=[fhir(self, self.portal.store, pages(URL, {}) if self.has_portal else None)])
+        app = Starlette(
+            routes=[mount_fhir_routes(self, self.portal.store, page_url_builder(URL, {}) if self.has_portal else None)]
+        )
         async with httpx2.AsyncClient(
             transport=httpx2.ASGITransport(app), base_url="https://pmp.example.org"
         ) as client:

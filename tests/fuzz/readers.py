@@ -12,7 +12,7 @@ from messages.files.archives import ArchiveLimits
 from messages.files.table_files import open_table
 from messages.files.tables import Layout
 from messages.sheets.column_map import ColumnMap
-from notifier.delivery_reports import Failure, failures_in
+from notifier.delivery_reports import Failure, parse_delivery_report
 from notifier.mailboxes import Mailbox
 from workers.data_import.fills import FillReader
 
@@ -78,7 +78,7 @@ def read_mails(body):
     for mail in Mailbox(io.BytesIO(body)).mails():
         assert mail.span.start == end < mail.span.stop
         end = mail.span.stop
-        for found in failures_in(mail.beginning) or ():
+        for found in parse_delivery_report(mail.beginning) or ():
             assert isinstance(found, Failure | Invalid)
             if isinstance(found, Failure):
                 assert found.bounced.model_validate_json(found.bounced.model_dump_json()) == found.bounced

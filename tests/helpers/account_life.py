@@ -7,9 +7,9 @@ from datetime import date
 from typing import Any
 
 from handlers.context import Context
-from handlers.digest import DigestContext, Rows, sections
+from handlers.digest import DigestContext, SectionRows, sections
 from handlers.outcomes import Done, Outcome, Refuse
-from handlers.secrets.links import with_links_opened
+from handlers.secrets.links import decrypt_links
 from handlers.sweeps import ChoreSweep, sweeps
 from messages.account import AccountLoginAttempted, AccountLoginFailed, AccountSuspended
 from messages.credential import CredentialChanged
@@ -39,7 +39,7 @@ async def account(bench: Bench, name: str = "REG-1") -> Account:
 
 async def causes(bench: Bench, name: str = "REG-1") -> list[str]:
     """Return why the account is suspended."""
-    return list(await bench.store.read(lambda tx: suspensions.causes(tx, name)))
+    return list(await bench.store.read(lambda tx: suspensions.list_causes(tx, name)))
 
 
 async def log_in(bench: Bench, password: str = PASSWORD, *, address: str = ROBIN) -> dict[str, Any]:
@@ -64,7 +64,7 @@ def result(outcome: Outcome) -> dict[str, Any]:
 def secret_link(bench: Bench) -> tuple[str, str]:
     """Return the id and the secret of the link in the last e-mail."""
     (mail,) = [one for one in bench.mails if "link" in one.facts]
-    opened = with_links_opened(json.loads(json.dumps(dict(mail.facts))), bench.programme.vault)
+    opened = decrypt_links(json.loads(json.dumps(dict(mail.facts))), bench.programme.vault)
     path, _, secret = str(opened["link"]).partition("#")
     return path.rpartition("/")[2], secret
 
@@ -81,11 +81,11 @@ def csp(number: str = "CSP.1", *, status: Any = "active", expires_on: date | Non
     return CredentialChanged(credential="csp", number=number, status=status, expires_on=expires_on)
 
 
-async def rows_of(bench: Bench, place: int) -> Rows:
+async def rows_of(bench: Bench, place: int) -> SectionRows:
     """Return what the digest's section at a place finds now."""
     (section,) = [one for one in sections() if one.place == place]
 
-    async def unit(tx: Transaction) -> Rows:
+    async def unit(tx: Transaction) -> SectionRows:
         return await section.find(DigestContext(tx=tx, programme=bench.programme, now=bench.now))
 
     return await bench.store.read(unit)

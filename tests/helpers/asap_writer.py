@@ -7,7 +7,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import UTC, date, datetime
 
-from messages.asap.table import VERSIONS, table
+from messages.asap.table import VERSIONS, get_segment_fields
 from messages.errors import FieldFault, Invalid
 
 Values = Mapping[str, str]
@@ -103,7 +103,9 @@ class _Writer:
         if version not in VERSIONS:
             raise Invalid("ASAP version not known", faults=(FieldFault("TH01", "unknown_version", "not known here"),))
         self._version, self._style = version, style
-        self._names = {name: tuple(field.name for field in fields) for name, fields in table(version).items()}
+        self._names = {
+            name: tuple(field.name for field in fields) for name, fields in get_segment_fields(version).items()
+        }
         self._forbidden = re.compile(rf"[{re.escape(style.separator + style.terminator)}\r\n\0]").search
         self._parts: list[str] = []
         self.count = 0

@@ -19,14 +19,14 @@ from handlers.operations.operator_alerts import HELP
 from store.contract import Store
 from tests.helpers.tools import libraries_in, unpacked
 from tests.helpers.web import Browser
-from workers.factory import programme_of
+from workers.factory import build_programme
 from workers.operator_tools.rehearsal import Rehearsal
-from workers.server_common.serve import bound, serve
+from workers.server_common.serve import open_listener, serve
 from workers.settings import Settings, load_settings
 from workers.web.console.app import ROUTES, console_app
-from workers.web.console.request_context import Site
+from workers.web.console.request_context import ConsoleState
 from workers.web.console.sessions import RIGHTS, Sessions
-from workers.web.snapshot import Snapshots
+from workers.web.snapshot import SnapshotCache
 
 ROOT = Path(__file__).parents[2]
 _FEATURES_OFF = (
@@ -58,13 +58,13 @@ async def all_succeed(numbers: Sequence[int]) -> Rehearsal:
 
 def site_of(
     store: Store, settings: Settings, rehearse: Rehearse = all_succeed, clock: Callable[[], datetime] = real_time
-) -> Site:
+) -> ConsoleState:
     """What the console's pages need."""
-    snapshots = Snapshots(store, settings.programme, clock)
-    return Site(store, settings, programme_of(settings), clock, snapshots, Sessions(store, clock), rehearse)
+    snapshots = SnapshotCache(store, settings.programme, clock)
+    return ConsoleState(store, settings, build_programme(settings), clock, snapshots, Sessions(store, clock), rehearse)
 
 
-async def every_page(site: Site, causes: Iterable[str], messages: Iterable[str]) -> dict[str, str]:
+async def every_page(site: ConsoleState, causes: Iterable[str], messages: Iterable[str]) -> dict[str, str]:
     """The text of every page by its path, also of the help of each need and of these causes and messages."""
     browser = Browser(console_app(site), cookie=f"pmp={site.sessions.begin('ana', frozenset(RIGHTS))}")
     paths = [path for method, path, _, _ in ROUTES if method == "GET"]
@@ -82,9 +82,9 @@ async def every_page(site: Site, causes: Iterable[str], messages: Iterable[str])
 @asynccontextmanager
 async def served_console(
     store: Store, rehearse: Rehearse = all_succeed, clock: Callable[[], datetime] = real_time
-) -> AsyncIterator[Site]:
+) -> AsyncIterator[ConsoleState]:
     """A console for this store. It answers until the block ends."""
-    listening, stopping = bound("127.0.0.1:0", "console"), asyncio.Event()
+    listening, stopping = open_listener("127.0.0.1:0", "console"), asyncio.Event()
     assert listening is not None
     address = f"127.0.0.1:{listening.getsockname()[1]}"
     site = site_of(store, load_settings(console_listen=address, operator="ana"), rehearse, clock)
@@ -118,7 +118,7 @@ def chromium() -> dict[str, Any]:
 
 
 @asynccontextmanager
-async def signed_in(opened: Chromium, site: Site, **options: Any) -> AsyncIterator[Page]:
+async def signed_in(opened: Chromium, site: ConsoleState, **options: Any) -> AsyncIterator[Page]:
     """A page of an operator with all rights."""
     address = f"http://{site.settings.console_listen}"
     async with await opened.new_context(base_url=address, **options) as context:

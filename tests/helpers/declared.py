@@ -16,10 +16,10 @@ from handlers.history import sealing
 from handlers.outcomes import Done, Refuse
 from messages._legacy import events_of
 from messages.errors import Permanent
-from messages.events import OF_SWEEPS, events
-from messages.message import declared, kinds
+from messages.events import SWEEP_EVENTS, events
+from messages.message import collect_declared, kinds
 from messages.problems import problems
-from workers.web.specifications import payload_of, result_type, sealed_content
+from workers.web.specifications import build_event_schema, result_type, sealed_content
 
 undeclared: set[str] = set()
 """What the running test must fail for. Raising would not do: a worker takes an exception for a failed attempt."""
@@ -109,13 +109,13 @@ def _check_result(kind, attribute, expected, result):
 
 
 def check_code(kind, code):
-    if code is not None and code not in declared(kinds()[kind], "refusals"):
+    if code is not None and code not in collect_declared(kinds()[kind], "refusals"):
         undeclared.add(f"{kind} answered with the code {code}. Add it to `refusals` of {place_of(kind)}.")
 
 
 def check_event(kind, event, facts):
     """Check an event of the handler of a kind, or of a sweep if there is no kind."""
-    if kind is None and event not in OF_SWEEPS:
+    if kind is None and event not in SWEEP_EVENTS:
         undeclared.add(f"A sweep sent the event {event}. Add it to OF_SWEEPS in messages/events.py.")
     elif kind is not None and event not in events_of(kind):
         undeclared.add(f"{kind} sent the event {event}. Add it to `events` of {place_of(kind)}.")
@@ -134,5 +134,5 @@ def place_of(kind):
 
 @cache
 def _validator(event):
-    schema = payload_of(events()[event]) | {"additionalProperties": False}
+    schema = build_event_schema(events()[event]) | {"additionalProperties": False}
     return Draft202012Validator(schema, format_checker=Draft202012Validator.FORMAT_CHECKER)

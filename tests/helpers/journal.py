@@ -6,15 +6,15 @@ from pathlib import Path
 from tests.helpers.servers import variables_of, wait_until
 from workers.broker.declare import declare
 from workers.broker.topology import JOURNAL, plan
-from workers.factory import management_of
+from workers.factory import build_management_client
 
 
 async def declare_journal(site):
-    await declare(site.amqp_url, management_of(site.settings()), plan(), journal=True)
+    await declare(site.amqp_url, build_management_client(site.settings()), plan(), journal=True)
 
 
 async def delete_journal(site):
-    management = management_of(site.settings())
+    management = build_management_client(site.settings())
     await management.ask("DELETE", f"queues/{management.vhost}/{JOURNAL}")
 
 

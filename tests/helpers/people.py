@@ -87,7 +87,7 @@ async def link(store: Store, delegate: str, supervisor: str) -> None:
     """Link the delegate to the supervisor."""
 
     async def unit(tx: Transaction) -> None:
-        assert await delegates.ask(tx, delegate, supervisor, now=OPENED)
+        assert await delegates.request_link(tx, delegate, supervisor, now=OPENED)
         assert await delegates.decide(tx, delegate, supervisor, "approved", now=OPENED)
 
     await store.write(unit)

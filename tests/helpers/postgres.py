@@ -15,8 +15,8 @@ import asyncpg
 
 from messages.errors import Misconfigured
 from store.engines.postgres import open_postgres
-from workers.local.container import container
-from workers.local.private import Node, Say, private_node
+from workers.local.container import run_container
+from workers.local.private import Node, Say, run_private_server
 
 IMAGE = "postgres:15"
 PORT = 5432
@@ -65,11 +65,11 @@ def postgres_server(say: Say) -> Iterator[Database]:
         say(how)
         yield Database(url, how)
         return
-    with container(IMAGE, (PORT,), ENVIRONMENT, answers_postgres, say) as box:
+    with run_container(IMAGE, (PORT,), ENVIRONMENT, answers_postgres, say) as box:
         if box is not None:
             yield Database(f"postgresql://pmp@{box.host}:{box.ports[PORT]}/postgres", f"PostgreSQL: {IMAGE}", box)
             return
-    with private_node("private-postgres", say) as node:
+    with run_private_server("private-postgres", say) as node:
         yield Database(node.facts["url"], node.how, node)
 
 

@@ -9,7 +9,7 @@ from handlers.operations import operator_alerts
 from handlers.sweeps import sweeps
 from messages.patient import IdentifyingFacts, NamedPatient
 from messages.review import ReviewRecorded
-from notifier.render import preview_of
+from notifier.render import build_preview
 from notifier.transport import Accepted, Temporary
 from tests.helpers.databases import rows
 from tests.helpers.people import example_renderer
@@ -34,7 +34,7 @@ class MailServer:
         if self.failure is not None:
             return self.failure
         await before_final()
-        self.accepted.append(preview_of(mail))
+        self.accepted.append(build_preview(mail))
         return Accepted("250 queued")
 
 
@@ -114,5 +114,7 @@ class Practice:
         ]
 
     async def has_mail_held_alert(self) -> bool:
-        seen = await self.store.read(lambda tx: operator_alerts.look(tx, self.bench.programme.policy, self.bench.now))
+        seen = await self.store.read(
+            lambda tx: operator_alerts.take_snapshot(tx, self.bench.programme.policy, self.bench.now)
+        )
         return any(alert.name == "mail_held" for alert in seen.needs)

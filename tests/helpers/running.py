@@ -6,7 +6,7 @@ from datetime import datetime
 
 from handlers.program.policy import Policy
 from handlers.sweeps import IntervalSweep, sweeps
-from store.contract import Transaction, as_text
+from store.contract import Transaction, format_db_timestamp
 from store.dispensing import drugs
 from store.dispensing.drugs import Drug
 from store.operations import flow
@@ -24,9 +24,9 @@ def process(
 
 async def runs_well(tx: Transaction, now: datetime) -> None:
     """Nothing needs a person."""
-    await flow.beat(tx, process(now), {("ticket.opened", "done"): 3})
+    await flow.write_heartbeat(tx, process(now), {("ticket.opened", "done"): 3})
     await drugs.put_all(tx, [Drug("999010099", "Made-up", "V", "", "over_48_hours", for_animals=True)], now=now)
-    at, today = as_text(now), Policy().local_date(now).isoformat()
+    at, today = format_db_timestamp(now), Policy().local_date(now).isoformat()
     for name, sweep in sweeps().items():
         if isinstance(sweep, IntervalSweep):
             await tx.run("sweeps.claim_slot", sweep=name, slot=at, ran_at=at, ran_by="app1:1", unbelievable=at)

@@ -1,7 +1,7 @@
 """Short functions to sign in on the bench, with or without a second factor."""
 
 from handlers.outcomes import Refuse
-from handlers.secrets.one_time_codes import code_at
+from handlers.secrets.one_time_codes import generate_code
 from messages.account import AccountFactorAdded, AccountLoginAttempted
 from messages.session import SessionChecked, SignedIn, session_hash
 from tests.unit.handlers.bench import PASSWORD
@@ -35,7 +35,7 @@ def factor_added(bench, account_id="REG-1", *, seed=SEED, code=None, codes=RECOV
     return AccountFactorAdded(
         account_id=account_id,
         seed=bench.seal(seed),
-        code=bench.seal(code or code_at(seed, bench.now)),
+        code=bench.seal(code or generate_code(seed, bench.now)),
         recovery_codes=bench.seal(" ".join(codes)),
         **more,
     )

@@ -162,7 +162,7 @@ class Site:
 
     async def declared(self) -> Site:
         """Create the queues of the site in the broker."""
-        await declare(self.amqp_url, factory.management_of(self.settings()), plan())
+        await declare(self.amqp_url, factory.build_management_client(self.settings()), plan())
         return self
 
     async def launch(self, *roles: str, amqp_url: str | None = None, struck: str | None = None) -> Process:
@@ -255,7 +255,7 @@ def locked(path: Path) -> Iterator[None]:
 
 
 def _with_killer() -> None:
-    opened, answered = ticket.opened, ticket.answered
+    opened, answered = ticket.open_ticket, ticket.answer_ticket
 
     async def opened_or_killed(work: Any) -> Any:
         if work.message.subject == KILLER:

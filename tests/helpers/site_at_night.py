@@ -9,7 +9,7 @@ from datetime import datetime, timedelta
 from handlers.program.policy import Policy
 from handlers.sweeps import IntervalSweep, sweeps
 from messages.envelope import Envelope
-from store.contract import Transaction, as_text
+from store.contract import Transaction, format_db_timestamp
 from store.dispensing import dispensers
 from store.dispensing.dispensers import Dispenser
 from store.messaging import dead_letters, deferred, inbox, outbox
@@ -36,7 +36,7 @@ async def at_night(tx: Transaction, now: datetime, *, failures: int = 1_204) -> 
     await _pharmacies(tx, now)
     operator = Operator("ana")
     await paused.pause(
-        tx, "pmp.files", operator=operator, why="The disk is nearly full.", now=now - timedelta(minutes=20)
+        tx, "pmp.files", operator=operator, reason="The disk is nearly full.", now=now - timedelta(minutes=20)
     )
 
 
@@ -48,18 +48,27 @@ async def _processes(tx: Transaction, now: datetime) -> None:
     ):
         queues = dict.fromkeys(QUEUES, now) if "worker" in roles else {}
         process = Process(machine, roles, version, now - timedelta(hours=hours), now - timedelta(seconds=9), queues)
-        await flow.beat(tx, process, {})
-    at, today = as_text(now - timedelta(minutes=1)), Policy().local_date(now)
+        await flow.write_heartbeat(tx, process, {})
+    at, today = format_db_timestamp(now - timedelta(minutes=1)), Policy().local_date(now)
     for name, sweep in sweeps().items():
         if isinstance(sweep, IntervalSweep):
             await tx.run(
-                "sweeps.claim_slot", sweep=name, slot=at, ran_at=at, ran_by="app2:905", unbelievable=as_text(now)
+                "sweeps.claim_slot",
+                sweep=name,
+                slot=at,
+                ran_at=at,
+                ran_by="app2:905",
+                unbelievable=format_db_timestamp(now),
             )
         else:
             ran_at = datetime.combine(today, sweep.at, tzinfo=Policy().zone)
             ran_at -= timedelta(days=ran_at > now)
             await tx.run(
-                "sweeps.claim", sweep=name, for_date=f"{ran_at:%Y-%m-%d}", ran_at=as_text(ran_at), ran_by="app2:905"
+                "sweeps.claim",
+                sweep=name,
+                for_date=f"{ran_at:%Y-%m-%d}",
+                ran_at=format_db_timestamp(ran_at),
+                ran_by="app2:905",
             )
 
 
@@ -70,7 +79,7 @@ async def _last_day(tx: Transaction, now: datetime) -> None:
     for place in range(24 * 12):
         at = now - timedelta(minutes=5 * place)
         busy = 1 + 12 * max(0.0, 1 - abs(at.astimezone(Policy().zone).hour - 14) / 8)
-        slot = as_text(at.replace(minute=at.minute - at.minute % 5, second=0, microsecond=0))
+        slot = format_db_timestamp(at.replace(minute=at.minute - at.minute % 5, second=0, microsecond=0))
         rows.append((slot, "dispensation.records_submitted", "done", int(busy * chance.randint(90, 130))))
         rows.append((slot, "ticket.opened", "refused", int(busy)))
         if place > 3:
@@ -95,7 +104,7 @@ async def _failures(tx: Transaction, now: datetime, number: int) -> None:
             await inbox.settle(tx, seq, "waiting", None, at)
             await deferred.put(
                 tx, seq=seq, envelope=envelope, code=BUG.code, text="Handling failed with KeyError.", attempts=2, now=at,
-                due_at=now + timedelta(minutes=2), gives_up_at=now + timedelta(days=7), place=BUG.place,
+                due_at=now + timedelta(minutes=2), gives_up_at=now + timedelta(days=7), code_location=BUG.place,
             )  # fmt: skip
     envelope, monday = _message("P-12", "ticket.answered"), now - timedelta(days=3)
     ((_, seq),) = (await inbox.claim_all(tx, [envelope], monday)).items()
@@ -120,7 +129,7 @@ async def _mails(tx: Transaction, now: datetime) -> None:
         OutgoingMessage("mail", name, f"person{no}@example.org", {}, key=str(no)) for no, name in enumerate(notices)
     ]
     await outbox.stage_all(tx, mails, since)
-    leased = await outbox.lease(tx, "mail", now=since, leased_until=now, leased_by="relay", most=40)
+    leased = await outbox.lease(tx, "mail", now=since, leased_until=now, leased_by="relay", limit=40)
     ends = [
         ("held", "Connection lost after the text"),
         *[("refused", "550 5.1.1 <person1@example.org> user unknown")] * 2,
@@ -140,4 +149,4 @@ async def _pharmacies(tx: Transaction, now: datetime) -> None:
             dispenser=f"d{place}", name=name, kind="pharmacy", facility="", dea=f"BE000000{place}", npi="", ncpdp="",
             contact_email=f"office{place}@example.org", contact_phone="(555) 010-0123", submitters=(),
         )  # fmt: skip
-        await dispensers.register(tx, one, on=today - timedelta(days=3 + place * 3), seq=1)
+        await dispensers.register_dispenser(tx, one, on=today - timedelta(days=3 + place * 3), seq=1)

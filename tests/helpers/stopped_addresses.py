@@ -16,4 +16,4 @@ STOPPED = {
 async def stop_addresses(tx):
     """Stop one a day, from March 1 on."""
     for day, (address, status) in enumerate(STOPPED.items(), 1):
-        await bounces.mark(tx, Bounce(address, "permanent", datetime(2026, 3, day, 17, tzinfo=UTC), day, status))
+        await bounces.suppress(tx, Bounce(address, "permanent", datetime(2026, 3, day, 17, tzinfo=UTC), day, status))

@@ -11,7 +11,7 @@ from handlers.program.policy import Policy
 from handlers.secrets import Vault, new_private_key
 from handlers.sweeps import AnySweep, IntervalSweep, sweeps
 from messages.lists.accounts import NO_PASSWORD_ON
-from store.contract import Store, as_text
+from store.contract import Store, format_db_timestamp
 from store.engines.postgres import PostgresStore
 from tests.helpers.databases import change, rows
 from tests.helpers.records import OPIOID, know_drugs, record
@@ -32,7 +32,7 @@ def _on(days: int) -> str:
 
 
 def _at(days: float) -> str:
-    return f"'{as_text(NOW + timedelta(days=days))}'"
+    return f"'{format_db_timestamp(NOW + timedelta(days=days))}'"
 
 
 def _either(due: str, other: str) -> str:

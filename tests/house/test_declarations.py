@@ -15,9 +15,9 @@ from handlers.outcomes import Defer, Done, Refuse
 from handlers.registry import handlers
 from messages import errors
 from messages._legacy import events_of
-from messages.events import OF_SWEEPS, events
-from messages.message import codes, declared, kinds, publishes
-from messages.problems import OF_ANY_KIND, problems, refusals_of
+from messages.events import SWEEP_EVENTS, events
+from messages.message import codes, collect_declared, kinds, publishes
+from messages.problems import GENERAL_TOPICS, list_refusal_codes, problems
 from messages.ticket import TicketClosed, TicketOpened
 from tests.helpers.declared import check_event, check_outcome, place_of, undeclared, watched
 from tests.helpers.help_desk import opened
@@ -46,20 +46,22 @@ def described_again():
 @pytest.mark.parametrize("kind", kinds())
 def test_what_a_model_names_is_described(kind):
     where = f"Describe it on {place_of(kind)}, or in"
-    assert not declared(kinds()[kind], "refusals").keys() - problems().keys(), f"{where} messages/problems.toml."
+    assert not collect_declared(kinds()[kind], "refusals").keys() - problems().keys(), (
+        f"{where} messages/problems.toml."
+    )
     assert not events_of(kind) - events().keys(), f"{where} messages/events.toml."
 
 
 def test_each_explained_code_has_a_kind():
     """The checks of files are in the faults of a report, so not each of them is the code of an answer."""
-    explained = {code for code, one in problems().items() if one.topic not in {*OF_ANY_KIND, "check"}}
-    named = {code for model in kinds().values() for code in declared(model, "refusals")}
+    explained = {code for code, one in problems().items() if one.topic not in {*GENERAL_TOPICS, "check"}}
+    named = {code for model in kinds().values() for code in collect_declared(model, "refusals")}
     assert not explained - named, "Name it in `refusals` of a model, or remove it from messages/problems.toml."
 
 
 def test_each_described_event_has_a_sender():
-    assert OF_SWEEPS.issubset(events()), "Describe it in messages/events.toml."
-    unused = events().keys() - OF_SWEEPS.union(*map(events_of, kinds()))
+    assert SWEEP_EVENTS.issubset(events()), "Describe it in messages/events.toml."
+    unused = events().keys() - SWEEP_EVENTS.union(*map(events_of, kinds()))
     assert not unused, "Name it in `events` of a model, or remove it from messages/events.toml."
 
 
@@ -80,7 +82,7 @@ def test_the_errors_of_the_worker_are_explained():
     ],
 )
 def test_a_kind_has_its_own_codes_and_those_of_its_base_class(kind, some):
-    assert some <= {one.code for one in refusals_of(kind)}
+    assert some <= {one.code for one in list_refusal_codes(kind)}
 
 
 def test_a_check_is_explained_with_all_its_cases():
@@ -93,7 +95,7 @@ def test_a_check_is_explained_with_all_its_cases():
 def test_a_model_can_describe_a_code_and_an_event(monkeypatch, described_again):
     monkeypatch.setattr(TicketClosed, "refusals", codes(too_early=("Why.", "What to do.")))
     monkeypatch.setattr(TicketClosed, "events", publishes(filed={"shelf": "number"}))
-    assert [(one.code, one.remedy) for one in refusals_of("ticket.closed")][-1] == ("too_early", "What to do.")
+    assert [(one.code, one.remedy) for one in list_refusal_codes("ticket.closed")][-1] == ("too_early", "What to do.")
     assert (events_of("ticket.closed"), events()["ticket.filed"]) == ({"ticket.filed"}, {"shelf": "number"})
 
 

@@ -37,9 +37,9 @@ from messages.import_ import ImportAccounts, ImportInvitations
 from messages.registration import RegistrationInformationSupplied, RegistrationVerificationRequested
 from messages.session import SessionLinkRequested
 from messages.ticket import TicketOpened
-from notifier.render import Mail, Preview, preview_of
+from notifier.render import Mail, Preview, build_preview
 from store.accounts import delegates
-from store.contract import as_text
+from store.contract import format_db_timestamp
 from store.history import requests
 from store.history.requests import Request
 from store.registration import registrations
@@ -169,7 +169,8 @@ async def _files(bench: Bench) -> None:
 async def _administration(bench: Bench) -> None:
     await bench.change(
         "INSERT INTO outbox (channel, name, destination, facts, state, attempts, created_at, due_at) VALUES "
-        f"('mail', 'ticket.opened', 'bo@example.org', '{{}}', 'held', 1, '{as_text(bench.now)}', '{as_text(bench.now)}')"
+        f"('mail', 'ticket.opened', 'bo@example.org', '{{}}', 'held', 1, '{format_db_timestamp(bench.now)}', "
+        f"'{format_db_timestamp(bench.now)}')"
     )
     assert await bench.sweep(date(2026, 6, 16), "administrators_digest")
 
@@ -199,7 +200,7 @@ async def _sessions(bench: Bench) -> None:
 async def _access(bench: Bench) -> None:
     await open_as(bench, "SUP", "Dentist", email="sam@example.org", numbers={"csp": "CSP.1"})
     await open_as(bench, "DEL", "Prescriber Delegate – Licensed", email="di@example.org")
-    await bench.store.write(lambda tx: delegates.ask(tx, "DEL", "SUP", now=bench.now))
+    await bench.store.write(lambda tx: delegates.request_link(tx, "DEL", "SUP", now=bench.now))
     await bench.store.write(lambda tx: delegates.decide(tx, "DEL", "SUP", "approved", now=bench.now))
     by = {"account_id": "SUP", "administrator": "a@example.org"}
     for message in (
@@ -336,7 +337,7 @@ async def previews(tmp_path: Path) -> AsyncIterator[list[tuple[str, Preview]]]:
             await bench.store.close()
         mails += bench.written
     yield [
-        (name, preview_of(mail))
+        (name, build_preview(mail))
         for mail in mails
         for name in re.findall(r"^X-PMP-Notice: (\S+)\r$", mail.content.decode(), re.MULTILINE)
     ]
@@ -345,7 +346,7 @@ async def previews(tmp_path: Path) -> AsyncIterator[list[tuple[str, Preview]]]:
 def _named() -> set[str]:
     """The notices that handlers and sweeps name in their code."""
     code = "".join(path.read_text("utf-8") for path in (ROOT / "handlers").rglob("*.py"))
-    return set(re.findall(r'(?:notify\(|"mail",)\s*"([a-z_.]+)"', code))
+    return set(re.findall(r'(?:notify\w*\(|"mail",)\s*"([a-z_.]+)"', code))
 
 
 async def test_every_notice_that_is_told_is_rendered_with_its_own_facts_and_reads_well(

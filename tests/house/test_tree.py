@@ -12,7 +12,7 @@ import pytest
 from handlers.registry import handlers
 from handlers.sweeps import sweeps
 from messages.message import kinds
-from notifier.catalog import catalogue
+from notifier.catalog import load_catalog
 from store.statements import migrations, statements
 from workers.infrastructure.logs import ALLOWED
 
@@ -40,10 +40,10 @@ def test_every_notice_that_is_staged_has_a_template() -> None:
     named = set()
     for path in committed("handlers/*.py", "handlers/**/*.py"):
         text = path.read_text()
-        named |= set(re.findall(r'notify\(\s*"([a-z_.]+)"', text))
+        named |= set(re.findall(r'notify\w*\(\s*"([a-z_.]+)"', text))
         named |= set(re.findall(r'"mail",\s*"([a-z_.]+)"', text))
     assert named
-    assert named <= {template.name for template in catalogue()}
+    assert named <= {template.name for template in load_catalog()}
 
 
 @pytest.mark.parametrize("pattern", ["*.lock", "*requirements*", "*package-lock.json"])
@@ -69,7 +69,7 @@ def test_what_the_packages_read_is_packed_with_them() -> None:
     assert statements("sqlite").keys() == statements("postgres").keys()
     assert [name for name, _ in migrations("sqlite")] == [name for name, _ in migrations("postgres")]
     assert resources.files("messages.asap").joinpath("fields.csv").is_file()
-    assert catalogue()
+    assert load_catalog()
 
 
 def test_no_log_field_can_hold_a_value_of_a_message() -> None:

@@ -15,7 +15,7 @@ from messages.errors import Misconfigured, NotAuthorised
 from tests.helpers.pharmacy_files import dispensing, file
 from tests.helpers.site import example_ticket, site_on
 from workers.broker import users
-from workers.broker.management import Management, vhost_of
+from workers.broker.management import Management, parse_vhost
 from workers.client import Publisher
 from workers.server_common.broker_logins import BrokerLogins
 
@@ -25,7 +25,7 @@ DEA = "AB1234563"
 
 @pytest.fixture
 async def management(rabbitmq, amqp_url):
-    management = Management(rabbitmq.management_url, vhost_of(amqp_url))
+    management = Management(rabbitmq.management_url, parse_vhost(amqp_url))
     yield management
     await users.delete_user(management, NAME)
 

@@ -20,7 +20,7 @@ from tests.unit.workers.processing import Bench, bench, threads, ticket
 from workers.consumer.deferred import DeferredProcessor
 from workers.operator_tools.rehearsal import rehearse
 from workers.web.console.app import ROUTES
-from workers.web.role import new_link
+from workers.web.role import create_sign_in_link
 
 SCREENS: tuple[tuple[int, Literal["light", "dark"]], ...] = ((1200, "light"), (360, "dark"))
 __all__ = ["bench", "threads"]  # fixtures
@@ -66,7 +66,7 @@ async def test_from_the_alarm_to_the_replay_by_keyboard_and_without_scripts(fail
     async with served_console(failed.store, partial(rehearse, processor)) as site, browser() as opened:
         running = asyncio.create_task(run_relay())
         page = await (await opened.new_context(java_script_enabled=False)).new_page()
-        await page.goto(await new_link(failed.store, site.settings))
+        await page.goto(await create_sign_in_link(failed.store, site.settings))
         assert await page.inner_text("h1") == "1 thing needs a person"
         await press(page, "Decide")
         assert await page.inner_text("h1") == "3 ticket.opened messages failed"

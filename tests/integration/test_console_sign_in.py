@@ -15,7 +15,7 @@ from structlog.testing import capture_logs
 from tests.helpers.console import site_of
 from tests.helpers.databases import sqlite_store
 from tests.helpers.identity_provider import CLIENT, SECRET, Provider
-from workers.server_common.serve import bound, serve
+from workers.server_common.serve import open_listener, serve
 from workers.settings import load_settings
 from workers.web.console.app import console_app
 
@@ -25,7 +25,7 @@ ANA: Mapping[str, object] = {"sub": "4711", "preferred_username": "ana", "groups
 @asynccontextmanager
 async def served(folder: Path, provider: Provider) -> AsyncIterator[httpx2.AsyncClient]:
     """Yield a browser at a console that trusts this provider."""
-    sockets = [bound("127.0.0.1:0", "test") for _ in range(2)]
+    sockets = [open_listener("127.0.0.1:0", "test") for _ in range(2)]
     ours, theirs = (f"http://127.0.0.1:{one.getsockname()[1]}" for one in sockets if one is not None)
     provider.url = theirs
     settings = load_settings(

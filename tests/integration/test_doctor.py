@@ -20,7 +20,7 @@ from tests.helpers.servers import RIGHTS_OF_A_WORKER, fresh_vhost
 from workers.broker.declare import declare
 from workers.broker.doctor import Examination, examine, refuse_to_start
 from workers.broker.findings import Finding, Severity
-from workers.broker.management import Management, vhost_of
+from workers.broker.management import Management, parse_vhost
 from workers.broker.topology import DEAD, EVENTS, FILES, INBOUND, UNROUTED, plan
 from workers.local.rabbitmq import Broker
 
@@ -100,7 +100,7 @@ class Site:
 async def site_with_faults(rabbitmq: Broker, amqp_url: str) -> AsyncIterator[Site]:
     """The virtual host with the topology as planned."""
     assert rabbitmq.management_url
-    management = Management(rabbitmq.management_url, vhost_of(amqp_url))
+    management = Management(rabbitmq.management_url, parse_vhost(amqp_url))
     await declare(amqp_url, management, PLAN)
     async with await aio_pika.connect(amqp_url) as connection:
         yield Site(amqp_url, management, await connection.channel(on_return_raises=True))

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from notifier.catalog import catalogue
-from notifier.render import preview_of
+from notifier.catalog import load_catalog
+from notifier.render import build_preview
 from tests.helpers.console import browser
 from tests.helpers.people import example_renderer
 
@@ -15,7 +15,7 @@ async def test_every_notice_fits_320_pixels():
     renderer, widths = example_renderer(), {}
     async with browser() as chromium:
         page = await chromium.new_page(viewport={"width": 320, "height": 640})
-        for template in catalogue():
-            await page.set_content(preview_of(renderer.preview(template.name)).html)
+        for template in load_catalog():
+            await page.set_content(build_preview(renderer.preview(template.name)).html)
             widths[template.name] = await page.evaluate("document.documentElement.scrollWidth")
     assert {name: width for name, width in widths.items() if width > 320} == {}

@@ -23,11 +23,11 @@ from pydantic import SecretStr
 from messages.codec import Limits
 from tests.helpers.console import browser
 from tests.helpers.site import Site, example_ticket, site_on
-from workers.factory import open_store, programme_of
+from workers.factory import build_programme, open_store
 from workers.local.rabbitmq import Broker
 from workers.server_common.serve import serve
-from workers.web.fhir_routes import fhir
-from workers.web.http_api import Entrance
+from workers.web.fhir_routes import mount_fhir_routes
+from workers.web.http_api import HttpApi
 
 SAMPLES = Path(__file__).parents[2] / "messages" / "samples"
 NEWER_KEY = SecretStr(base64.b64encode(b"2" * 32).decode())
@@ -103,10 +103,10 @@ async def entrance_of(site, settings):
     stopping = asyncio.Event()
     async with open_store(settings) as store:
         await store.migrate()
-        entrance = Entrance(site.amqp_url, store, programme_of(settings), Limits())
+        entrance = HttpApi(site.amqp_url, store, build_programme(settings), Limits())
         listening = socket.create_server(("127.0.0.1", 0))
         port = listening.getsockname()[1]
-        serving = asyncio.create_task(serve(entrance.app(fhir(entrance, store)), listening, stopping))
+        serving = asyncio.create_task(serve(entrance.app(mount_fhir_routes(entrance, store)), listening, stopping))
         login = urlsplit(site.amqp_url)
         yield Client(f"http://127.0.0.1:{port}", unquote(login.username or ""), unquote(login.password or ""))
         stopping.set()

@@ -19,8 +19,8 @@ from tests.helpers.web import Browser
 from tests.unit.workers.processing import Clock
 from workers.broker.intake import IntakeCheck
 from workers.broker.topology import plan
-from workers.infrastructure.service_loop import Failures
-from workers.web.refusals import Refusals
+from workers.infrastructure.service_loop import FailureTracker
+from workers.web.refusals import UnavailableResponseCounter
 
 
 @pytest.fixture
@@ -28,7 +28,7 @@ async def failures(tmp_path):
     async with sqlite_store(tmp_path / "pmp.db") as store:
         clock = Clock()
         await store.write(lambda tx: runs_well(tx, clock()))
-        yield Failures(store, clock, "one")
+        yield FailureTracker(store, clock, "one")
 
 
 @pytest.fixture
@@ -43,7 +43,7 @@ async def channel(amqp_url):
 async def needs_after(failures, *checks):
     for check in checks:
         await check.run_once()
-    seen = await failures.store.read(lambda tx: operator_alerts.look(tx, Policy(), failures.clock()))
+    seen = await failures.store.read(lambda tx: operator_alerts.take_snapshot(tx, Policy(), failures.clock()))
     return {need.name: need.text for need in seen.needs}
 
 
@@ -100,7 +100,7 @@ async def test_a_queue_that_is_or_may_be_full_needs_a_person(amqp_url, channel, 
 
 async def test_many_answers_503_need_a_person(failures):
     app = Starlette(routes=[Route("/{status:int}", lambda request: Response(None, request.path_params["status"]))])
-    refusals = Refusals(failures)
+    refusals = UnavailableResponseCounter(failures)
     app.add_middleware(refusals.watching)
     for status in (200, 422, 503, 503, 503, 503):
         await Browser(app).get(f"/{status}")

@@ -10,7 +10,7 @@ from tests.fault.wire import proxy_to, through
 from tests.helpers.databases import sqlite_store
 from tests.helpers.site import until
 from workers.consumer.queue_consumer import ConsumerSettings, QueueConsumer
-from workers.infrastructure.service_loop import Failures
+from workers.infrastructure.service_loop import FailureTracker
 
 
 async def test_nothing_is_consumed_again_until_the_store_is_back(amqp_url, tmp_path):
@@ -27,7 +27,7 @@ async def test_nothing_is_consumed_again_until_the_store_is_back(amqp_url, tmp_p
         await channel.declare_queue("work", durable=True)
         await channel.default_exchange.publish(aio_pika.Message(b"{}"), "work")
     async with sqlite_store(tmp_path / "pmp.db") as store, proxy_to(amqp_url) as line:
-        failures = Failures(store, lambda: datetime.now(UTC), "one")
+        failures = FailureTracker(store, lambda: datetime.now(UTC), "one")
         settings = ConsumerSettings("work", reconnect_seconds=0.01)
         consumer = QueueConsumer(through(line, amqp_url), settings, handle, failures)
         running = asyncio.create_task(consumer.run())

@@ -15,7 +15,7 @@ from messages.ticket import TicketClosed, TicketOpened
 from tests.fault.load import each_once, settled, under_load
 from tests.helpers.site import Site, example_ticket, site_on, until
 from workers.broker.connection import open_connection
-from workers.broker.topology import DEAD, UNROUTED, queues_of
+from workers.broker.topology import DEAD, UNROUTED, map_family_queues
 from workers.client import Publisher, new_message_id
 from workers.local.rabbitmq import Broker
 
@@ -29,7 +29,7 @@ async def site(rabbitmq: Broker, amqp_url: str, tmp_path: Path) -> AsyncIterator
 
 async def test_a_worker_that_calls_itself_ready_consumes_every_queue(site: Site) -> None:
     """Who starts the portal after the worker's word, or changes its login then, meets a worker at work."""
-    queues = {queue for family in families() for queue in queues_of(family)} | {DEAD, UNROUTED}
+    queues = {queue for family in families() for queue in map_family_queues(family)} | {DEAD, UNROUTED}
     await site.start("worker")
     async with await open_connection(site.amqp_url, name="test") as connection:
         channel = await connection.channel()

@@ -33,7 +33,7 @@ from tests.helpers.databases import sqlite_with_tables
 from tests.helpers.site import SEALING_KEY, Site, site_on, until
 from tests.unit.handlers.bench import PASSWORD, Bench
 from workers.client import Publisher, new_message_id
-from workers.local.private import Say, private_node
+from workers.local.private import Say, run_private_server
 from workers.local.rabbitmq import Broker
 
 ROBIN, NEW_ADDRESS = "robin@example.org", "robin.lee@example.org"
@@ -44,7 +44,7 @@ VAULT = Vault({"k1": base64.b64decode(SEALING_KEY)})
 @pytest.fixture
 def own_broker(say: Say) -> Iterator[Broker]:
     """Start a private node, because the test searches its data folder."""
-    with private_node("private-rabbitmq", say) as node:
+    with run_private_server("private-rabbitmq", say) as node:
         yield Broker(node.facts["amqp"], node.facts["management"], node.how, node)
 
 

@@ -17,12 +17,12 @@ from tests.helpers.databases import change, sqlite_store
 from tests.helpers.servers import RIGHTS_OF_A_WORKER, ask_management
 from tests.helpers.site import site_on
 from workers import factory
-from workers.broker.database_marker import Mark, MarkRefused, new_id
+from workers.broker.database_marker import DatabaseMarker, MarkRefused, new_id
 from workers.broker.declare import declare
-from workers.broker.management import vhost_of
+from workers.broker.management import parse_vhost
 from workers.broker.topology import plan
-from workers.infrastructure.process import migrated
-from workers.recovery.ownership import Ownership, look_at_host
+from workers.infrastructure.process import open_migrated_store
+from workers.recovery.ownership import Ownership, inspect_host
 
 USE = (
     "INSERT INTO inbox (sender, message_id, kind, digest, body_bytes, state, traceparent, received_at)"
@@ -50,27 +50,27 @@ async def doctor(site):
 
 async def test_one_of_several_ids_wins_with_the_least_rights(rabbitmq, site):
     rights = json.dumps(RIGHTS_OF_A_WORKER).encode()
-    ask_management(rabbitmq, "PUT", f"/api/permissions/{vhost_of(site.amqp_url)}/{site.user}", rights)
+    ask_management(rabbitmq, "PUT", f"/api/permissions/{parse_vhost(site.amqp_url)}/{site.user}", rights)
 
     async def claim(store_id):
-        async with aclosing(Mark(site.amqp_url)) as mark:
+        async with aclosing(DatabaseMarker(site.amqp_url)) as mark:
             return await mark.claim(store_id)
 
     ids = [new_id() for _ in range(5)]
     (winner,) = set(await asyncio.gather(*map(claim, ids)))
     assert winner in ids
-    assert (await look_at_host(site.amqp_url)).owner == winner
+    assert (await inspect_host(site.amqp_url)).owner == winner
 
 
 async def test_processes_that_create_one_database_at_once_all_start(rabbitmq, amqp_url, tmp_path, empty_store_url):
     opening = partial(factory.open_store, site_on(rabbitmq, amqp_url, tmp_path, empty_store_url).settings())
 
     async def start():
-        async with migrated(opening, 60) as store:
+        async with open_migrated_store(opening, 60) as store:
             return await claimed(store, amqp_url)
 
     ids = await asyncio.gather(start(), start(), start())
-    assert set(ids) == {(await look_at_host(amqp_url)).owner}
+    assert set(ids) == {(await inspect_host(amqp_url)).owner}
 
 
 async def test_only_a_used_store_without_an_id_adopts_the_mark(amqp_url, tmp_path):
@@ -81,7 +81,7 @@ async def test_only_a_used_store_without_an_id_adopts_the_mark(amqp_url, tmp_pat
         await change(old, USE)
         assert await claimed(old, amqp_url) == owner
     async with sqlite_store(tmp_path / "created.db") as created:
-        await created.write(identity.note_creation)
+        await created.write(identity.flag_as_created)
         await change(created, USE)
         with pytest.raises(MarkRefused):
             await claimed(created, amqp_url)
@@ -98,7 +98,7 @@ async def test_while_the_broker_is_away_only_a_created_store_is_held_back_and_ot
     ):
         await claimed(real, amqp_url)
         line.is_away = True
-        await other.write(identity.note_creation)
+        await other.write(identity.flag_as_created)
         with pytest.raises(BrokerAway):
             await ownership.claim_at_start()
         await other.write(lambda tx: identity.propose(tx, new_id()))
@@ -118,7 +118,7 @@ async def test_a_first_start_takes_what_came_after_the_migration(site, tmp_path)
 
 
 async def test_a_host_is_moved_on_purpose_and_a_recovery_finds_what_the_other_database_took(site, tmp_path):
-    await declare(site.amqp_url, factory.management_of(site.settings()), plan(), journal=True)
+    await declare(site.amqp_url, factory.build_management_client(site.settings()), plan(), journal=True)
     load, first, second = tickets(3), site.store, str(tmp_path / "second.db")
     claim = partial(site.pmp, "topology", "claim", "--why", "A test")
     worker = await site.start("worker")
@@ -151,7 +151,7 @@ async def test_a_host_is_moved_on_purpose_and_a_recovery_finds_what_the_other_da
 async def test_a_lost_message_is_a_finding_although_it_is_older_than_the_backup_and_another_queue_is_not_empty(
     site, tmp_path
 ):
-    await declare(site.amqp_url, factory.management_of(site.settings()), plan(), journal=True)
+    await declare(site.amqp_url, factory.build_management_client(site.settings()), plan(), journal=True)
     load = tickets(2)
     await publish(site.amqp_url, load[:1])
     async with await aio_pika.connect(site.amqp_url) as connection, connection.channel() as channel:

@@ -24,7 +24,7 @@ from workers.broker.connection import to_envelope
 from workers.client import Publisher
 from workers.consumer.quarantine import Delivery
 from workers.consumer.queue_consumer import ConsumerSettings, QueueConsumer
-from workers.infrastructure.service_loop import Failures
+from workers.infrastructure.service_loop import FailureTracker
 from workers.local.rabbitmq import Broker
 from workers.relay.private_replies import PrivateAnswers
 
@@ -64,7 +64,7 @@ async def test_a_private_answer_is_sent_and_stored_nowhere(
         async def handle(batch: Sequence[Delivered]) -> None:
             await bench.quarantine.process([Delivery(to_envelope(one), one.redelivered) for one in batch])
 
-        failures = Failures(bench.store, bench.clock, "one")
+        failures = FailureTracker(bench.store, bench.clock, "one")
         consumer = QueueConsumer(site.amqp_url, ConsumerSettings("pmp.ticket"), handle, failures)
         task = asyncio.create_task(consumer.run())
         try:

@@ -19,8 +19,8 @@ from messages.errors import NotAuthorised
 from messages.message import GROUPS
 from tests.helpers.servers import RIGHTS_OF_A_WORKER
 from tests.helpers.site import Site, example_ticket, site_on
-from workers.broker.definitions import permissions_of
-from workers.broker.management import Management, vhost_of
+from workers.broker.definitions import build_permissions
+from workers.broker.management import Management, parse_vhost
 from workers.client import Publisher
 from workers.local.rabbitmq import Broker
 
@@ -40,7 +40,7 @@ async def site(rabbitmq: Broker, amqp_url: str, tmp_path: Path) -> AsyncIterator
 async def management(rabbitmq: Broker, amqp_url: str) -> AsyncIterator[Management]:
     """The management API; the broker has the user for as long as the test runs."""
     assert rabbitmq.management_url
-    management = Management(rabbitmq.management_url, vhost_of(amqp_url))
+    management = Management(rabbitmq.management_url, parse_vhost(amqp_url))
     await management.ask("PUT", f"users/{USER}", body={"password": "made-up", "tags": ""})
     yield management
     await management.ask("DELETE", f"users/{USER}")
@@ -56,7 +56,7 @@ async def test_rule_61_the_broker_stops_what_the_table_forbids(site: Site, manag
     site.more["PMP_PUBLISHERS"] = json.dumps({USER: ["ticket.*"]})
     site.more["PMP_SPEAKS_FOR"] = json.dumps({USER: ["applicants"]})
     kinds = Publishers(TABLE, {USER: GROUPS}).kinds_of(USER)
-    await management.ask("POST", "definitions", body=permissions_of({USER: kinds}, vhost=management.vhost))
+    await management.ask("POST", "definitions", body=build_permissions({USER: kinds}, vhost=management.vhost))
     await site.start("worker", "relay")
     async with Publisher(_as_user(site.amqp_url), app_id="portal", attempts_max=1) as portal:
         assert (await portal.ask(example_ticket("t1"), timeout_seconds=20)).status == "accepted"
@@ -89,7 +89,9 @@ async def test_the_least_rights_of_a_worker_are_enough(site: Site, management: M
 
 
 async def test_a_portal_has_queues_of_its_own_and_reads_no_other(site: Site, management: Management) -> None:
-    await management.ask("POST", "definitions", body=permissions_of({USER: ["ticket.opened"]}, vhost=management.vhost))
+    await management.ask(
+        "POST", "definitions", body=build_permissions({USER: ["ticket.opened"]}, vhost=management.vhost)
+    )
     async with (
         await aio_pika.connect(site.amqp_url) as workers,
         await aio_pika.connect(_as_user(site.amqp_url)) as portal,

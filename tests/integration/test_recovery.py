@@ -18,14 +18,14 @@ from workers.broker.declare import changes, declare
 from workers.broker.topology import JOURNAL, plan
 from workers.client import Publisher
 from workers.local.rabbitmq import Broker
-from workers.recovery.change_records import NoteWriter
-from workers.recovery.journal_publisher import JournalNotes
+from workers.recovery.change_records import ChangeRecordWriter
+from workers.recovery.journal_publisher import JournalPublisher
 
 
 async def test_a_lost_database_is_restored_and_recovered(rabbitmq: Broker, amqp_url: str, tmp_path: Path) -> None:
     """Load, backup, more load, loss, restore, recover: the proof finds nothing wrong."""
     site, load = site_on(rabbitmq, amqp_url, tmp_path), tickets(60)
-    management = factory.management_of(site.settings())
+    management = factory.build_management_client(site.settings())
     await declare(site.amqp_url, management, plan(), journal=True)
     assert await changes(management, plan()) == ()
     backup, database = tmp_path / "night.db", Path(site.store)
@@ -76,7 +76,7 @@ async def test_a_journal_that_is_missing_or_begins_too_late_is_a_fault(
 ) -> None:
     """The journal is deleted after the backup, and later declared again. Neither time may the recovery end with 0."""
     site, load = site_on(rabbitmq, amqp_url, tmp_path), tickets(4)
-    management = factory.management_of(site.settings())
+    management = factory.build_management_client(site.settings())
     await declare(site.amqp_url, management, plan(), journal=True)
     backup, database = tmp_path / "night.db", Path(site.store)
 
@@ -118,10 +118,10 @@ async def test_a_journal_that_is_missing_or_begins_too_late_is_a_fault(
 async def test_a_command_publishes_its_own_note_or_warns(rabbitmq, amqp_url, tmp_path, capfd):
     """No process runs. A command on a restored backup must not hide the real database's notes."""
     site = site_on(rabbitmq, amqp_url, tmp_path)
-    await declare(site.amqp_url, factory.management_of(site.settings()), plan(), journal=True)
+    await declare(site.amqp_url, factory.build_management_client(site.settings()), plan(), journal=True)
     async with factory.open_store(site.settings()) as store:
-        notes = JournalNotes(amqp_url)
-        await NoteWriter(store, site.settings().private_keys(), factory.now, notes.send).flush()
+        notes = JournalPublisher(amqp_url)
+        await ChangeRecordWriter(store, site.settings().private_keys(), factory.now, notes.send).flush()
         await notes.close()
         await store.backup(tmp_path / "night.db")
 

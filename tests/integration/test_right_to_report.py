@@ -7,14 +7,14 @@ from tests.helpers.site import site_on
 from workers.broker import users
 from workers.broker.permissions import is_kind_refused
 from workers.broker.queue_depths import depths
-from workers.factory import management_of
+from workers.factory import build_management_client
 
 KIND = "dispensation.uploads_delayed"
 
 
 async def test_only_a_missing_right_is_a_refusal(rabbitmq, amqp_url, tmp_path):
     site = await site_on(rabbitmq, amqp_url, tmp_path).declared()
-    management, user, parts = management_of(site.settings()), uuid.uuid4().hex, urlsplit(amqp_url)
+    management, user, parts = build_management_client(site.settings()), uuid.uuid4().hex, urlsplit(amqp_url)
     url = parts._replace(netloc=f"{user}:made-up@{parts.netloc.rpartition('@')[2]}").geturl()
     await users.put_user(management, user, "made-up")
     for kinds, is_refused in ((["session.checked"], True), (["session.checked", KIND], False)):

@@ -117,7 +117,7 @@ def test_without_its_script_a_private_server_is_refused_in_a_sentence(
     monkeypatch.setattr(private, "SCRIPTS", tmp_path)
     with (
         pytest.raises(Misconfigured, match="Run from a checkout"),
-        private.private_node("private-rabbitmq", print),
+        private.run_private_server("private-rabbitmq", print),
     ):
         pass
 

@@ -17,7 +17,7 @@ from messages.errors import StoreAway
 from store.engines import postgres
 from store.messaging import inbox
 from workers.broker.connection import open_connection
-from workers.local.private import Say, private_node
+from workers.local.private import Say, run_private_server
 
 
 async def test_the_next_node_of_a_rabbitmq_cluster_is_asked(amqp_url: str, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -64,7 +64,7 @@ async def test_a_commit_that_waits_for_a_standby_is_never_cancelled(say: Say, mo
     monkeypatch.setattr(postgres, "_COMMIT_SECONDS", 0.5)
     monkeypatch.setattr(postgres, "_COMMAND_SECONDS", 5)
     message = Envelope("m1", "ticket.opened", "portal", b"{}", JSON)
-    with private_node("private-postgres", say) as server:  # the setting is valid for the whole server
+    with run_private_server("private-postgres", say) as server:  # the setting is valid for the whole server
         store = await postgres.open_postgres(server.facts["url"])
         await store.migrate()
         observer = await asyncpg.connect(server.facts["url"])

@@ -24,7 +24,7 @@ from tests.helpers.sftp import Clients, free_port
 from tests.helpers.site import Site, site_on, until
 from tests.helpers.tcp_proxy import TcpProxy
 from tests.helpers.tools import unavailable
-from workers.broker.definitions import permissions_of
+from workers.broker.definitions import build_permissions
 from workers.client import Publisher
 
 SAMPLE = Path(__file__).parents[2] / "messages/samples/dispensation.file_submitted.dat"
@@ -111,7 +111,7 @@ def server(request, rabbitmq, tmp_path_factory):
                 rabbitmq, "PUT", f"/api/users/{user}", json.dumps({"password": PASSWORD, "tags": ""}).encode()
             )
             stack.callback(ask_management, rabbitmq, "DELETE", f"/api/users/{user}")
-        for what, rows in permissions_of(senders, vhost=vhost).items():
+        for what, rows in build_permissions(senders, vhost=vhost).items():
             for row in rows:
                 path = f"/api/{what.replace('_', '-')}/{vhost}/{row['user']}"
                 ask_management(rabbitmq, "PUT", path, json.dumps(row).encode())

@@ -16,7 +16,7 @@ from typing import Any
 import asyncpg
 import pytest
 
-from notifier.catalog import catalogue
+from notifier.catalog import load_catalog
 from tests.helpers.every_row import every_row
 from tests.helpers.postgres import Database
 from tests.simulation.judge import every_kind, judge
@@ -93,7 +93,7 @@ async def test_on_postgresql_the_same_checks_hold(
 
 def test_a_kind_of_notice_that_was_not_sent_is_seen() -> None:
     """Every other one was: the one that is missing is named."""
-    kinds = {one.name for one in catalogue()} - {"registration.invited", "administrators.test_message"}
+    kinds = {one.name for one in load_catalog()} - {"registration.invited", "administrators.test_message"}
     rows = [{"channel": "mail", "name": name} for name in sorted(kinds)]
 
     assert every_kind({"outbox": rows}).against == ("registration.invited",)

@@ -12,7 +12,7 @@ from messages.errors import Misconfigured as RefusesToStart
 from notifier.smtp import SmtpSettings, SmtpTransport
 from notifier.transport import Accepted, Refused, ServerMisconfigured, Temporary
 from tests.helpers.mail_sink import MailSink, Say, certificate, example_mail
-from workers.factory import transport_of
+from workers.factory import build_transport
 from workers.settings import load_settings
 
 
@@ -152,7 +152,7 @@ async def test_rule_63_a_site_names_whom_it_trusts_and_how_it_greets(tmp_path: P
             transport="smtp", smtp_host=sink.host, smtp_port=sink.port, smtp_tls="starttls", smtp_ca_file=ca_file,
             smtp_local_hostname="pmp.state.example.org",
         )  # fmt: skip
-        async with transport_of(site) as transport:
+        async with build_transport(site) as transport:
             assert isinstance(await transport.send(example_mail(), nothing), Accepted)
     assert set(sink.greetings) == {"pmp.state.example.org"}
 
@@ -174,7 +174,7 @@ async def test_rule_63_a_setting_that_cannot_be_kept_is_refused_at_start(
     monkeypatch.chdir(tmp_path)
     Path("empty.pem").write_text("")
     with pytest.raises(RefusesToStart, match=expected):
-        async with transport_of(load_settings(transport="smtp", **wrong)):
+        async with build_transport(load_settings(transport="smtp", **wrong)):
             pass
 
 

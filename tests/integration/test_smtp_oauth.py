@@ -10,9 +10,9 @@ import pytest
 from messages.errors import Misconfigured
 from notifier.transport import Accepted, ServerMisconfigured, Temporary
 from tests.helpers.mail_sink import MailSink, certificate, example_mail
-from workers.factory import transport_of
+from workers.factory import build_transport
 from workers.settings import load_settings
-from workers.settings.descriptions import described
+from workers.settings.descriptions import describe_settings
 
 SECRET, SCOPE = "made up&secret=~", "https://outlook.office365.com/.default"
 CLIENT = {
@@ -55,7 +55,7 @@ async def servers(tmp_path):
                 **CLIENT | {"smtp_oauth_token_url": url}, smtp_host=sink.host, smtp_port=sink.port, smtp_tls="starttls",
                 smtp_ca_file=ca_file,
             )  # fmt: skip
-            async with transport_of(settings) as transport:
+            async with build_transport(settings) as transport:
                 yield tokens, transport
 
 
@@ -111,8 +111,8 @@ async def test_without_a_token_no_mail_is_refused(servers, answer, result):
 )
 def test_wrong_settings_are_named(wrong, named):
     with pytest.raises(Misconfigured, match=named):
-        transport_of(load_settings(**CLIENT | wrong))
+        build_transport(load_settings(**CLIENT | wrong))
 
 
 def test_the_secret_is_not_shown():
-    assert SECRET not in repr(described(load_settings(**CLIENT)))
+    assert SECRET not in repr(describe_settings(load_settings(**CLIENT)))

@@ -17,7 +17,7 @@ from store.engines.postgres import open_postgres
 from store.engines.requirements import driver_address, refuse_rejected_settings
 from store.engines.sqlite import open_sqlite
 from store.messaging import outbox
-from workers.recovery.change_records import NoteWriter
+from workers.recovery.change_records import ChangeRecordWriter
 from workers.settings.verified_tls import postgres_tls
 
 
@@ -64,7 +64,7 @@ async def test_temporary_tables_are_optional_but_the_tables_are_not(fresh_postgr
 
 async def test_a_database_without_writes_is_read_but_starts_no_process(fresh_postgres_url):
     async with opened(f"{fresh_postgres_url}?default_transaction_read_only=on") as store:
-        assert await store.read(outbox.not_sent) == []
+        assert await store.read(outbox.list_unsent) == []
         with pytest.raises(Misconfigured, match="accepts no writes"):
             await store.migrate()
 
@@ -145,7 +145,7 @@ async def test_the_journal_works_or_names_the_missing_right(fresh_postgres_url, 
 
     async def start(url):
         async with opened(url) as store:
-            await NoteWriter(store, {"k1": bytes(32)}, lambda: datetime.now(UTC), send).flush()
+            await ChangeRecordWriter(store, {"k1": bytes(32)}, lambda: datetime.now(UTC), send).flush()
 
     user, upgrade = urlsplit(least_user).username, "UPDATE journal_head SET format = 1"
     await run(fresh_postgres_url, f"REVOKE TRIGGER ON tickets FROM {user}")

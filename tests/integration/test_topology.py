@@ -15,7 +15,7 @@ from messages.errors import BrokerAway, Misconfigured
 from workers.broker.declare import Change, changes, declare
 from workers.broker.definitions import definitions, files
 from workers.broker.doctor import examine
-from workers.broker.management import Management, vhost_of
+from workers.broker.management import Management, parse_vhost
 from workers.broker.topology import DEAD, FILES, INBOUND, UNROUTED, plan
 from workers.local.rabbitmq import Broker
 
@@ -26,7 +26,7 @@ DEPLOYED = Path(__file__).parents[2] / "deploy" / "rabbitmq"
 def management(rabbitmq: Broker, amqp_url: str) -> Management:
     """The management API, about this test's virtual host."""
     assert rabbitmq.management_url
-    return Management(rabbitmq.management_url, vhost_of(amqp_url))
+    return Management(rabbitmq.management_url, parse_vhost(amqp_url))
 
 
 @pytest.fixture

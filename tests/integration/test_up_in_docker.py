@@ -9,7 +9,7 @@ import pytest
 
 from tests.helpers.docker_engine import docker_engine, host_port
 from tests.integration.test_up import END_SECONDS, SAMPLE, pmp, running
-from workers.local.private import private_node, write_private
+from workers.local.private import run_private_server, write_owner_only_file
 
 
 @pytest.mark.timeout(300)
@@ -18,9 +18,9 @@ def test_a_file_is_accepted_and_only_the_volume_stays(tmp_path, monkeypatch):
     def rabbitmq(request):
         """Run a private node with the password and the ports of the request."""
         values = dict(one.split("=") for one in request["Env"])
-        write_private(tmp_path / "volume" / "password", values["RABBITMQ_DEFAULT_PASS"])
-        write_private(tmp_path / "volume" / "ports", f"{host_port(request, 5672)} {host_port(request, 15672)}")
-        return private_node("private-rabbitmq", print, kept=tmp_path / "volume")
+        write_owner_only_file(tmp_path / "volume" / "password", values["RABBITMQ_DEFAULT_PASS"])
+        write_owner_only_file(tmp_path / "volume" / "ports", f"{host_port(request, 5672)} {host_port(request, 15672)}")
+        return run_private_server("private-rabbitmq", print, data_dir=tmp_path / "volume")
 
     with docker_engine(rabbitmq) as engine:
         monkeypatch.setenv("DOCKER_HOST", engine.address)

@@ -18,7 +18,7 @@ from starlette.responses import HTMLResponse, JSONResponse, RedirectResponse
 from starlette.routing import Route
 
 from tests.portal.patients import BORN_ON
-from workers.server_common.serve import bound, serve
+from workers.server_common.serve import open_listener, serve
 
 CLIENT, SECRET = "pmp", "made-up-secret"
 
@@ -153,7 +153,7 @@ async def serving(app, listening):
 
 @asynccontextmanager
 async def mock_ehr():
-    listening = bound("127.0.0.1:0", "EHR")
+    listening = open_listener("127.0.0.1:0", "EHR")
     ehr = MockEhr(listening.getsockname()[1])
     async with serving(Starlette(routes=[Route("/{path:path}", ehr.answer, methods=["GET", "POST"])]), listening):
         yield ehr

@@ -11,7 +11,7 @@ from functools import cache, partial
 import httpx2
 
 from handlers.secrets import Vault
-from handlers.secrets.links import with_links_opened
+from handlers.secrets.links import decrypt_links
 from messages.answer import Answer
 from messages.codec import Limits
 from messages.envelope import Envelope
@@ -31,7 +31,7 @@ from workers.consumer.processor import Processor
 from workers.local import sample_site
 from workers.local.example_drugs import start_with_examples
 from workers.portal.app import portal_app
-from workers.portal.cookies import SESSION, cookie_name
+from workers.portal.cookies import SESSION_COOKIE, cookie_name
 from workers.portal.routing import sent_kinds
 from workers.portal.site import Site
 from workers.relay.mail import MailSender
@@ -119,9 +119,10 @@ class Portal(People):
         await sample_site.add_sample_users(self.store, programme, self.clock(), logins)
         await sample_site.send_sample_fills(publisher, (publisher.user,), self.today)
         await self.catch_up()
-        passwords = await sample_site.sample_logins(self.store, logins)
+        passwords = await sample_site.load_sample_logins(self.store, logins)
         return {
-            name: Person("", sample_site.address_of(name), "", {}, password) for name, password in passwords.items()
+            name: Person("", sample_site.sample_user_address(name), "", {}, password)
+            for name, password in passwords.items()
         }
 
     async def browser(self, person=None):
@@ -133,14 +134,14 @@ class Portal(People):
             follow_redirects=True,
         )
         if person is not None:
-            name = cookie_name(SESSION, self.site.settings)
+            name = cookie_name(SESSION_COOKIE, self.site.settings)
             client.cookies.set(name, await self.cookie_of(person), domain=client.base_url.host)
         return Reader(await self.stack.enter_async_context(client))
 
 
 @cache
 def _renderer(url):
-    return factory.renderer_of(load_settings(portal_url=url))
+    return factory.build_renderer(load_settings(portal_url=url))
 
 
 @asynccontextmanager
@@ -157,7 +158,7 @@ async def portal_in(folder, store_url=None, **changed):
     } | changed | {"programme": {"second_factor_required": False} | changed.get("programme", {})})  # fmt: skip
     vault = Vault(settings.private_keys(), hasher=QUICK_HASHER)
     programme, clock, counted = (
-        replace(factory.programme_of(settings), vault=vault),
+        replace(factory.build_programme(settings), vault=vault),
         Clock(),
         Counted(store_url or folder / "pmp.db"),
     )
@@ -174,7 +175,7 @@ async def portal_in(folder, store_url=None, **changed):
             clock,
             "test",
             120,
-            open_links=partial(with_links_opened, vault=vault),
+            open_links=partial(decrypt_links, vault=vault),
         )
         yield Portal(
             replace(site, publisher=DirectPublisher("test", processor, counted)), folder / "mail", app=portal_app(site),

@@ -23,9 +23,9 @@ from tests.portal.chromium import WIDE, write_sheets
 from tests.portal.in_process import portal_in
 from tests.portal.people import People
 from workers.client import Publisher
-from workers.portal.cookies import SESSION
+from workers.portal.cookies import SESSION_COOKIE
 from workers.portal.site import PortalSettings, Site
-from workers.server_common.serve import bound, serve
+from workers.server_common.serve import open_listener, serve
 
 VARIABLES = {
     "PMP_PORTAL_FORMS_PER_MINUTE": "10000", "PMP_CONSOLE_LISTEN": "", "PMP_HEALTH_LISTEN": "",
@@ -80,7 +80,7 @@ class ServedSite:
         self.stack.push_async_callback(context.close)
         if person is not None:
             await context.add_cookies(
-                [{"name": SESSION, "value": await self.cookie_of(person), "url": self.url, "httpOnly": True}]
+                [{"name": SESSION_COOKIE, "value": await self.cookie_of(person), "url": self.url, "httpOnly": True}]
             )
         return await context.new_page()
 
@@ -125,7 +125,7 @@ async def _beside_pmp_up(stack, folder):
 
 
 async def _in_process(stack, folder):
-    listening, stopping = bound("127.0.0.1:0", "portal"), asyncio.Event()
+    listening, stopping = open_listener("127.0.0.1:0", "portal"), asyncio.Event()
     portal = await stack.enter_async_context(
         portal_in(folder, portal_url=f"http://127.0.0.1:{listening.getsockname()[1]}")
     )

@@ -2,7 +2,7 @@
 
 from datetime import timedelta
 
-from handlers.secrets.one_time_codes import code_at
+from handlers.secrets.one_time_codes import generate_code
 from messages.account import AccountFactorAdded
 from tests.helpers.sessions import RECOVERY_CODES, SEED
 from tests.portal.people import ADMIN, OFFICER
@@ -118,7 +118,7 @@ async def test_terms_are_published_after_a_confirmation_and_only_once(portal):
 
 async def test_an_administrator_removes_a_lost_second_factor(portal):
     doctor = await portal.person()
-    secrets = {"seed": SEED, "code": code_at(SEED, portal.clock()), "recovery_codes": " ".join(RECOVERY_CODES)}
+    secrets = {"seed": SEED, "code": generate_code(SEED, portal.clock()), "recovery_codes": " ".join(RECOVERY_CODES)}
     await portal.does(AccountFactorAdded, account_id=doctor.id, **secrets)
     browser = await opened(await portal.browser(await portal.person(ADMIN)), doctor)
     await browser.follow("Remove second factor")

@@ -5,7 +5,7 @@ from datetime import timedelta
 
 import pytest
 
-from handlers.secrets.one_time_codes import code_at
+from handlers.secrets.one_time_codes import generate_code
 from messages.account import AccountTermsPublished
 from messages.session import SignedIn
 from tests.portal.people import ADMIN, ADMINISTRATOR, PRESCRIBER
@@ -81,7 +81,7 @@ def test_a_kept_page_needs_the_role_and_rights_for_which_it_was_made():
     user = SignedIn(holder="account", address="a@example.org", role="Dentist", rights=("search",), seconds_left=1)
     page = cached_pages.KeptPage.model_construct(standing=cached_pages._standing(user))
     changes = [{"rights": ("search", "supervise")}, {"rights": ()}, {"role": "Veterinarian"}]
-    assert [page.is_for(user.model_copy(update=change)) for change in changes] == [True, False, False]
+    assert [page.is_permitted(user.model_copy(update=change)) for change in changes] == [True, False, False]
 
 
 async def test_a_form_that_is_sent_again_after_back_is_no_double_click(portal):
@@ -103,7 +103,7 @@ async def test_a_page_that_cannot_be_kept_is_still_shown(portal):
 async def test_shelves_are_bounded_and_visitors_do_not_crowd_out_users(portal, monkeypatch):
     monkeypatch.setattr(session_cache, "_FILES_PER_CACHE", 3)
     monkeypatch.setattr(session_cache, "_VISITORS", session_cache._Share(".visitor", 100, 10_000))
-    users, visitors = (session_cache.Shelf(portal.site, BrowserSecret.of(), "pages") for _ in range(2))
+    users, visitors = (session_cache.SessionCache(portal.site, BrowserSecret.of(), "pages") for _ in range(2))
     for shelf in (users, visitors):
         for name in "abcd":
             portal.clock.later(seconds=1)
@@ -194,9 +194,9 @@ async def test_a_forged_form_is_neither_sent_nor_offered(portal):
 async def test_back_does_not_show_the_key_of_an_app_that_is_in_use(portal):
     browser = await (await portal.browser(await portal.person())).open("/account/factor")
     seed = key_of(browser)
-    wrong = code_at(seed, portal.clock() - timedelta(days=1))
+    wrong = generate_code(seed, portal.clock() - timedelta(days=1))
     with_error = (await browser.press("Add the app", {"Code": wrong})).response.url
-    await browser.press("Add the app", {"Code": code_at(seed, portal.clock())})
+    await browser.press("Add the app", {"Code": generate_code(seed, portal.clock())})
     assert (await browser.open(with_error)).title == "Your authenticator app"
 
 
@@ -210,7 +210,7 @@ async def test_password_managers_and_phones_know_what_a_field_is_for(portal):
     assert "bday" not in (await browser.open("/search")).response.text
     await browser.open("/account/factor")
     assert inputs(browser, "one-time-code")[0].get("inputmode") == "numeric"
-    await browser.press("Add the app", {"Code": code_at(key_of(browser), portal.clock())})
+    await browser.press("Add the app", {"Code": generate_code(key_of(browser), portal.clock())})
     recovery_code = browser.main.all("li")[0].text
     await sign_in(await sign_out(browser), doctor)
     await browser.open("/sign-in/code?next=/account")

@@ -16,7 +16,7 @@ from tests.helpers.records import BENZODIAZEPINE, OPIOID, UNKNOWN, know_drugs
 from tests.portal.in_process import portal_in
 from tests.portal.patients import BORN_ON, asking, fills
 from tests.portal.people import ADMIN, ADMINISTRATOR, DELEGATE, OFFICER
-from workers.portal.cookies import SESSION, cookie_name
+from workers.portal.cookies import SESSION_COOKIE, cookie_name
 
 MARIA = asking("Maria", "Quillfeather")
 
@@ -315,6 +315,8 @@ async def test_the_holder_of_a_link_has_a_to_do_page(portal, doctor):
     secret = f"s{'a' * 64}"
     await portal.does(SessionLinkOpened, link_id=path.rpartition("/")[2], token=token, session=session_hash(secret))
     browser = await portal.browser()
-    browser.client.cookies.set(cookie_name(SESSION, portal.site.settings), secret, domain=browser.client.base_url.host)
+    browser.client.cookies.set(
+        cookie_name(SESSION_COOKIE, portal.site.settings), secret, domain=browser.client.base_url.host
+    )
     await browser.open("/to-do")
     assert (browser.title, "could not check" in browser.text) == ("To do", False)

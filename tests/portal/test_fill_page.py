@@ -13,7 +13,7 @@ from store.dispensing import drugs
 from tests.portal.patients import BORN_ON, asking
 from tests.portal.people import ADMIN, ADMINISTRATOR
 from tests.portal.pharmacies import dogs_tramadol, pharmacy, reported
-from workers.portal.wording import day
+from workers.portal.wording import format_date
 
 ENTER, CORRECT, WITHDRAW = "Report the fill", "Send the correction", "Withdraw the fill"
 STORED, CORRECTED, WITHDRAWN = "We stored the fill", "We corrected the fill", "We withdrew the fill"
@@ -272,15 +272,20 @@ async def test_the_form_stops_a_zero_report_for_a_day_with_a_fill_and_a_senders_
     first, filled, last = (portal.today - timedelta(days=days) for days in (6, 1, 0))
     practice.answers |= {"Date written": filled, "Date filled": filled}
     page = await practice.enter()
-    assert f"You reported a fill on {day(filled)}" in (await zero_report(page, first, last)).error_at("Last day")
+    assert f"You reported a fill on {format_date(filled)}" in (await zero_report(page, first, last)).error_at(
+        "Last day"
+    )
     assert (await zero_report(page, filled, filled)).error_at("First day")
     assert portal.counted.number("SELECT count(*) FROM zero_reports") == 0
-    assert f"Nothing dispensed on {day(last)}" in (await zero_report(page, last, last)).text
+    assert f"Nothing dispensed on {format_date(last)}" in (await zero_report(page, last, last)).text
     dea = practice.vet.form["dea_number"]
     await portal.does(DispensationZeroReported, dispenser=dea, from_on=filled, to_on=last, contact=practice.vet.email)
     assert portal.counted.number("SELECT count(*) FROM zero_reports") == 2
     await practice.withdraw()
-    assert f"Nothing dispensed from {day(first)} to {day(last)}" in (await zero_report(page, first, last)).text
+    assert (
+        f"Nothing dispensed from {format_date(first)} to {format_date(last)}"
+        in (await zero_report(page, first, last)).text
+    )
 
 
 async def test_her_reports_show_each_fills_key_and_fill_it_in_for_her_alone(portal, practice):
@@ -288,7 +293,7 @@ async def test_her_reports_show_each_fills_key_and_fill_it_in_for_her_alone(port
     page = await practice.enter({"Fill number": "1", "Refills allowed": "2", "Partial fill number": "2"})
     assert "Patient Rex Drug Tramadol" in page.text
     await page.open("/reports")
-    assert f"Prescription V-17, filled {day(portal.today)}, fill number 1, part 2, quantity 30." in page.text
+    assert f"Prescription V-17, filled {format_date(portal.today)}, fill number 1, part 2, quantity 30." in page.text
     assert [word for word in ("Rex", "Larch", "0093", "with a warning") if word in page.response.text] == []
     other = await unregistered(portal)
     await other.register("Oak Animal Clinic")
@@ -326,7 +331,10 @@ async def test_the_pages_say_when_to_report_and_how_far_she_has(portal, practice
     for path in ("/reports", "/reports/zero"):
         text = (await page.open(path)).text
         assert ("every 7 days" in text, "business day" in text) == (True, False)
-        assert f"up to {day(portal.today)}. The next report is due by {day(portal.today + timedelta(days=7))}" in text
+        assert (
+            f"up to {format_date(portal.today)}. The next report is due by {format_date(portal.today + timedelta(days=7))}"
+            in text
+        )
     await pharmacy(portal, email=practice.vet.email)
     assert "next business day" in (await page.open("/reports")).text
 

@@ -12,7 +12,7 @@ from messages.ticket import TicketAnswered, TicketOpened
 from tests.portal.in_process import portal_in
 from tests.portal.people import ADMIN, ADMINISTRATOR, DELEGATE, OFFICER
 from workers.portal import routing
-from workers.portal.acting import NotAllowed, with_acting_person
+from workers.portal.acting import NotAllowed, add_acting_user
 from workers.portal.fields import Choice, Date, File, Password, Text
 from workers.portal.forms import Form
 from workers.portal.rendering import templates
@@ -168,10 +168,10 @@ def user(holder="account", **more):
 
 def test_the_session_names_who_acts_whatever_the_fields_say():
     forged = {"list": "tickets", "reader": "other", "administrator": ADMINISTRATOR}
-    assert with_acting_person(ListRequested, forged, user(), is_staff=True) == {"list": "tickets", "reader": "me"}
-    staff = with_acting_person(ListRequested, forged, user(rights=("administer",)), is_staff=True)
+    assert add_acting_user(ListRequested, forged, user(), is_staff=True) == {"list": "tickets", "reader": "me"}
+    staff = add_acting_user(ListRequested, forged, user(rights=("administer",)), is_staff=True)
     assert staff == {"list": "tickets", "administrator": "me@example.org"}
-    link = with_acting_person(
+    link = add_acting_user(
         DelegateUnlinked, {"delegate": "other", "by": "delegate"}, user(), is_staff=False, acting="supervisor"
     )
     assert (link["by"], link["delegate"]) == ("supervisor", "other")
@@ -180,7 +180,7 @@ def test_the_session_names_who_acts_whatever_the_fields_say():
 @pytest.mark.parametrize("nobody", [None, user(), user("link", id=None, address=ADMINISTRATOR, rights=("tickets",))])
 def test_only_staff_act_as_staff(nobody):
     with pytest.raises(NotAllowed):
-        with_acting_person(TicketAnswered, {"actor": ADMINISTRATOR}, nobody, is_staff=True)
+        add_acting_user(TicketAnswered, {"actor": ADMINISTRATOR}, nobody, is_staff=True)
 
 
 def test_the_portal_cannot_claim_a_login():

@@ -20,7 +20,7 @@ from tests.unit.workers.sftp import test_sftp_uploads as sftp
 from workers.cli import main
 from workers.cli.senders import submit, watch
 from workers.cli.senders.watched_folder import WatchedFolder
-from workers.web.http_api import Entrance
+from workers.web.http_api import HttpApi
 
 KIND = "dispensation.file_submitted"
 DRUGS = b"ndc,name,schedule,class,monitoring,for_animals\n0406-0512-01,Example tablets,II,opioid,any_supply,no\n"
@@ -96,7 +96,7 @@ class Ways:
         return answer.status == "accepted"
 
     async def http(self, file):
-        entrance = Entrance("", self.portal.store, self.portal.processor.programme, Limits())
+        entrance = HttpApi("", self.portal.store, self.portal.processor.programme, Limits())
         entrance.login = lambda _: asyncio.sleep(0, self.publisher)
         entrance.sending = lambda _: nullcontext(self.publisher)
         headers = {"content-type": ASAP, "content-encoding": "gzip", "idempotency-key": "http"}
@@ -167,7 +167,7 @@ async def test_later_members_count_for_the_checks_and_limits_of_a_report(ways, m
 
 
 async def test_a_check_without_a_login_keeps_its_limit_if_the_content_is_gzip(portal):
-    app = Entrance("", portal.store, portal.processor.programme, Limits()).app()
+    app = HttpApi("", portal.store, portal.processor.programme, Limits()).app()
     async with httpx2.AsyncClient(transport=httpx2.ASGITransport(app), base_url="http://pmp") as client:
         reply = await client.post(f"/messages/{KIND}?check", content=MEBIBYTE * 2, headers={"content-type": ASAP})
     assert "more than 1,000,000 bytes" in reply.text

@@ -29,7 +29,7 @@ from workers.portal.launch.keys import LaunchKeys
 from workers.portal.sending import Refused, Sender
 from workers.portal.site import Site
 from workers.settings import load_settings
-from workers.settings.descriptions import shown
+from workers.settings.descriptions import format_value
 
 __all__ = ["pmp", "site"]
 
@@ -391,7 +391,7 @@ def test_unsafe_settings_are_refused(ehrs, why):
 
 def test_the_client_secret_is_not_shown():
     settings = load_settings(portal_ehrs={"mercy": MERCY | {"client_secret": SECRET}})
-    assert SECRET not in shown("portal_ehrs", settings.portal_ehrs) + repr(settings)
+    assert SECRET not in format_value("portal_ehrs", settings.portal_ehrs) + repr(settings)
 
 
 @pytest.mark.parametrize("secret", ["ab+cd/ef==", "100%25 & more"])

@@ -17,15 +17,15 @@ from handlers.outcomes import Done
 from messages.approval import ApprovalAdministratorDecided, ApprovalSupervisorDecided
 from messages.registration import RegistrationInformationSupplied
 from messages.session import session_hash
-from notifier.catalog import catalogue
+from notifier.catalog import load_catalog
 from notifier.pages import PAGES
-from notifier.render import preview_of
+from notifier.render import build_preview
 from store.accounts import accounts, applicants, sessions
 from tests.helpers import people
 from tests.house.test_notices_fit import JOURNEYS
 from tests.portal.in_process import URL, Portal, portal_in
 from tests.unit.handlers.bench import Bench, example_programme
-from workers.portal.cookies import SESSION, cookie_name
+from workers.portal.cookies import SESSION_COOKIE, cookie_name
 
 PUBLIC, EVERYONES_OWN, PRIVATE = "public", "each user has their own", "other users are refused"
 EXPECTED = {
@@ -76,7 +76,7 @@ def page_of(link):
 
 
 def links_in(mail):
-    seen = preview_of(mail)
+    seen = build_preview(mail)
     links = set(re.findall(re.escape(URL) + r"/\S+", seen.text))
     assert links == set(re.findall(f'href="({re.escape(URL)}/[^"]+)"', seen.html))
     return links
@@ -142,8 +142,8 @@ class Readers(Bench):
 
     async def signed_in(self, address, page=""):
         """Return a browser with the session that this address can have now. A closed account or registration has none."""
-        account = await self.store.read(lambda tx: accounts.by_address(tx, address))
-        applicant = await self.store.read(lambda tx: applicants.by_address(tx, address))
+        account = await self.store.read(lambda tx: accounts.find_by_address(tx, address))
+        applicant = await self.store.read(lambda tx: applicants.find_by_address(tx, address))
         if account is not None and account.state == "active":
             holder = ("account", account.account_id)
         elif applicant is not None:
@@ -156,7 +156,7 @@ class Readers(Bench):
         session = sessions.Session(session_hash(secret), *holder, address, self.now, self.now + timedelta(hours=1))
         await self.store.write(lambda tx: sessions.insert(tx, session))
         browser.client.cookies.set(
-            cookie_name(SESSION, self.portal.site.settings), secret, domain=urlsplit(URL).hostname
+            cookie_name(SESSION_COOKIE, self.portal.site.settings), secret, domain=urlsplit(URL).hostname
         )
         return browser
 
@@ -185,8 +185,8 @@ async def _mended_and_approved(bench):
 async def _combined_notices(bench):
     """These replace several others when they are sent, and their links name no record."""
     await bench.open_account(role="Dentist")
-    for template in catalogue():
-        if template.name in {one.listed_in for one in catalogue()}:
+    for template in load_catalog():
+        if template.name in {one.listed_in for one in load_catalog()}:
             recipient = "files@example.org" if template.name.startswith("submission.") else "robin@example.org"
             mail = replace(bench._renderer.preview(template.name), recipient=recipient)
             for link in links_in(mail):

@@ -13,12 +13,12 @@ from tests.portal.patients import asking
 from tests.portal.people import ADMIN, OFFICER
 from workers.portal import wording
 from workers.portal.fields import Choice, Date, Mistake, Password, Text
-from workers.portal.form_data import Posted
+from workers.portal.form_data import FormData
 from workers.portal.text_input import parse_addresses
 
 
 def read_date(month, day="", year=""):
-    return Date("born").read(Posted(ImmutableMultiDict({"born-month": month, "born-day": day, "born-year": year})))
+    return Date("born").read(FormData(ImmutableMultiDict({"born-month": month, "born-day": day, "born-year": year})))
 
 
 @pytest.mark.parametrize("boxes", [
@@ -53,7 +53,7 @@ def test_names_are_dropped_from_addresses_but_typing_errors_are_not(text, addres
 
 
 def test_every_field_for_an_address_takes_a_name_with_it():
-    assert Text("to", type="email").read(Posted(ImmutableMultiDict(to="Dana Maple <d@x.org>"))) == "d@x.org"
+    assert Text("to", type="email").read(FormData(ImmutableMultiDict(to="Dana Maple <d@x.org>"))) == "d@x.org"
 
 
 @pytest.mark.parametrize(("field", "error"), [
@@ -76,7 +76,7 @@ def test_the_fault_of_a_value_becomes_advice(kind, text, beginning):
     with pytest.raises(ValidationError) as raised:
         TypeAdapter(kind).validate_python(text)
     fault = fault_of(raised.value.errors()[0], None)
-    assert wording.fault("Job title", fault.code, fault.text).startswith(beginning)
+    assert wording.describe_field_error("Job title", fault.code, fault.text).startswith(beginning)
 
 
 async def test_a_typing_error_in_a_search_is_no_task_and_opens_no_case(portal):

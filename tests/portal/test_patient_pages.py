@@ -126,8 +126,8 @@ async def test_every_proposal_is_on_one_page_and_old_ones_stay_on_today(portal):
     async def propose(tx):
         long_ago = portal.clock() - timedelta(days=9)
         for no in range(1, 28):
-            await proposals.propose(tx, f"{no:032}", f"{no:a>32}", ["same street"], now=long_ago, bits=no % 5)
-        await proposals.propose(tx, "b" * 32, "", ["two persons in one report: request P-1"], now=long_ago)
+            await proposals.propose_match(tx, f"{no:032}", f"{no:a>32}", ["same street"], now=long_ago, bits=no % 5)
+        await proposals.propose_match(tx, "b" * 32, "", ["two persons in one report: request P-1"], now=long_ago)
 
     await portal.store.write(propose)
     admin = await (await (await administrator(portal)).open("/admin/today")).follow("27 waiting")

@@ -2,7 +2,7 @@
 
 from datetime import timedelta
 
-from handlers.secrets.one_time_codes import code_at
+from handlers.secrets.one_time_codes import generate_code
 from messages.account import AccountSuspended, AccountTermsPublished
 from messages.ticket import TicketOpened
 from tests.portal.in_process import portal_in
@@ -84,7 +84,7 @@ async def test_the_first_administrator_of_a_new_site_passes_both_gates(tmp_path)
         assert (browser.path, key_of(await browser.open(browser.response.url))) == ("/account/factor", seed)
         await browser.press("Add the app", {"Code": "12345"})
         assert ("wrong" in browser.error_at("Code"), key_of(browser)) == (True, seed)
-        click = browser.filled("Add the app", {"Code": code_at(seed, portal.clock())})
+        click = browser.filled("Add the app", {"Code": generate_code(seed, portal.clock())})
         codes = codes_of(await browser.send(click))
         assert (len(set(codes)), codes_of(await browser.send(click))) == (10, codes)
         await browser.follow("I have saved my codes")
@@ -100,11 +100,11 @@ async def test_the_key_in_use_is_never_shown_again_and_a_new_one_needs_the_passw
     doctor = await portal.person()
     browser = await (await portal.browser(doctor)).open("/account/factor")
     seed, stale = key_of(browser), browser.filled("Add the app", {"Code": "1"})
-    await browser.press("Add the app", {"Code": code_at(seed, portal.clock())})
+    await browser.press("Add the app", {"Code": generate_code(seed, portal.clock())})
     assert (await browser.send(stale | {"url": "/account/factor?new"})).title == "Your authenticator app"
     new = key_of(await browser.follow("Set up the app again"))
     assert new != seed
-    await browser.press("Add the app", {"Code": code_at(new, portal.clock()), "Current password": NEW})
+    await browser.press("Add the app", {"Code": generate_code(new, portal.clock()), "Current password": NEW})
     assert (browser.error_at("Current password"), key_of(browser)) == ("This is not your current password.", new)
     await browser.press("Add the app", {"Current password": doctor.password})
     assert browser.title == "Save your recovery codes"

@@ -32,7 +32,7 @@ def test_a_section_that_needs_you_has_a_page_for_administrators(section):
 
 async def refuse(portal, person):
     await portal.store.write(
-        lambda tx: reviews.note_refusal(
+        lambda tx: reviews.log_refusal(
             tx, requester_id=person.id, on_behalf_of=None, code="no_active_case", now=portal.clock(), seq=1
         )
     )

@@ -12,7 +12,7 @@ from handlers.program.publishers import Publishers
 from messages.account import AccountLoginAttempted
 from messages.envelope import ASAP, Envelope
 from messages.message import GROUPS, kinds
-from messages.samples import sample_of
+from messages.samples import load_sample
 from tests.helpers.histories import OFFICE, Office
 from tests.helpers.people import DELEGATE, PRESCRIBER, apply, link, open_account
 from tests.helpers.records import BENZODIAZEPINE, NOW, UNKNOWN, know_drugs, record
@@ -33,7 +33,7 @@ READERS = {
 async def plain_answers(bench):
     """Return the answers to each sample file and to the sample of each kind, and the events, each with its name."""
     sent = [("dispensation.file_submitted", file.read_bytes(), ASAP) for file in sorted(FILES.glob("*.dat"))]
-    sent += [(kind, sample_of(model).encode(), model.content_type) for kind, model in sorted(kinds().items())]
+    sent += [(kind, load_sample(model).encode(), model.content_type) for kind, model in sorted(kinds().items())]
     senders = [f"sender-{number}" for number in range(len(sent))]  # the files share their transaction numbers
     publishers = Publishers(dict.fromkeys(senders, ("*",)), dict.fromkeys(senders, GROUPS))
     bench.processor.programme = replace(bench.processor.programme, publishers=publishers)

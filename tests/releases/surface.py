@@ -27,7 +27,7 @@ from messages.codec import Limits
 from messages.errors import Permanent
 from messages.events import events
 from messages.message import kinds
-from notifier.catalog import catalogue
+from notifier.catalog import load_catalog
 from store.statements import statements
 from tests.helpers.console import site_of
 from workers.broker.topology import plan
@@ -35,11 +35,11 @@ from workers.cli.app import _app
 from workers.infrastructure import metrics
 from workers.portal.app import portal_app
 from workers.settings import Settings
-from workers.settings.descriptions import shown
+from workers.settings.descriptions import format_value
 from workers.web import health
 from workers.web.console.app import console_app
-from workers.web.fhir_routes import fhir
-from workers.web.http_api import Entrance
+from workers.web.fhir_routes import mount_fhir_routes
+from workers.web.http_api import HttpApi
 from workers.web.specifications import openapi
 
 ROOT = Path(__file__).parents[2]
@@ -82,14 +82,14 @@ def _settings(prefix, model):
         if get_origin(field.annotation) is Literal:
             yield from (f"{setting} {choice}" for choice in get_args(field.annotation))
         if field.default_factory is None and not isinstance(field.default, BaseModel):
-            yield f"{setting} = {shown(name, field.default)}".rstrip()
+            yield f"{setting} = {format_value(name, field.default)}".rstrip()
 
 
 def _web():
     """Yield the routes. The applications are only built, so they need neither store nor broker."""
     site = site_of(None, Settings.model_construct(oidc_issuer="https://id.example.org"))
-    entrance = Entrance("amqp://127.0.0.1/", None, site.programme, Limits())
-    yield from _routes("entrance", "", entrance.app(fhir(entrance, None)))
+    entrance = HttpApi("amqp://127.0.0.1/", None, site.programme, Limits())
+    yield from _routes("entrance", "", entrance.app(mount_fhir_routes(entrance, None)))
     yield from _routes("console", "", console_app(site))
     yield from _routes("health", "", health.health_app(None, dict, None))
     ehrs = [SimpleNamespace(name="mercy", fhir_url="https://fhir.example.org")]
@@ -130,7 +130,7 @@ def _messages():
 
 
 def _notices():
-    for notice in catalogue():
+    for notice in load_catalog():
         yield from _facts(f"notice {notice.name}", notice.facts)
 
 

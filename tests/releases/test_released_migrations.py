@@ -7,7 +7,7 @@ import re
 
 import pytest
 
-from store.statements import migrations, script_parts
+from store.statements import migrations, split_script
 from tests.releases.frozen import lines
 
 ENGINES = ("sqlite", "postgres")
@@ -24,7 +24,7 @@ def released(engine):
 
 def digest_of(script):
     """Return a digest that ignores comments and the width of white space."""
-    return hashlib.sha256(" ".join(";".join(script_parts(script)).split()).encode()).hexdigest()
+    return hashlib.sha256(" ".join(";".join(split_script(script)).split()).encode()).hexdigest()
 
 
 def only_adds(part):
@@ -44,7 +44,7 @@ def test_released_migrations_keep_name_and_sql_and_new_ones_sort_last(engine):
 @pytest.mark.parametrize("engine", ENGINES)
 def test_new_migrations_only_add(engine):
     new = [script for name, script in migrations(engine) if name not in released(engine)]
-    assert [part for script in new for part in script_parts(script) if not only_adds(part)] == []
+    assert [part for script in new for part in split_script(script) if not only_adds(part)] == []
 
 
 @pytest.mark.parametrize(

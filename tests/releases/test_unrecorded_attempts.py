@@ -9,7 +9,7 @@ async def test_every_message_of_a_release_says_so(tmp_path):
         seqs = await site.rows("SELECT seq FROM inbox")
 
         async def unit(tx):
-            return [await message_history.story(tx, await message_history.get(tx, seq)) for (seq,) in seqs]
+            return [await message_history.build_history(tx, await message_history.get(tx, seq)) for (seq,) in seqs]
 
         stories = await site.store.read(unit)
     assert {story.attempts[0].outcome for story in stories} == {"not_recorded"}

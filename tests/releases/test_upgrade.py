@@ -11,7 +11,7 @@ import aio_pika
 import pytest
 
 from handlers.operations import operator_alerts
-from handlers.secrets.links import with_links_opened
+from handlers.secrets.links import decrypt_links
 from messages.answer import Answer
 from notifier.folder import FolderTransport
 from store.messaging import dead_letters
@@ -53,7 +53,9 @@ async def test_the_unfinished_work_of_a_release_is_finished(name, empty_store_ur
 
 async def _assert_no_false_alert(site):
     """No process runs here, so sweeps and the nightly proof are late. The drugs are those of the release."""
-    stored = await site.store.read(lambda tx: operator_alerts.look(tx, site.settings.programme, site.clock.now))
+    stored = await site.store.read(
+        lambda tx: operator_alerts.take_snapshot(tx, site.settings.programme, site.clock.now)
+    )
     raised = {need.name for need in (await WriteProbe(site.store).complete(stored)).needs}
     assert raised <= {"nobody_consumes", "sweep_missed", "proof_failed", "drugs_stale"}
 
@@ -103,7 +105,7 @@ async def _events_and_answers_leave(site, amqp_url):
 async def _mails_leave(site):
     due = await site.rows("SELECT name, destination FROM outbox WHERE channel = 'mail' AND state = 'due'")
     assert {notice for notice, _ in due} >= CHANGED_NOTICES
-    folder, links = site.settings.mail_folder, partial(with_links_opened, vault=site.processor.programme.vault)
+    folder, links = site.settings.mail_folder, partial(decrypt_links, vault=site.processor.programme.vault)
     rules = RecipientRules(1000, frozenset())
     sender = MailSender(site.store, example_renderer(), FolderTransport(folder), site.clock, "test", 60, rules, links)
     while await sender.run_once():
@@ -135,9 +137,9 @@ async def _dead_letters_and_waiting_messages_take_effect(site):
     unfinished = "SELECT message_id, state FROM inbox WHERE message_id NOT LIKE 'm-%' AND message_id NOT LIKE 'new-%'"
     before = dict(await site.rows(unfinished))
     assert sorted(before.values()) == ["dead"] * 3 + ["waiting"] * 2
-    now, operator = site.clock.now, factory.operator_of(site.settings)
+    now, operator = site.clock.now, factory.build_operator(site.settings)
     replay = partial(
-        dead_letters.replay, operator=operator, why="Allowed.", now=now, gives_up_at=now + timedelta(days=1)
+        dead_letters.replay, operator=operator, reason="Allowed.", now=now, gives_up_at=now + timedelta(days=1)
     )
     for (no,) in await site.rows("SELECT no FROM dead_letters WHERE state = 'open'"):
         assert await site.store.write(partial(replay, no=no))

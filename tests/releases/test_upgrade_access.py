@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 from datetime import timedelta
 
-from handlers.secrets.one_time_codes import code_at
+from handlers.secrets.one_time_codes import generate_code
 from tests.releases.stores import story
 from tests.releases.stores.copies import upgraded
 
@@ -30,7 +30,7 @@ async def _the_second_factor_is_asked_for(site):
     used, unused = story.RECOVERY_CODES[:2]
     for more, refusal in (
         ({}, "code_required"), ({"code": used}, "code_wrong"), ({"code": unused}, None),
-        ({"code": code_at(story.SEED, site.clock.now)}, None),
+        ({"code": generate_code(story.SEED, site.clock.now)}, None),
     ):  # fmt: skip
         assert (await site.send("account.login_attempted", login | more)).get("code") == refusal
 

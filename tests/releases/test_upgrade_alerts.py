@@ -96,5 +96,5 @@ async def test_the_repeated_alerts_of_0_5_0_become_one_that_is_not_emailed_again
 async def test_an_upgraded_site_knows_the_new_diabetes_labelers_without_loading_drugs(empty_store_url, tmp_path):
     products = {"08508300021", "08470345001", "83017010903"}
     async with upgraded("format6", empty_store_url, tmp_path) as site:
-        knowledge = await site.store.read(lambda tx: drugs.knowledge_of(tx, products))
+        knowledge = await site.store.read(lambda tx: drugs.look_up_drugs(tx, products))
         assert {ndc for ndc, drug in knowledge.monitored.items() if drug.is_device} == products

@@ -1,14 +1,14 @@
 """The backlog of 0.4.0 is processed in its order, also the message whose worker died."""
 
 from tests.releases.stores.copies import upgraded
-from workers.backlog.sender_batches import Turns
+from workers.backlog.sender_batches import SenderBatches
 from workers.consumer.quarantine import Quarantine
 
 
 async def test_the_backlog_of_a_release_is_finished(empty_store_url, tmp_path):
     async with upgraded("format5", empty_store_url, tmp_path) as site:
         assert await site.rows("SELECT attempts FROM backlog ORDER BY no") == [(1,), (0,)]
-        turns = Turns(Quarantine(site.processor), "pmp.dispensation", 100)
+        turns = SenderBatches(Quarantine(site.processor), "pmp.dispensation", 100)
         while await turns.run_once():
             pass
         assert await site.rows("SELECT no FROM backlog") == []

@@ -9,7 +9,7 @@ from datetime import UTC, datetime
 import pytest
 
 from notifier.pages import PAGES
-from notifier.render import Notice, preview_of
+from notifier.render import Notice, build_preview
 from tests.helpers.people import example_renderer
 from tests.releases.stores.copies import HERE, STORES
 
@@ -40,7 +40,7 @@ def most(declared, sample):
 
 
 def earlier(name, **changed):
-    return preview_of(example_renderer().preview(name, NOTICES["format1"][name]["sample"] | changed))
+    return build_preview(example_renderer().preview(name, NOTICES["format1"][name]["sample"] | changed))
 
 
 @pytest.mark.parametrize("release", STORES)
@@ -52,7 +52,7 @@ def test_the_facts_of_every_notice_render_without_a_gap(release, choose):
             continue
         notice = Notice(name, "sam@example.org", "key", choose(kept["facts"], kept["sample"]), planned_at)
         for number in (1, 2) if renderer.template(name).listed_in else (1,):
-            seen = preview_of(renderer.render_all([notice] * number))
+            seen = build_preview(renderer.render_all([notice] * number))
             for part in (seen.subject, seen.text, seen.html.partition("<body")[2]):
                 assert not GAP.search(part), (name, part)
 

@@ -16,7 +16,7 @@ from tests.releases.stores import story
 from tests.releases.stores.copies import upgraded
 from workers import factory
 from workers.consumer.attempt import Attempt, Dead, Reason
-from workers.relay.publish import why_refused
+from workers.relay.publish import check_reply_queue
 
 SETTING = "PMP_LEGACY_PUBLISHERS"
 
@@ -46,12 +46,12 @@ async def test_only_a_named_broker_user_may_use_the_old_sealing(tmp_path):
 async def test_a_replay_does_not_let_a_new_message_pass_with_the_old_sealing(tmp_path):
     async with upgraded("format2", str(tmp_path / "pmp.db"), tmp_path) as site:
         envelope = old_message(site, "account.password_set", {"account_id": "doctor"}, story.NEW_PASSWORD)
-        now, operator = site.clock.now, factory.operator_of(site.settings)
+        now, operator = site.clock.now, factory.build_operator(site.settings)
         await site.processor.store_decision(Attempt([envelope], now), Dead(Reason("handler_failed", "It failed.")))
         ((no,),) = await site.rows("SELECT no FROM dead_letters WHERE message_id = 'old'")
         until = now + timedelta(days=1)
         await site.store.write(
-            lambda tx: dead_letters.replay(tx, no, operator=operator, why="Repaired.", now=now, gives_up_at=until)
+            lambda tx: dead_letters.replay(tx, no, operator=operator, reason="Repaired.", now=now, gives_up_at=until)
         )
         await site.run_waiting()
         assert SETTING in (await answer_to(site, envelope))["text"]
@@ -70,7 +70,7 @@ def test_half_of_the_new_arguments_never_give_the_old_sealing():
 
 
 def test_a_legacy_publisher_gets_queues_that_the_broker_named_and_no_others():
-    assert SETTING in why_refused("amq.gen-abc", "portal")
-    assert why_refused("amq.gen-abc", "portal", is_legacy=True) is None
-    assert why_refused("gateway.answers", "portal", is_legacy=True)
-    assert why_refused("pmp.ticket", "portal", is_legacy=True)
+    assert SETTING in check_reply_queue("amq.gen-abc", "portal")
+    assert check_reply_queue("amq.gen-abc", "portal", is_legacy=True) is None
+    assert check_reply_queue("gateway.answers", "portal", is_legacy=True)
+    assert check_reply_queue("pmp.ticket", "portal", is_legacy=True)

@@ -12,9 +12,10 @@ from tests.simulation import run as simulation
 from tests.simulation.command import run
 from tests.simulation.place import emptied
 from tests.simulation.show import report, show
-from workers.cli.app import AT_FAULT, GOOD, AsJson, WrongUse, own_settings
-from workers.cli.output import hint, print_json, progress_bar, say
-from workers.command_support.files import explaining
+from workers.cli.app import EXIT_FAILURE, EXIT_OK, AsJson, WrongUse, load_environment_settings
+from workers.cli.output import print_json, print_line, progress_bar
+from workers.command_support.files import translate_os_errors
+from workers.command_support.terminal import print_notice
 from workers.infrastructure import logs
 
 _SEED = 20_251_028
@@ -43,8 +44,8 @@ async def simulate(
     With --drill the database is backed up on one of the last days. One more day with histories and merges follows the month. Then
     the backup is restored, `pmp recover` runs, and each table is compared with the lost one.
     """
-    settings = own_settings()
-    with explaining(folder, "written"):
+    settings = load_environment_settings()
+    with translate_os_errors(folder, "written"):
         if folder.exists() and not (folder / _LOG).is_file() and (not folder.is_dir() or any(folder.iterdir())):
             raise WrongUse(f"--folder is emptied first, but {folder} has files of something else: name another folder.")
         emptied(folder)
@@ -52,13 +53,13 @@ async def simulate(
         logs.configure(logging.INFO, to=log)
         with progress_bar("The days pass", quiet=json):
             result = await simulation.simulate(
-                settings, hint, log=folder / _LOG, days=days, seed=seed, postgres=postgres, drill=drill
+                settings, print_notice, log=folder / _LOG, days=days, seed=seed, postgres=postgres, drill=drill
             )
     if json:
         print_json(report(result))
     else:
-        show(say, result)
-    return GOOD if result.is_clean else AT_FAULT
+        show(print_line, result)
+    return EXIT_OK if result.is_clean else EXIT_FAILURE
 
 
 if __name__ == "__main__":

@@ -9,7 +9,7 @@ from cyclopts import App
 
 from messages.errors import PmpError
 from workers.cli.app import exit_code
-from workers.cli.output import clean, hint
+from workers.command_support.terminal import print_notice, sanitize_text
 
 
 def run(command: Callable[..., Awaitable[int]], name: str) -> None:
@@ -19,5 +19,5 @@ def run(command: Callable[..., Awaitable[int]], name: str) -> None:
     try:
         sys.exit(app(result_action="return_value"))
     except PmpError as error:
-        hint(clean(error))
+        print_notice(sanitize_text(error))
         sys.exit(exit_code(error))

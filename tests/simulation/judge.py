@@ -6,7 +6,7 @@ import json
 from collections import Counter, defaultdict
 from datetime import date, datetime
 
-from notifier.catalog import catalogue
+from notifier.catalog import load_catalog
 from tests.helpers.every_row import Kept, Tables
 from tests.simulation.checks import Check, compared, rule_of
 from tests.simulation.model import Month
@@ -18,7 +18,7 @@ from tests.simulation.play import Played
 
 FULL_DAYS = 31
 """So long takes everything: a registration expires after 30 days of waiting (rule 12)."""
-NOT_IN_OUTBOX = {"administrators.test_message", *(one.listed_in for one in catalogue())}
+NOT_IN_OUTBOX = {"administrators.test_message", *(one.listed_in for one in load_catalog())}
 """Only `pmp mail test` sends the first. The others replace several e-mails when these are sent."""
 
 NOT_IN_A_MONTH = {
@@ -69,7 +69,7 @@ def _notices(wanted: Counter[Telling], found: Counter[Telling]) -> list[Check]:
 
 def every_kind(tables: Tables) -> Check:
     """Check that every notice of the programme was sent at least once."""
-    names = {one.name for one in catalogue()} - NOT_IN_OUTBOX - NOT_IN_A_MONTH
+    names = {one.name for one in load_catalog()} - NOT_IN_OUTBOX - NOT_IN_A_MONTH
     missing = names - {row["name"] for row in mails_of(tables)}
     return Check(
         "rule 14", "types of e-mails that were sent, but for those of rare events", len(names), tuple(sorted(missing))

@@ -15,7 +15,7 @@ from pydantic import SecretStr
 from messages.message import GROUPS
 from tests.simulation.model.book import ADMINISTRATORS, MANAGER, ON_CALL, REPORTS_TO, SPEAKS
 from tests.simulation.sent import SENDERS, Sender
-from workers.broker.management import Management, vhost_of
+from workers.broker.management import Management, parse_vhost
 from workers.settings import Settings
 
 POLICY: Mapping[str, object] = {
@@ -81,7 +81,7 @@ def user_of(sender: str) -> str:
 async def own_users(site: Settings) -> AsyncIterator[Mapping[Sender, str]]:
     """Return an address for each sender, with its own broker user. The users are deleted at the end."""
     parts = urlsplit(site.amqp_url.get_secret_value())
-    vhost = vhost_of(site.amqp_url.get_secret_value())
+    vhost = parse_vhost(site.amqp_url.get_secret_value())
     management = Management(site.management_url.get_secret_value(), vhost)
     place = f"{parts.hostname}:{parts.port or 5672}"
     urls: dict[Sender, str] = {}

@@ -35,9 +35,9 @@ from tests.simulation.stage import Stage, stage
 from tests.simulation.story import expect
 from tests.simulation.story.cast import Cast
 from workers import cli
-from workers.factory import management_of
+from workers.factory import build_management_client
 from workers.local.private import Say
-from workers.local.up import prepared, started, with_broker
+from workers.local.up import prepare_site, start_in_thread, with_broker
 from workers.settings import Settings
 
 DRUGS = Path(cli.__file__).with_name("example_drugs.csv")
@@ -84,7 +84,7 @@ async def simulate(
         if postgres:
             url = await stack.enter_async_context(own_postgres(say))
             own = own.model_copy(update={"store": SecretStr(url)})
-        site = await stack.enter_async_context(prepared(own, say, local=log.parent))
+        site = await stack.enter_async_context(prepare_site(own, say, local=log.parent))
         senders = await stack.enter_async_context(senders_of(site, ids))
         rehearsal = await stack.enter_async_context(drill_of(site, days, seed)) if drill else None
         async with stage(site, senders, script.in_order()[0][0]) as scene:
@@ -104,7 +104,7 @@ async def simulate(
 async def own_postgres(say: Say) -> AsyncIterator[str]:
     """Return a new database, on the PostgreSQL server that is found or on one started for this block."""
     with ExitStack() as stack:
-        server = await started(stack, postgres_server(say))
+        server = await start_in_thread(stack, postgres_server(say))
         async with own_database(server.url, f"pmp_simulation_{os.getpid()}") as url:
             yield url
 
@@ -142,7 +142,7 @@ async def _pages(scene: Stage, tables: Tables) -> dict[str, str]:
     return {f"page {path}": text for path, text in (await every_page(site, causes, messages.values())).items()}
 
 
-async def conservation(store: Store, published: int, keys: audit.Keys) -> Check:
+async def conservation(store: Store, published: int, keys: audit.AuditKeys) -> Check:
     found = await store.read(lambda tx: overview.reconcile(tx, keys))
     against = [f"{one.rule}: {one.count}" for one in found.offences]
     against += [] if found.sums_agree else ["the sums do not agree"]
@@ -150,7 +150,7 @@ async def conservation(store: Store, published: int, keys: audit.Keys) -> Check:
     return Check("rule 50", "messages that are in exactly one place (pmp reconcile)", found.taken, tuple(against))
 
 
-async def _trail(store: Store, keys: audit.Keys) -> Check:
+async def _trail(store: Store, keys: audit.AuditKeys) -> Check:
     async def unit(tx: Transaction) -> audit.Verified:
         return [found async for found in audit.verify(tx, keys=keys)][-1]
 
@@ -166,7 +166,7 @@ async def _listing(tx: Transaction) -> Counter[str]:
 
 async def _broker_folder(site: Settings) -> Path | None:
     """Return the broker's data folder if it is on this machine."""
-    management = management_of(site)
+    management = build_management_client(site)
     if management is None:
         return None
     try:

@@ -116,5 +116,5 @@ async def senders_of(site: Settings, patient_ids: Mapping[str, str]) -> AsyncIte
             sender: await stack.enter_async_context(Publisher(url, app_id="simulation")) for sender, url in urls.items()
         }
         users = {sender: urlsplit(url).username or "" for sender, url in urls.items()}
-        key = factory.programme_of(site).vault.sealing_key
+        key = factory.build_programme(site).vault.sealing_key
         yield Senders(publishers, users, key, Mailbox(site.mail_folder), patient_ids)

@@ -14,7 +14,7 @@ from typing import Any
 
 from handlers.operations import operator_alerts
 from handlers.secrets import Vault
-from handlers.secrets.links import with_links_opened
+from handlers.secrets.links import decrypt_links
 from messages.codec import Limits
 from messages.errors import BrokerAway
 from notifier.folder import FolderTransport
@@ -28,10 +28,10 @@ from workers.consumer.deferred import DeferredProcessor
 from workers.consumer.processor import Processor
 from workers.consumer.stalls import StallCheck
 from workers.infrastructure.process import Watchdog
-from workers.infrastructure.service_loop import Failures, WakeSignal
+from workers.infrastructure.service_loop import FailureTracker, WakeSignal
 from workers.operator_tools.write_probe import WriteProbe
-from workers.recovery.change_records import NoteWriter
-from workers.recovery.journal_publisher import JournalNotes
+from workers.recovery.change_records import ChangeRecordWriter
+from workers.recovery.journal_publisher import JournalPublisher
 from workers.relay.mail import MailSender
 from workers.relay.private_replies import PrivateAnswers
 from workers.relay.publish import OutboxPublisher
@@ -83,7 +83,9 @@ class Stage:
     async def _monitor(self) -> None:
         await self.stalls.run_once()
         await check_disks(self.site, bootstrap.ROLES, self.stalls.failures)
-        stored = await self.store.read(lambda tx: operator_alerts.look(tx, self.site.programme, self.clock.now))
+        stored = await self.store.read(
+            lambda tx: operator_alerts.take_snapshot(tx, self.site.programme, self.clock.now)
+        )
         self.alerts.append({need.name: need.text for need in (await WriteProbe(self.store).complete(stored)).needs})
 
     async def say(self, at: datetime, all_sent: Sequence[SentMessage]) -> None:
@@ -135,13 +137,13 @@ async def stage(site: Settings, senders: Senders, begins_at: datetime) -> AsyncI
         store = await stack.enter_async_context(factory.open_store(site))
         threads = stack.enter_context(ThreadPoolExecutor(max_workers=2, thread_name_prefix="prepare"))
         clock, wake_signal = Clock(begins_at), WakeSignal()
-        programme = replace(factory.programme_of(site), vault=Vault(site.private_keys(), hasher=QUICK_HASHER))
+        programme = replace(factory.build_programme(site), vault=Vault(site.private_keys(), hasher=QUICK_HASHER))
         limits = Limits(json_bytes_max=site.json_bytes_max, file_bytes_max=site.file_bytes_max)
         private_answers = PrivateAnswers(site.amqp_url.get_secret_value())
         stack.push_async_callback(private_answers.close)
-        journal = JournalNotes(site.amqp_url.get_secret_value())
+        journal = JournalPublisher(site.amqp_url.get_secret_value())
         stack.push_async_callback(journal.close)
-        notes = NoteWriter(store, site.private_keys(), clock, journal.send)
+        notes = ChangeRecordWriter(store, site.private_keys(), clock, journal.send)
         await notes.flush()
         processor = Processor(
             store, programme, clock, threads, limits, wake_signal.send, private_answers.send, notes=notes
@@ -149,11 +151,11 @@ async def stage(site: Settings, senders: Senders, begins_at: datetime) -> AsyncI
         consumers = bootstrap.consumers_of(site, processor, stack.enter_context(Watchdog(site.handler_seconds)))
         tasks = [asyncio.create_task(consumer.run(), name="consumer") for consumer in consumers]
         stack.push_async_callback(_ended, tasks, consumers)
-        renderer = factory.renderer_of(site)
+        renderer = factory.build_renderer(site)
         mail = MailSender(
             store, renderer, FolderTransport(site.mail_folder), clock, site.machine, site.lease_seconds,
             RecipientRules(site.programme.mails_per_recipient_hour, renderer.urgent),
-            partial(with_links_opened, vault=programme.vault), policy=programme.policy,
+            partial(decrypt_links, vault=programme.vault), policy=programme.policy,
         )  # fmt: skip
         publish = OutboxPublisher(
             store, site.amqp_url.get_secret_value(), clock, leased_by=site.machine, lease_seconds=site.lease_seconds
@@ -165,7 +167,7 @@ async def stage(site: Settings, senders: Senders, begins_at: datetime) -> AsyncI
             TreatmentsProjection(store, programme, clock, site.machine),
             mail, publish, DeferredProcessor(processor, site.lease_seconds),
             lambda: next((one.exception() for one in tasks if one.done() and not one.cancelled()), None),
-            StallCheck(consumers, Failures(store, clock, site.machine)),
+            StallCheck(consumers, FailureTracker(store, clock, site.machine)),
         )  # fmt: skip
         await notes.run_once()  # a process does this all the time, for the work of sweeps and relays
 

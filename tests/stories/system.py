@@ -16,9 +16,9 @@ from functools import partial
 
 from handlers.context import Programme
 from handlers.secrets import Vault
-from handlers.secrets.links import with_links_opened
+from handlers.secrets.links import decrypt_links
 from messages.codec import Limits
-from store.contract import Store, as_text
+from store.contract import Store, format_db_timestamp
 from store.messaging.recipients import RecipientRules
 from store.operations import audit, unprocessed
 from tests.helpers.contexts import QUICK_HASHER
@@ -32,14 +32,14 @@ from workers.broker.topology import FILES
 from workers.consumer.deferred import DeferredProcessor
 from workers.consumer.processor import Processor
 from workers.infrastructure.process import Watchdog
-from workers.infrastructure.service_loop import Failures, WakeSignal, run_until_stopped
+from workers.infrastructure.service_loop import FailureTracker, WakeSignal, run_until_stopped
 from workers.relay.mail import MailSender
 from workers.relay.private_replies import PrivateAnswers
 from workers.relay.publish import OutboxPublisher
 from workers.scheduler.projection import TreatmentsProjection
 from workers.scheduler.scheduler import Scheduler
 from workers.settings import load_settings
-from workers.startup.consumers import RECORDS
+from workers.startup.consumers import RECORDS_QUEUE
 
 _NOON = time(12)
 _LEAVING = (
@@ -105,7 +105,7 @@ class RunningSystem:
 
     async def settled(self) -> None:
         """Wait until everything that is due was sent or handled."""
-        deadline, now = machine_time.monotonic() + 20, as_text(self.clock())
+        deadline, now = machine_time.monotonic() + 20, format_db_timestamp(self.clock())
         with connections_kept():
             while any(self.site.counted.number(query, now) for query in _LEAVING):
                 assert machine_time.monotonic() < deadline, f"still on its way: {self._on_its_way()}"
@@ -116,9 +116,9 @@ class RunningSystem:
         midnight = self.programme.policy.day_begins(self.today)
         async with asyncio.timeout(60):
             # A queue that has no checkpoint yet counts as processed, but its first checkpoint may be of an earlier day.
-            while not (await self.store.read(unprocessed.marks)).keys() >= {RECORDS, FILES}:
+            while not (await self.store.read(unprocessed.load_watermarks)).keys() >= {RECORDS_QUEUE, FILES}:
                 await asyncio.sleep(0.05)
-            while not await self.store.read(lambda tx: unprocessed.is_processed_to(tx, midnight)):
+            while not await self.store.read(lambda tx: unprocessed.is_caught_up(tx, midnight)):
                 await asyncio.sleep(0.05)
 
     def _on_its_way(self) -> Sequence[object]:
@@ -172,7 +172,7 @@ async def run_system(
         WakeSignal(),
         asyncio.Event(),
     )
-    programme = replace(factory.programme_of(settings), vault=Vault(settings.private_keys(), hasher=QUICK_HASHER))
+    programme = replace(factory.build_programme(settings), vault=Vault(settings.private_keys(), hasher=QUICK_HASHER))
     async with AsyncExitStack() as stack:
         store = await stack.enter_async_context(factory.open_store(settings))
         await store.migrate()
@@ -183,16 +183,19 @@ async def run_system(
         stack.push_async_callback(private_answers.close)
         processor = Processor(store, programme, clock, threads, Limits(), wake_signal.send, private_answers.send)
         consumers = bootstrap.consumers_of(settings, processor, watchdog)
-        transport = await stack.enter_async_context(factory.transport_of(settings))
-        renderer = factory.renderer_of(settings)
+        transport = await stack.enter_async_context(factory.build_transport(settings))
+        renderer = factory.build_renderer(settings)
         rules = RecipientRules(settings.programme.mails_per_recipient_hour, renderer.urgent)
-        links = partial(with_links_opened, vault=programme.vault)
+        links = partial(decrypt_links, vault=programme.vault)
         mail = MailSender(store, renderer, transport, clock, "story", settings.lease_seconds, rules, links)
         publish = OutboxPublisher(store, site.amqp_url, clock, leased_by="story", lease_seconds=settings.lease_seconds)
         stack.push_async_callback(publish.close)
         waiting = DeferredProcessor(processor, settings.lease_seconds, watchdog.limit)
         living = partial(
-            run_until_stopped, wake_signal=wake_signal, stopping=stopping, failures=Failures(store, clock, "story")
+            run_until_stopped,
+            wake_signal=wake_signal,
+            stopping=stopping,
+            failures=FailureTracker(store, clock, "story"),
         )
         tasks_by_name = {"mail": mail.run_once, "publish": publish.run_once, "waiting": waiting.run_once}
         loops = [living(name, run_once) for name, run_once in tasks_by_name.items()]

@@ -50,7 +50,7 @@ async def test_a_backlog_holds_up_nobody_and_survives_the_loss_of_the_database(r
         "PMP_SPEAKS_FOR": json.dumps(dict.fromkeys(table, GROUPS)),
         "PMP_LEASE_SECONDS": "2",
     }
-    await declare(amqp_url, factory.management_of(site.settings()), plan(), journal=True)
+    await declare(amqp_url, factory.build_management_client(site.settings()), plan(), journal=True)
     names = [f"chain{number}" for number in range(FILES)]
 
     def processed():
@@ -97,7 +97,7 @@ async def reads_files(stack, site, clock, threads):
     """Start a worker's consumer of `pmp.files` in this process, and return its task."""
     settings = site.settings()
     store = await stack.enter_async_context(factory.open_store(settings))
-    processor = Processor(store, factory.programme_of(settings), clock, threads, Limits(), lambda: None)
+    processor = Processor(store, factory.build_programme(settings), clock, threads, Limits(), lambda: None)
     consumers = bootstrap.consumers_of(settings, processor, stack.enter_context(Watchdog(settings.handler_seconds)))
     (consumer,) = (one for one in consumers if one.queue == "pmp.files")
     running = asyncio.create_task(consumer.run())
@@ -141,7 +141,7 @@ async def test_a_standby_finishes_what_a_dead_reader_stored_and_http_clients_get
         assert (first.status, stored.status, stored.body["status"]) == (202, 202, "waiting")
         assert (await readers(amqp_url), patient.done()) == (1, False)
 
-        monkeypatch.setattr("store.messaging.backlog.give_back", AsyncMock())
+        monkeypatch.setattr("store.messaging.backlog.release", AsyncMock())
         reader.cancel()  # As in a crash, its connection ends and its lease stays.
         await asyncio.wait([reader])
         assert leased() == [True, False]

@@ -9,15 +9,15 @@ import asyncio
 from collections.abc import Awaitable, Callable
 from functools import partial
 
-from workers.backlog.sender_batches import Turns
+from workers.backlog.sender_batches import SenderBatches
 from workers.consumer.queue_consumer import Consumer
-from workers.infrastructure.service_loop import Failures, WakeSignal, run_together, run_until_stopped
+from workers.infrastructure.service_loop import FailureTracker, WakeSignal, run_together, run_until_stopped
 
 
 class BacklogWorker(Consumer):
     """Processes the backlog of a queue that another process consumes. A pause or stop waits for the current batches."""
 
-    def __init__(self, turns: Turns, failures: Failures) -> None:
+    def __init__(self, turns: SenderBatches, failures: FailureTracker) -> None:
         super().__init__(turns.queue)
         self._turns = turns
         self._failures = failures
@@ -29,15 +29,15 @@ class BacklogWorker(Consumer):
 
     async def run(self) -> None:
         """Process the backlog until stopped."""
-        await take_turns(self._turns, self._turns.run_once, self.has_work, self._stopping, self._failures)
+        await process_backlog(self._turns, self._turns.run_once, self.has_work, self._stopping, self._failures)
 
 
-async def take_turns(
-    turns: Turns,
+async def process_backlog(
+    turns: SenderBatches,
     next_turn: Callable[[], Awaitable[int]],
     has_work: WakeSignal,
     stopping: asyncio.Event,
-    failures: Failures,
+    failures: FailureTracker,
 ) -> None:
     """Run two loops until the process stops. One processes batches, and the other lets small batches overtake a large one.
 
@@ -46,5 +46,5 @@ async def take_turns(
     """
     serve = partial(run_until_stopped, stopping=stopping, failures=failures, wake_signal=has_work)
     await run_together(
-        serve(f"backlog of {turns.queue}", next_turn), serve(f"small turns of {turns.queue}", turns.pass_once)
+        serve(f"backlog of {turns.queue}", next_turn), serve(f"small turns of {turns.queue}", turns.run_small_batch)
     )

@@ -24,11 +24,11 @@ from messages.message import is_private, kinds, sealed_fields
 from store.messaging import backlog
 from store.messaging.backlog import Arrival
 from store.operations import unprocessed
-from workers.broker.topology import APART, FILES, GIB
+from workers.broker.topology import DEDICATED_QUEUES, FILES, GIB
 from workers.consumer.processor import Processor
 from workers.consumer.quarantine import Delivery
 
-BULK_KINDS: Final = frozenset({*APART[FILES], "dispensation.records_submitted"})
+BULK_KINDS: Final = frozenset({*DEDICATED_QUEUES[FILES], "dispensation.records_submitted"})
 """The kinds that carry many records: files and lists."""
 _AT_ONCE_BYTES = 768 * 1024  # A lone file of this size keeps the queue waiting for a fraction of a second.
 _CACHE_SECONDS = 1.0
@@ -40,7 +40,7 @@ _WAIT_MAX_WITHOUT_CHECKPOINT = timedelta(days=1)
 
 
 @dataclass(slots=True)
-class Reception:
+class Intake:
     """Receives the batches of one queue. The caller acknowledges a batch when ``receive`` returns."""
 
     processor: Processor
@@ -77,7 +77,7 @@ class Reception:
             await self.process(deliveries)
             return
 
-        await self.processor.learn_senders(envelopes)  # Only the messages of authorized senders are stored.
+        await self.processor.refresh_senders(envelopes)  # Only the messages of authorized senders are stored.
         slow_kinds = BULK_KINDS if is_bulk_slow else ()
         to_process: list[Delivery] = []
         to_store: list[Arrival] = []
@@ -96,7 +96,7 @@ class Reception:
             await self._store_in_backlog(to_store, arrival_times)
 
     async def _store_in_backlog(self, messages: Sequence[Arrival], arrival_times: Mapping[Key, datetime]) -> None:
-        await self.processor.write_noted(
+        await self.processor.write_and_journal(
             lambda tx: backlog.put_all(tx, self.queue, messages, now=self.processor.clock(), arrived_at=arrival_times)
         )
         self.wake()
@@ -110,7 +110,7 @@ class Reception:
         """Return whether the backlog has reached a limit. While it has room, it is measured only once a second."""
         if not self._backlog_senders or time.monotonic() < self._room_cached_until:
             return False
-        totals_by_sender = await self.processor.store.read(unprocessed.senders)
+        totals_by_sender = await self.processor.store.read(unprocessed.summarize_by_sender)
         queue_totals = [totals for totals in totals_by_sender if totals.queue == self.queue]
         message_count = sum(totals.count for totals in queue_totals)
         byte_count = sum(totals.body_bytes for totals in queue_totals)
@@ -122,7 +122,7 @@ class Reception:
     async def _load_backlog_senders(self, *, is_exact: bool) -> frozenset[str]:
         """Return the senders that have stored messages. An empty result is cached for a second, unless ``is_exact`` is set."""
         if is_exact or self._backlog_senders or time.monotonic() >= self._senders_cached_until:
-            first_messages = await self.processor.store.read(lambda tx: backlog.heads(tx, self.queue))
+            first_messages = await self.processor.store.read(lambda tx: backlog.list_heads(tx, self.queue))
             self._backlog_senders = frozenset(first_message.sender for first_message in first_messages)
             self._senders_cached_until = time.monotonic() + _CACHE_SECONDS
         return self._backlog_senders
@@ -141,7 +141,7 @@ class Reception:
         ]
         if min(claimed_times) == now:
             return [now] * len(envelopes)
-        checkpoints = await self.processor.store.read(unprocessed.marks)
+        checkpoints = await self.processor.store.read(unprocessed.load_watermarks)
         last_empty_at = checkpoints.get(self.queue, now)
         if last_empty_at >= midnight:
             return [now] * len(envelopes)
@@ -159,7 +159,7 @@ class Reception:
             for envelope in bulk
             if envelope.sent_at is not None and envelope.sent_at < now - _TIMESTAMP_TOLERANCE
         }
-        checkpoints = await self.processor.store.read(unprocessed.marks) if sent_times else {}
+        checkpoints = await self.processor.store.read(unprocessed.load_watermarks) if sent_times else {}
         last_empty_at = self._choose_checkpoint(checkpoints.get(self.queue), now)
         arrival_times = {}
         for envelope in bulk:

@@ -18,16 +18,22 @@ from aio_pika.exceptions import AMQPError
 
 from messages.errors import BrokerAway, Misconfigured
 from store.operations import unprocessed
-from workers.backlog.backlog_worker import take_turns
-from workers.backlog.intake import Reception
-from workers.backlog.sender_batches import Turns
+from workers.backlog.backlog_worker import process_backlog
+from workers.backlog.intake import Intake
+from workers.backlog.sender_batches import SenderBatches
 from workers.broker.channel import PublishingChannel
-from workers.broker.connection import as_broker_away
+from workers.broker.connection import translate_cancellation
 from workers.broker.delivery_buffer import Delivered, DeliveryBuffer
 from workers.consumer.quarantine import Delivery
 from workers.consumer.queue_consumer import ConsumerSettings, QueueConsumer
 from workers.consumer.read_ahead import ReadAhead
-from workers.infrastructure.service_loop import Failures, WakeSignal, run_together, run_until_stopped, wait_for_any
+from workers.infrastructure.service_loop import (
+    FailureTracker,
+    WakeSignal,
+    run_together,
+    run_until_stopped,
+    wait_for_any,
+)
 
 _LOOK_SECONDS = 1.0
 """The polling interval for the queue's depth and for room in the backlog."""
@@ -62,9 +68,9 @@ class ReportConsumer(QueueConsumer):
         self,
         amqp_url: str,
         settings: ConsumerSettings,
-        reception: Reception,
-        turns: Turns | None,
-        failures: Failures,
+        reception: Intake,
+        turns: SenderBatches | None,
+        failures: FailureTracker,
         *,
         reads_alone: bool,
     ) -> None:
@@ -99,7 +105,7 @@ class ReportConsumer(QueueConsumer):
         ]
         if (turns := self._turns) is not None:
             loops.append(
-                take_turns(turns, partial(self._take_turn, turns), self._has_work, self._stopping, self._failures)
+                process_backlog(turns, partial(self._take_turn, turns), self._has_work, self._stopping, self._failures)
             )
         try:
             await run_together(*loops)
@@ -112,7 +118,9 @@ class ReportConsumer(QueueConsumer):
             return 0
         checkpoint = self._checkpoint
         if checkpoint is not None and self._is_worth_storing(checkpoint):
-            await self._reception.processor.store.write(lambda tx: unprocessed.mark(tx, self.queue, checkpoint))
+            await self._reception.processor.store.write(
+                lambda tx: unprocessed.set_watermark(tx, self.queue, checkpoint)
+            )
             self._stored_checkpoint = checkpoint
         return 0
 
@@ -136,19 +144,19 @@ class ReportConsumer(QueueConsumer):
             return False
         checked_at = processor.clock()
         try:
-            with as_broker_away():
+            with translate_cancellation():
                 message_count, _ = await self._query_counts(await self._paused_channel.open())
         except (AMQPError, Misconfigured, OSError, RuntimeError) as error:
             raise BrokerAway(f"RabbitMQ does not tell what waits in {self.queue}: {type(error).__name__}.") from error
         if not message_count:
             self._checkpoint = checked_at
         elif not self._has_paused_messages:
-            await processor.store.write(lambda tx: unprocessed.hold(tx, self.queue, checked_at))
+            await processor.store.write(lambda tx: unprocessed.flag_held(tx, self.queue, checked_at))
             self._stored_checkpoint = None  # The next checkpoint ends the hold, so it must be stored without delay.
         self._has_paused_messages = message_count > 0
         return self._has_paused_messages
 
-    async def _take_turn(self, turns: Turns) -> int:
+    async def _take_turn(self, turns: SenderBatches) -> int:
         """Process the backlog's next batch, but let the queue be emptied first.
 
         Another sender's file may be at the end of the queue, and parsing would slow down the reading.

@@ -1,7 +1,8 @@
 """Process the backlog of one queue: each sender's messages in order, and the senders round-robin.
 
 The *backlog* is a table of received but unprocessed messages. A *turn* is a leased batch of one sender's oldest messages: either
-one large file, or as many messages as fit into ``TURN_BYTES``. ``StoreAway`` means that the database is temporarily unavailable.
+one large file, or as many messages as fit into ``BATCH_BYTES_MAX``. ``StoreAway`` means that the database is temporarily
+unavailable.
 """
 
 from __future__ import annotations
@@ -21,7 +22,7 @@ from tenacity import RetryCallState, stop_when_event_set
 from messages.errors import StoreAway
 from store.contract import Transaction
 from store.messaging import backlog
-from store.messaging.backlog import TURN_BYTES, Head, Turn
+from store.messaging.backlog import BATCH_BYTES_MAX, Head, SenderBatch
 from workers.consumer.attempt import Attempt
 from workers.consumer.quarantine import Quarantine
 from workers.consumer.stalls import Progress
@@ -35,7 +36,7 @@ _RENEWALS_PER_LEASE = 4
 
 
 @dataclass(slots=True)
-class Turns:
+class SenderBatches:
     """Leases and processes turns. A process holds one large file at a time, and other senders' small turns can overtake it."""
 
     quarantine: Quarantine
@@ -72,7 +73,7 @@ class Turns:
         if turn is None:
             return 0
         # Nothing runs beside a message that may have crashed the previous process.
-        self._may_be_overtaken = turn.unpacked_bytes > TURN_BYTES and turn.attempts == 1
+        self._may_be_overtaken = turn.unpacked_bytes > BATCH_BYTES_MAX and turn.attempts == 1
         if self._may_be_overtaken:
             self.wake()
         try:
@@ -82,7 +83,7 @@ class Turns:
         self._was_busy = True
         return len(turn.messages)
 
-    async def pass_once(self) -> int:
+    async def run_small_batch(self) -> int:
         """Process a small turn while ``run_once`` works on a large one. Return the number of its messages."""
         if not self._may_be_overtaken or not await self._has_turn(only_small=True):
             return 0
@@ -100,15 +101,15 @@ class Turns:
     async def _list_unleased_senders(self, tx: Transaction, *, only_small: bool) -> list[str]:
         """Return the senders that no process is working on. The one who was served longest ago comes first."""
         now = self.quarantine.processor.clock()
-        heads = await backlog.heads(tx, self.queue)  # A head is a sender's oldest message.
+        heads = await backlog.list_heads(tx, self.queue)  # A head is a sender's oldest message.
         if only_small:
             heads = [head for head in heads if _is_small(head)]
         return [head.sender for head in heads if head.is_free(now)]
 
-    async def _lease(self, *, only_small: bool = False) -> Turn | None:
+    async def _lease(self, *, only_small: bool = False) -> SenderBatch | None:
         processor = self.quarantine.processor
 
-        async def lease_first_available(tx: Transaction) -> Turn | None:
+        async def lease_first_available(tx: Transaction) -> SenderBatch | None:
             for sender in await self._list_unleased_senders(tx, only_small=only_small):
                 turn = await backlog.lease(
                     tx,
@@ -116,8 +117,8 @@ class Turns:
                     sender,
                     now=processor.clock(),
                     leased_until=self._lease_ends_at(),
-                    most=self.messages_max,
-                    day_of=processor.programme.policy.local_date,
+                    limit=self.messages_max,
+                    to_local_date=processor.programme.policy.local_date,
                 )
                 if turn is not None:
                     return turn
@@ -128,11 +129,11 @@ class Turns:
     def _lease_ends_at(self) -> datetime:
         return self.quarantine.processor.clock() + timedelta(seconds=self.lease_seconds)
 
-    async def _hold_and_process(self, turn: Turn) -> None:
+    async def _hold_and_process(self, turn: SenderBatch) -> None:
         """Process a turn while renewing its lease. A shutdown gives it back, so neither that nor an outage costs an attempt."""
         stop = stop_when_event_set(cast("threading.Event", self.halted))
         renewing = asyncio.create_task(self._renew(turn))
-        is_large = turn.unpacked_bytes > TURN_BYTES
+        is_large = turn.unpacked_bytes > BATCH_BYTES_MAX
         try:
             async with self.large_job if is_large else nullcontext():
                 # Setting up the retries takes time, and keeps the bodies in memory for longer.
@@ -142,20 +143,20 @@ class Turns:
                 await retrying(StoreAway, stop=stop, on_failure=self._log_outage)(self._process, turn)
         except (StoreAway, asyncio.CancelledError):
             with suppress(StoreAway):
-                await self.quarantine.processor.store.write(lambda tx: backlog.give_back(tx, turn))
+                await self.quarantine.processor.store.write(lambda tx: backlog.release(tx, turn))
             raise
         finally:
             self.progress.advance()
             renewing.cancel()
             await asyncio.wait([renewing])
 
-    async def _renew(self, turn: Turn) -> None:
+    async def _renew(self, turn: SenderBatch) -> None:
         while True:
             await asyncio.sleep(self.lease_seconds / _RENEWALS_PER_LEASE)
             with suppress(StoreAway):
                 await self.quarantine.processor.store.write(lambda tx: backlog.renew(tx, turn, self._lease_ends_at()))
 
-    async def _process(self, turn: Turn) -> None:
+    async def _process(self, turn: SenderBatch) -> None:
         messages = list(turn.messages.values())
         envelopes = [message.envelope for message in messages]
         await self.quarantine.run(Attempt(envelopes, messages[0].received_at, turn.attempts, turn=turn))
@@ -168,4 +169,4 @@ class Turns:
 
 def _is_small(head: Head) -> bool:
     """Return whether the message is small and has never been tried, so that it may run beside a large one."""
-    return head.unpacked_bytes <= TURN_BYTES and not head.attempts
+    return head.unpacked_bytes <= BATCH_BYTES_MAX and not head.attempts

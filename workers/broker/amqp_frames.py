@@ -24,7 +24,7 @@ from aiormq import TransportFactory
 from pamqp import decode
 from yarl import URL
 
-from messages.envelope import BEGINNING_BYTES, Whole
+from messages.envelope import BEGINNING_BYTES, OriginalBody
 from workers.broker.delivery_buffer import BodyBytesMax, Delivered, DeliveryBuffer
 
 _unpack_frame_header = struct.Struct(">BHI").unpack_from  # type, channel, size
@@ -79,7 +79,7 @@ class _PartialDelivery:
     def complete(self) -> Delivered:
         """Return the complete message."""
         body = self.parts[0] if len(self.parts) == 1 else b"".join(self.parts)
-        original = None if self.digest is None else Whole(self.size, self.digest.hexdigest())
+        original = None if self.digest is None else OriginalBody(self.size, self.digest.hexdigest())
         return Delivered(self.tag, self.redelivered, self.routing_key, self.properties or {}, body, original)
 
 
@@ -168,7 +168,7 @@ class DeliveryStream(asyncio.StreamReader):
             frame_type == _HEADER_FRAME
         ):  # It has the class and weight (4 bytes), the body size (8 bytes) and the properties.
             delivery.missing = delivery.size = _unpack_uint64(chunk, start + 4)[0]
-            delivery.properties = properties_of(chunk[start + 12 : end])
+            delivery.properties = parse_properties(chunk[start + 12 : end])
             if delivery.size > BEGINNING_BYTES and self._is_too_large(delivery):
                 delivery.digest = hashlib.blake2b(digest_size=16)
         elif frame_type == _BODY_FRAME and delivery.properties is not None:
@@ -258,7 +258,7 @@ def _select_properties(flags: int) -> tuple[tuple[str, _PropertyReader], ...]:
     return tuple(entry for index, entry in enumerate(_PROPERTIES) if flags >> (15 - index) & 1)
 
 
-def properties_of(data: bytes) -> Mapping[str, Any]:
+def parse_properties(data: bytes) -> Mapping[str, Any]:
     """Parse the properties of a content header. This never fails: a truncated header yields the properties that are complete."""
     properties: dict[str, Any] = {}
     try:

@@ -10,7 +10,7 @@ from aio_pika.abc import AbstractChannel, AbstractConnection
 from aio_pika.exceptions import AMQPError
 
 from messages.errors import BrokerAway
-from workers.broker.connection import as_broker_away, open_connection
+from workers.broker.connection import open_connection, translate_cancellation
 
 _CLOSE_SECONDS = 5.0
 
@@ -55,7 +55,7 @@ class PublishingChannel:
             await self.close()
             self._connection = await open_connection(self._url, name=self._name)
             try:
-                with as_broker_away():
+                with translate_cancellation():
                     channel = await self._connection.channel(
                         publisher_confirms=self._confirms, on_return_raises=self._confirms
                     )

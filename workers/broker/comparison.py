@@ -17,7 +17,7 @@ from workers.broker.topology import (
     DEAD,
     INBOUND,
     JOURNAL,
-    OLDEST,
+    OLDEST_VERSION,
     UNROUTED,
     Plan,
     Policy,
@@ -39,7 +39,7 @@ _MISSING_BINDING_CHECKS = {DEAD: "dead_letter.unbound", UNROUTED: "alternate.unb
 def compare(plan: Plan, broker: BrokerState, handler_seconds: float) -> Iterator[Finding]:
     """Yield each difference between the plan and the snapshot. ``handler_seconds`` is the time limit of a handler."""
     yield from _compare_broker(broker)
-    if broker.version < OLDEST:
+    if broker.version < OLDEST_VERSION:
         return  # No planned policy works on this version, so the other checks would add nothing.
     yield from _compare_exchanges(plan, broker)
     yield from _find_missing_bindings(plan, broker)
@@ -71,7 +71,7 @@ def missing_exchange(name: str) -> Finding:
 
 
 def _compare_broker(broker: BrokerState) -> Iterator[Finding]:
-    if broker.version < OLDEST:
+    if broker.version < OLDEST_VERSION:
         yield finding("broker.version", "broker")
     if broker.feature_flags is None and broker.version < (3, 12):  # After an upgrade from 3.9, stream_queue may be off.
         yield finding("broker.feature_flag_unseen", "broker")
@@ -264,7 +264,7 @@ def _compare_definition(policy: Policy, actual: PolicyState, version: Version) -
 def _find_priority_ties(policy: Policy, actual: PolicyState, broker: BrokerState) -> Iterator[Finding]:
     """Yield the other matching policies with the same priority. RabbitMQ may apply any of them."""
     for other in broker.policies or ():
-        if other is not actual and other.priority == actual.priority and other.fits(policy.name, policy.applies_to):
+        if other is not actual and other.priority == actual.priority and other.matches(policy.name, policy.applies_to):
             yield finding("policy.tie", policy.name, _rate_override(policy, other, broker.version), other=other.name)
 
 

@@ -21,9 +21,9 @@ from aio_pika.exceptions import AMQPConnectionError, AuthenticationError, Invali
 from aiormq.exceptions import ConnectionNotAllowed
 from yarl import URL
 
-from messages.envelope import JSON, UNKNOWN_SENDER, Envelope, Whole, digest_of
+from messages.envelope import JSON, UNKNOWN_SENDER, Envelope, OriginalBody, compute_digest
 from messages.errors import BrokerAway, Misconfigured
-from messages.tls import client_context, why_untrusted
+from messages.tls import client_context, explain_certificate_error
 from workers.broker.amqp_frames import BufferedTransport
 from workers.broker.delivery_buffer import Delivered, DeliveryBuffer
 
@@ -46,12 +46,12 @@ async def open_connection(
             connected before should try again.
         BrokerAway: the broker does not answer in time.
     """
-    with with_our_errors(amqp_url):
+    with translate_connection_errors(amqp_url):
         *first_addresses, last_address = await _resolve_addresses(URL(amqp_url))
     for address in first_addresses:
-        with suppress(BrokerAway), with_our_errors(amqp_url):
+        with suppress(BrokerAway), translate_connection_errors(amqp_url):
             return await _connect(address, URL(amqp_url), name, timeout_seconds, intake)
-    with with_our_errors(amqp_url):
+    with translate_connection_errors(amqp_url):
         return await _connect(last_address, URL(amqp_url), name, timeout_seconds, intake)
 
 
@@ -105,7 +105,7 @@ def _build_tls_context(url: URL) -> ssl.SSLContext:
 
 
 @contextmanager
-def with_our_errors(amqp_url: str) -> Iterator[None]:
+def translate_connection_errors(amqp_url: str) -> Iterator[None]:
     """Turn connection errors of aio-pika, aiormq and the system into errors of this program.
 
     Raises:
@@ -113,7 +113,7 @@ def with_our_errors(amqp_url: str) -> Iterator[None]:
         BrokerAway: the broker does not answer, or the connection was lost.
     """
     try:
-        with as_broker_away():
+        with translate_cancellation():
             yield
     except (AuthenticationError, ProbableAuthenticationError) as error:
         raise Misconfigured("RabbitMQ refuses the login in the AMQP URL. Check the user and the password.") from error
@@ -126,7 +126,7 @@ def with_our_errors(amqp_url: str) -> Iterator[None]:
         OSError,
         StopAsyncIteration,
     ) as error:  # aiormq raises the last one for a cut during login.
-        if reason := why_untrusted(error):
+        if reason := explain_certificate_error(error):
             raise Misconfigured(
                 f"RabbitMQ shows a certificate that this machine does not trust: {reason}. ?cafile=… in the AMQP URL names an "
                 "authority of your own. ?no_verify_ssl=1 and PMP_UNVERIFIED_HOSTS allow an unverified connection."
@@ -136,7 +136,7 @@ def with_our_errors(amqp_url: str) -> Iterator[None]:
 
 
 @contextmanager
-def as_broker_away() -> Iterator[None]:
+def translate_cancellation() -> Iterator[None]:
     """Turn a cancellation by aiormq into an error. When heartbeats stop, aiormq cancels the waiting tasks.
 
     Raises:
@@ -155,7 +155,7 @@ def to_envelope(message: Delivered) -> Envelope:
     """Return the envelope of a delivery. This never fails, whatever the sender wrote."""
     properties = message.properties
     headers = properties.get("headers") or _NO_HEADERS
-    kind = kind_of(properties, message.routing_key)
+    kind = get_kind(properties, message.routing_key)
     oversized = message.whole  # This is the size and digest of a body that was too large to keep, or None.
     envelope = Envelope(
         message_id=_sanitize(properties.get("message_id")),
@@ -169,13 +169,13 @@ def to_envelope(message: Delivered) -> Envelope:
         correlation_id=_sanitize(properties.get("correlation_id")),
         reply_to=_sanitize(properties.get("reply_to")),
         file_name=_sanitize(headers.get("file_name"))[:_HEADER_CHARS_MAX],
-        whole=oversized and Whole(oversized.size, digest_of(oversized.digest.encode(), kind)),
+        whole=oversized and OriginalBody(oversized.size, compute_digest(oversized.digest.encode(), kind)),
         sealed_with=_sanitize(headers.get("sealed_with"))[:_HEADER_CHARS_MAX],
     )
     return envelope if envelope.message_id else envelope.with_derived_id()
 
 
-def kind_of(properties: Mapping[str, Any], routing_key: str) -> str:
+def get_kind(properties: Mapping[str, Any], routing_key: str) -> str:
     """Return the kind of a message: its type, or else its routing key."""
     return _sanitize(properties.get("type")) or _sanitize(routing_key)
 
@@ -199,7 +199,7 @@ async def connected(amqp_url: str, timeout_seconds: float) -> AsyncIterator[Abst
         Misconfigured: the login or the virtual host is refused.
         BrokerAway: the broker does not answer, or the connection was lost.
     """
-    with with_our_errors(amqp_url):
+    with translate_connection_errors(amqp_url):
         async with await open_connection(amqp_url, name="pmp topology", timeout_seconds=timeout_seconds) as connection:
             yield connection
 

@@ -21,10 +21,10 @@ from aiormq.exceptions import ChannelAccessRefused
 
 from messages.errors import BrokerAway, Misconfigured
 from workers.broker.channel import PublishingChannel
-from workers.broker.connection import as_broker_away
+from workers.broker.connection import translate_cancellation
 from workers.broker.definitions import CANARY_PREFIX
 
-MARK: Final = f"{CANARY_PREFIX}database"
+MARKER_EXCHANGE: Final = f"{CANARY_PREFIX}database"
 """The name has this prefix because a restricted user of the workers may declare no other."""
 _ID_BYTES = 8  # RabbitMQ cuts its refusal at 255 bytes. This leaves 60 for the name of the virtual host.
 _QUOTED_ID = re.compile(rf"{re.escape(CANARY_PREFIX)}([0-9a-f]{{{2 * _ID_BYTES}}})")
@@ -40,7 +40,7 @@ def new_id() -> str:
     return secrets.token_hex(_ID_BYTES)
 
 
-class Mark:
+class DatabaseMarker:
     """The mark of one virtual host. Each method raises ``BrokerAway`` or ``Misconfigured`` if the broker cannot be asked."""
 
     def __init__(self, amqp_url: str) -> None:
@@ -50,7 +50,7 @@ class Mark:
         """Return the id of the host's database, or None if the host has no mark."""
         try:
             async with self._open_channel() as channel:
-                await channel.get_exchange(MARK)
+                await channel.get_exchange(MARKER_EXCHANGE)
         except ChannelNotFoundEntity:
             return None
         # AMQP cannot read an exchange's arguments. A claim with a random id fails, and the error reveals the real id.
@@ -61,7 +61,7 @@ class Mark:
         try:
             async with self._open_channel() as channel:
                 await channel.declare_exchange(
-                    MARK,
+                    MARKER_EXCHANGE,
                     "fanout",
                     durable=True,
                     internal=True,
@@ -72,14 +72,15 @@ class Mark:
                 if quoted_id != store_id:
                     return str(quoted_id)
             raise MarkRefused(
-                f"The exchange {MARK} does not name this database. Check PMP_STORE. If it is right, run `pmp topology claim`."
+                f"The exchange {MARKER_EXCHANGE} does not name this database. Check PMP_STORE. If it is right, "
+                "run `pmp topology claim`."
             ) from refusal
         return store_id
 
     async def remove(self) -> None:
         """Leave the host without a mark."""
         async with self._open_channel() as channel:
-            await channel.exchange_delete(MARK)
+            await channel.exchange_delete(MARKER_EXCHANGE)
 
     async def aclose(self) -> None:
         """Close the connection."""
@@ -91,7 +92,7 @@ class Mark:
         try:
             channel = await self._channel.open()
             async with asyncio.timeout(_ANSWER_SECONDS):
-                with as_broker_away():
+                with translate_cancellation():
                     yield channel
         except (AMQPError, ChannelInvalidStateError, OSError) as error:
             await self.aclose()  # A refusal has closed the channel.
@@ -101,4 +102,4 @@ class Mark:
                 raise MarkRefused(
                     f"The workers' user must be allowed to configure, write and read {CANARY_PREFIX}*. RabbitMQ says: {error}"
                 ) from error
-            raise BrokerAway(f"RabbitMQ did not answer for {MARK} ({type(error).__name__}).") from error
+            raise BrokerAway(f"RabbitMQ did not answer for {MARKER_EXCHANGE} ({type(error).__name__}).") from error

@@ -13,7 +13,7 @@ import sys
 from collections.abc import Iterable, Mapping
 from pathlib import Path
 
-from workers.broker.topology import EVENTS, INBOUND, OLDEST, Binding, Plan, Policy, Version, plan
+from workers.broker.topology import EVENTS, INBOUND, OLDEST_VERSION, Binding, Plan, Policy, Version, plan
 
 CANARY_PREFIX = "pmp.doctor."
 """The prefix of the test queues of `pmp doctor` and of the database marker. The workers' user may declare only such names."""
@@ -50,15 +50,15 @@ def overlay(topology: Plan, broker_version: Version) -> dict[str, Json]:
         "policies": [
             _define_policy(policy, broker_version)
             for policy in topology.policies
-            if policy.definition(broker_version) != policy.definition(OLDEST)
+            if policy.definition(broker_version) != policy.definition(OLDEST_VERSION)
         ]
     }
 
 
 def files(topology: Plan) -> Mapping[str, str]:
     """Return the text of each definitions file by its name. The names sort in the order of import."""
-    versions = {setting.since for policy in topology.policies for setting in policy.settings} - {OLDEST}
-    content_by_name = {"definitions-base.json": definitions(topology, OLDEST)}
+    versions = {setting.since for policy in topology.policies for setting in policy.settings} - {OLDEST_VERSION}
+    content_by_name = {"definitions-base.json": definitions(topology, OLDEST_VERSION)}
     content_by_name |= {
         f"overlay-{major}.{minor}.json": overlay(topology, (major, minor)) for major, minor in sorted(versions)
     }
@@ -91,7 +91,7 @@ def _define_policy(policy: Policy, version: Version) -> Json:
     return {"name": policy.name, "vhost": VHOST} | policy.body(version)
 
 
-def permissions_of(publishers: Mapping[str, Iterable[str]], *, vhost: str) -> dict[str, Json]:
+def build_permissions(publishers: Mapping[str, Iterable[str]], *, vhost: str) -> dict[str, Json]:
     """Return the permissions that let each broker user publish exactly its kinds of message (rule 61).
 
     Each user may also have its own queues, for replies and events. To bind one, it must write to the queue and read the exchange.

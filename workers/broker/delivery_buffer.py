@@ -12,7 +12,7 @@ from contextlib import suppress
 from itertools import islice
 from typing import IO, Any, NamedTuple
 
-from messages.envelope import Whole
+from messages.envelope import OriginalBody
 
 _SMALL_BYTES = 4096  # Smaller bodies stay in memory. 500 of them take 2 MB.
 _SLOT_BYTES = 2**28  # More than any body. The unused part takes no disk space.
@@ -26,7 +26,7 @@ class Delivered(NamedTuple):
     routing_key: str
     properties: Mapping[str, Any]
     body: bytes
-    whole: Whole | None = None
+    whole: OriginalBody | None = None
     """Size and digest of a body that was too large. Then ``body`` has only its beginning."""
 
 
@@ -70,9 +70,9 @@ class DeliveryBuffer(asyncio.Queue[Delivered]):
         self.taken += 1
         self.put_nowait(one)
 
-    def peek(self, most: int) -> list[Delivered]:
+    def peek(self, limit: int) -> list[Delivered]:
         """Return the next deliveries, up to the limit, without removing them. Those whose bodies are on disk are left out."""
-        return [delivery for delivery in islice(self._queue, most) if delivery.tag not in self._on_disk]
+        return [delivery for delivery in islice(self._queue, limit) if delivery.tag not in self._on_disk]
 
     def release(self, batch: Iterable[Delivered]) -> None:
         """Remove acknowledged messages."""

@@ -1,6 +1,6 @@
 """Check regularly that RabbitMQ accepts messages. What it refuses never reaches the store, so no other check would notice.
 
-Each check reports a text to ``Failures``, which raises an operator alert, or None, which clears it.
+Each check reports a text to ``FailureTracker``, which raises an operator alert, or None, which clears it.
 """
 
 from __future__ import annotations
@@ -18,14 +18,14 @@ from aio_pika.exceptions import AMQPError, ChannelInvalidStateError, ChannelNotF
 from pydantic import TypeAdapter, ValidationError
 
 from messages.errors import PmpError
-from store.operations.intake import Check, part_of
+from store.operations.intake import Check, format_intake_key
 from workers.broker.channel import PublishingChannel
-from workers.broker.connection import as_broker_away
+from workers.broker.connection import translate_cancellation
 from workers.broker.definitions import CANARY_PREFIX
 from workers.broker.management import Management
 from workers.broker.snapshot import QueueState
 from workers.broker.topology import plan
-from workers.infrastructure.service_loop import Failures
+from workers.infrastructure.service_loop import FailureTracker
 
 CHECK_SECONDS: Final = 20.0
 _ANSWER_SECONDS = 10.0
@@ -55,7 +55,7 @@ _QUEUE_USAGE_LIST = TypeAdapter(tuple[_QueueUsage, ...])
 class IntakeCheck:
     """Publishes a test message and looks for full queues. ``failures`` takes the results to the store."""
 
-    def __init__(self, amqp_url: str, management: Management | None, failures: Failures) -> None:
+    def __init__(self, amqp_url: str, management: Management | None, failures: FailureTracker) -> None:
         self._management = management
         self._failures = failures
         self._channel = PublishingChannel(amqp_url, name="pmp intake check", prepare=self._declare_sink)
@@ -97,7 +97,7 @@ class IntakeCheck:
         """Publish a test message. Return the number of ready messages in each queue, or a description of the failure."""
         depths = {}
         try:
-            with as_broker_away():
+            with translate_cancellation():
                 channel = await self._channel.open()
                 await channel.default_exchange.publish(Message(b"?", type="doctor.canary"), self._sink)
                 for queue in plan().queues:
@@ -138,5 +138,5 @@ class IntakeCheck:
         return {}
 
     async def _report(self, check: Check, failure: str | None) -> None:
-        component = part_of(check, self._failures.machine)
+        component = format_intake_key(check, self._failures.machine)
         await self._failures.report(component, failure)

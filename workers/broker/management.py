@@ -21,7 +21,7 @@ from pydantic import TypeAdapter, ValidationError
 from tenacity import stop_after_attempt
 
 from messages.errors import BrokerAway, Misconfigured
-from messages.tls import client_context, why_untrusted
+from messages.tls import client_context, explain_certificate_error
 from workers.broker.snapshot import (
     COUNTS,
     Alarm,
@@ -74,7 +74,7 @@ class _Alarms(State):
     alarms: tuple[Alarm, ...] = ()
 
 
-def vhost_of(amqp_url: str) -> str:
+def parse_vhost(amqp_url: str) -> str:
     """Return the virtual host of an AMQP URL, or the default one if the URL names none."""
     return unquote(urlsplit(amqp_url).path)[1:] or "/"
 
@@ -203,7 +203,7 @@ class Management:
             status, response = await asyncio.to_thread(self._send_request, method, path, body)
         except ssl.SSLCertVerificationError as error:
             raise Misconfigured(
-                f"The management API shows a certificate that this machine does not trust: {why_untrusted(error)}. "
+                f"The management API shows a certificate that this machine does not trust: {explain_certificate_error(error)}. "
                 "SSL_CERT_FILE names an authority of your own."
             ) from error
         except (OSError, http.client.HTTPException) as error:

@@ -7,10 +7,10 @@ from messages.errors import PmpError
 from workers.broker.comparison import missing_replicas
 from workers.broker.management import Management
 from workers.broker.topology import plan
-from workers.infrastructure.service_loop import Failures
+from workers.infrastructure.service_loop import FailureTracker
 
 
-async def check_nodes(management: Management, failures: Failures) -> int:
+async def check_nodes(management: Management, failures: FailureTracker) -> int:
     """Report the nodes that are down. Return 0, so that the service loop sleeps."""
     try:
         stopped_nodes = await management.list_stopped_nodes()
@@ -24,7 +24,7 @@ async def check_nodes(management: Management, failures: Failures) -> int:
     return 0
 
 
-async def check_replicas(management: Management, failures: Failures) -> int:
+async def check_replicas(management: Management, failures: FailureTracker) -> int:
     """Report missing replicas. Nodes that join a cluster get none by themselves.
 
     Return 0, so that the service loop sleeps.

@@ -120,7 +120,7 @@ class PolicyState(State):
     priority: int = 0
     definition: Table = Field(default_factory=dict)
 
-    def fits(self, name: str, applies_to: Literal["queues", "exchanges"]) -> bool:
+    def matches(self, name: str, applies_to: Literal["queues", "exchanges"]) -> bool:
         """Return whether the policy fits a queue or exchange. A pattern that Python cannot read counts as fitting."""
         try:
             return self.applies_to in _POLICY_KINDS[applies_to] and re.search(self.pattern, name) is not None
@@ -253,6 +253,6 @@ def _is_expected(reported_name: str | None, candidates: Sequence[PolicyState]) -
 
 def _find_highest_priority(name: str, policies: Sequence[PolicyState]) -> list[PolicyState]:
     """Return the fitting policy of the highest priority, or several of the same priority."""
-    matching = [policy for policy in policies if policy.fits(name, "queues")]
+    matching = [policy for policy in policies if policy.matches(name, "queues")]
     highest = max((policy.priority for policy in matching), default=0)
     return [policy for policy in matching if policy.priority == highest]

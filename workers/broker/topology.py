@@ -27,7 +27,7 @@ from messages.message import kinds
 Version = tuple[int, int]
 """Major and minor version of RabbitMQ, ``(3, 10)``."""
 
-OLDEST: Version = (3, 10)
+OLDEST_VERSION: Version = (3, 10)
 """The first version that never loses dead letters."""
 
 INBOUND = "pmp.inbound"
@@ -39,7 +39,7 @@ JOURNAL = "pmp.journal"
 FILES = "pmp.files"
 LOGINS = "pmp.logins"
 
-APART: Mapping[str, tuple[str, ...]] = MappingProxyType(
+DEDICATED_QUEUES: Mapping[str, tuple[str, ...]] = MappingProxyType(
     {
         FILES: ("dispensation.file_submitted", "dispensation.file_uploaded"),
         LOGINS: ("account.login_attempted", "account.login_succeeded", "account.login_failed"),
@@ -116,7 +116,7 @@ class Setting:
 
     key: str
     value: str | int
-    since: Version = OLDEST
+    since: Version = OLDEST_VERSION
 
 
 @dataclass(frozen=True, slots=True)
@@ -172,7 +172,7 @@ def plan(families: Sequence[str] = ()) -> Plan:
     """Return the topology for some families, or for all if none are given. Each family gets its queues, bindings and policies."""
     keys_by_queue: dict[str, tuple[str, ...]] = {}
     for family in families or all_families():
-        keys_by_queue.update(queues_of(family))
+        keys_by_queue.update(map_family_queues(family))
 
     queues = []
     bindings = []
@@ -196,13 +196,13 @@ def plan(families: Sequence[str] = ()) -> Plan:
     return Plan(exchanges, tuple(queues), tuple(bindings), tuple(policies))
 
 
-def queues_of(family: str) -> Mapping[str, tuple[str, ...]]:
+def map_family_queues(family: str) -> Mapping[str, tuple[str, ...]]:
     """Return the queues of a family, each with its routing keys.
 
     If some kinds have their own queue, the family's queue names each other kind. ``family.#`` would deliver some twice.
     """
     family_kinds = [kind for kind, model in kinds().items() if model.family == family]
-    dedicated_queues = {queue: keys for queue, keys in APART.items() if set(keys) <= set(family_kinds)}
+    dedicated_queues = {queue: keys for queue, keys in DEDICATED_QUEUES.items() if set(keys) <= set(family_kinds)}
     if not dedicated_queues:
         return {f"pmp.{family}": (f"{family}.#",)}
     dedicated_kinds = {kind for keys in dedicated_queues.values() for kind in keys}
@@ -210,7 +210,7 @@ def queues_of(family: str) -> Mapping[str, tuple[str, ...]]:
     return {f"pmp.{family}": remaining_kinds} | dedicated_queues
 
 
-def queue_for(routing_key: str) -> str:
+def find_queue(routing_key: str) -> str:
     """Return the queue that gets a message with this routing key."""
     routes = _map_keys_to_queues()
     family, _, _ = routing_key.partition(".")

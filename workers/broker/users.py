@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from urllib.parse import quote
 
-from workers.broker.definitions import permissions_of
+from workers.broker.definitions import build_permissions
 from workers.broker.management import Management
 
 
@@ -33,7 +33,7 @@ async def permit(management: Management, name: str, kinds: Iterable[str], *, oth
     """
     kinds_by_user: dict[str, Iterable[str]] = {name: kinds}
     kinds_by_user |= {other: () for other in others if other != name}
-    definitions = permissions_of(kinds_by_user, vhost=management.vhost)
+    definitions = build_permissions(kinds_by_user, vhost=management.vhost)
     for table in ("topic_permissions", "permissions"):  # In this order, the user can never publish every kind.
         entries = definitions[table]
         assert isinstance(entries, list)

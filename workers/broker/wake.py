@@ -15,7 +15,7 @@ from aio_pika.exceptions import AMQPError
 
 from messages.errors import BrokerAway, Misconfigured
 from workers.broker.channel import PublishingChannel
-from workers.broker.connection import as_broker_away
+from workers.broker.connection import translate_cancellation
 
 _EXCHANGE = "amq.direct"  # Every virtual host has it, and no publisher's permissions reach it.
 _ROUTING_KEY = "pmp.wake"
@@ -33,7 +33,7 @@ async def call_relays(amqp_url: str, has_new_work: asyncio.Event) -> None:
             try:
                 channel = await publishing.open()
                 raw_channel = await channel.get_underlay_channel()
-                with as_broker_away():
+                with translate_cancellation():
                     await raw_channel.basic_publish(
                         b"", exchange=_EXCHANGE, routing_key=_ROUTING_KEY, timeout=_PUBLISH_SECONDS
                     )

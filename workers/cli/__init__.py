@@ -28,9 +28,9 @@ def main(argv: Sequence[str] | None = None) -> int:
     if argv is None:  # The process is ours. A program that calls this function keeps its own collector.
         gc.set_threshold(_GC_THRESHOLD)
         atexit.register(gc.freeze)
-    from workers.cli.app import call  # noqa: PLC0415 - see above
+    from workers.cli.app import run_command_line  # noqa: PLC0415 - see above
 
-    return call(arguments)
+    return run_command_line(arguments)
 
 
 def _format_overview() -> str:

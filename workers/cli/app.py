@@ -25,42 +25,43 @@ from messages.values.typed import read_date
 from store.contract import Conflict, Store, is_postgres
 from store.engines import age
 from workers.cli.commands import COMMANDS
-from workers.cli.journaling import noted
-from workers.cli.output import Bar, hint, print_json, progress_bar, say
+from workers.cli.journaling import journal_changes
+from workers.cli.output import ProgressBar, print_json, print_line, progress_bar
 from workers.command_support.errors import WrongUse as WrongUse  # noqa: PLC0414 - the commands import it from here
-from workers.factory import now, open_store, operator_of, use_patient_secret
+from workers.command_support.terminal import print_notice
+from workers.factory import build_operator, now, open_store, use_patient_secret
 from workers.infrastructure import logs
-from workers.local.site_file import running_site
-from workers.operator_tools.operator_actions import Action, Decision, Extra
+from workers.local.site_file import with_running_site_settings
+from workers.operator_tools.operator_actions import Action, Decision, ExtraArguments
 from workers.settings import Settings, load_settings
-from workers.settings.descriptions import described
-from workers.settings.sources import strange
-from workers.settings.warnings import cautions
+from workers.settings.descriptions import describe_settings
+from workers.settings.sources import warn_of_unknown_variables
+from workers.settings.warnings import list_warnings
 
 # Exit codes.
-GOOD = 0
-AT_FAULT = 1
+EXIT_OK = 0
+EXIT_FAILURE = 1
 """The input has a problem, or a check found something wrong."""
-USAGE = 2
-AWAY = 69
+EXIT_USAGE = 2
+EXIT_UNAVAILABLE = 69
 """EX_UNAVAILABLE: a service does not answer."""
-CONFIGURATION = 78
-BUG = 70
+EXIT_CONFIGURATION = 78
+EXIT_BUG = 70
 """EX_SOFTWARE. A process that hangs ends with it too (``workers/infrastructure/process.py``)."""
-READER_GONE = 141
+EXIT_BROKEN_PIPE = 141
 """128 and SIGPIPE, as for every program in a shell."""
-EVERYTHING = 1 << 62
+NO_LIMIT = 1 << 62
 """A number that is greater than every number in the store."""
 
 
-def call(argv: Sequence[str]) -> int:
+def run_command_line(argv: Sequence[str]) -> int:
     """Run the command and return its exit code. For a bug, print its type and stack frames, but no values."""
     try:
         return _run_command(argv)
     except Exception as error:  # noqa: BLE001 - a bug must not look like a mistake in the input
         headline = f"pmp: This is a bug in pmp ({type(error).__name__}). Please report it with these lines:"
-        sys.stderr.write("\n  ".join([headline, *logs.places(error)]) + "\n")
-        return BUG
+        sys.stderr.write("\n  ".join([headline, *logs.list_frames(error)]) + "\n")
+        return EXIT_BUG
 
 
 def _run_command(argv: Sequence[str]) -> int:
@@ -71,14 +72,14 @@ def _run_command(argv: Sequence[str]) -> int:
         if not _has_reader_gone():
             raise
         os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
-        return READER_GONE
+        return EXIT_BROKEN_PIPE
     except CycloptsError as error:
-        hint(f"pmp: {error}")
-        return USAGE
+        print_notice(f"pmp: {error}")
+        return EXIT_USAGE
     except PmpError as error:
-        hint(f"pmp: {error}")
+        print_notice(f"pmp: {error}")
         return exit_code(error)
-    return result if isinstance(result, int) else GOOD
+    return result if isinstance(result, int) else EXIT_OK
 
 
 def _has_reader_gone() -> bool:
@@ -93,15 +94,15 @@ def exit_code(error: PmpError) -> int:
     """Return the exit code that tells a script what to correct: the input, the call or the settings, or to wait."""
     match error:
         case WrongUse():
-            return USAGE
+            return EXIT_USAGE
         case AuditKeyMissing():  # A worker waits for the key, but repeating a command cannot help.
-            return CONFIGURATION
+            return EXIT_CONFIGURATION
         case Transient() | Conflict():
-            return AWAY
+            return EXIT_UNAVAILABLE
         case Misconfigured():
-            return CONFIGURATION
+            return EXIT_CONFIGURATION
         case _:
-            return AT_FAULT
+            return EXIT_FAILURE
 
 
 def _app() -> App:
@@ -119,7 +120,7 @@ def _app() -> App:
 
 def _shown_default(default: object) -> object:
     """Return a default for the help, or None if it only means "not set", "no" or "no limit"."""
-    return None if default is False or default in ("", (), EVERYTHING) else default
+    return None if default is False or default in ("", (), NO_LIMIT) else default
 
 
 def _check_utf8(_: object, value: object) -> None:
@@ -131,32 +132,32 @@ def _check_utf8(_: object, value: object) -> None:
 # Settings, store and broker, as the commands open them.
 
 
-def own_settings(*, level: int = logging.WARNING) -> Settings:
+def load_environment_settings(*, level: int = logging.WARNING) -> Settings:
     """Return the settings of this environment. From now on, logs go to standard error."""
     logs.configure(level)
     return load_settings()
 
 
-def site_settings(*, level: int = logging.WARNING) -> Settings:
+def load_site_settings(*, level: int = logging.WARNING) -> Settings:
     """Return the settings. If ``pmp up`` runs here, use its broker and sealing key."""
-    return running_site(own_settings(level=level))
+    return with_running_site_settings(load_environment_settings(level=level))
 
 
-def warn(settings: Settings) -> None:
+def warn_about_settings(settings: Settings) -> None:
     """Print warnings about settings that are unknown or probably not intended."""
-    setting_names = [setting.name for setting in described(settings)]
-    for warning in (*strange(setting_names), *cautions(settings)):
-        hint(f"warning: {warning}")
+    setting_names = [setting.name for setting in describe_settings(settings)]
+    for warning in (*warn_of_unknown_variables(setting_names), *list_warnings(settings)):
+        print_notice(f"warning: {warning}")
 
 
 @asynccontextmanager
-async def existing_store(settings: Settings) -> AsyncIterator[Store]:
+async def open_existing_store(settings: Settings) -> AsyncIterator[Store]:
     """Open a store that exists and fits this release. Never create or migrate one.
 
     Raises:
         Misconfigured: there is no store yet, it needs `pmp migrate`, or it needs a later release.
     """
-    async with store_of_any_age(settings) as store:
+    async with open_store_of_any_version(settings) as store:
         await store.read(age.refuse_newer_store)
         await store.read(age.refuse_older_store)
         await use_patient_secret(store)
@@ -165,15 +166,15 @@ async def existing_store(settings: Settings) -> AsyncIterator[Store]:
 
 @asynccontextmanager
 async def store_to_change(settings: Settings, *, dry_run: bool = False) -> AsyncIterator[Store]:
-    """Open the store like ``existing_store``. At the end, put the changes into the journal or warn."""
-    async with existing_store(settings) as store:
-        journaling = nullcontext() if dry_run else noted(settings, store)
+    """Open the store like ``open_existing_store``. At the end, put the changes into the journal or warn."""
+    async with open_existing_store(settings) as store:
+        journaling = nullcontext() if dry_run else journal_changes(settings, store)
         async with journaling:
             yield store
 
 
 @asynccontextmanager
-async def store_of_any_age(settings: Settings) -> AsyncIterator[Store]:
+async def open_store_of_any_version(settings: Settings) -> AsyncIterator[Store]:
     """Open a store that exists, whichever release made its tables. Never create one.
 
     Raises:
@@ -190,7 +191,7 @@ async def store_of_any_age(settings: Settings) -> AsyncIterator[Store]:
         yield store
 
 
-def broker_url(settings: Settings) -> str:
+def require_broker_url(settings: Settings) -> str:
     """Return the address of the broker.
 
     Raises:
@@ -205,7 +206,7 @@ def broker_url(settings: Settings) -> str:
 # Options that several commands have. They are checked before anything is opened or sent.
 
 
-POSITIVE = validators.Number(gte=1, lte=EVERYTHING)
+POSITIVE = validators.Number(gte=1, lte=NO_LIMIT)
 """A count, or the number of a row."""
 UP_TO_A_DAY = validators.Number(gt=0, lte=86_400)
 """Seconds for which a person waits. It also refuses nan and inf."""
@@ -220,12 +221,12 @@ def _check_message_id(_: object, message_id: str) -> None:
 
 AsJson = Annotated[bool, Parameter(name="--json", negative="", help="Print one JSON document.")]
 DryRun = Annotated[bool, Parameter(negative="", help="Only show what would happen.")]
-Why = Annotated[str, Parameter(help="The reason. It is stored.")]
+ReasonOption = Annotated[str, Parameter(help="The reason. It is stored.")]
 AllMatching = Annotated[bool, Parameter(negative="", help="Everything that the filters match.")]
-Most = Annotated[
+LimitOption = Annotated[
     int, Parameter(name=("--most", "--limit"), help="Show at most this many, the newest.", validator=POSITIVE)
 ]
-Seconds = Annotated[
+TimeoutOption = Annotated[
     float, Parameter(name="--timeout-seconds", help="How long to wait for the answer.", validator=UP_TO_A_DAY)
 ]
 MessageId = Annotated[
@@ -234,7 +235,7 @@ MessageId = Annotated[
 ]
 
 
-def day_of(text: str, *, option: str) -> date:
+def parse_date_option(text: str, *, option: str) -> date:
     """Return the day that an option names.
 
     Raises:
@@ -247,19 +248,19 @@ def day_of(text: str, *, option: str) -> date:
 
 
 def _convert_date_option(_: object, tokens: Sequence[Token]) -> date:
-    return day_of(tokens[0].value, option=tokens[0].keyword or "the date")
+    return parse_date_option(tokens[0].value, option=tokens[0].keyword or "the date")
 
 
-DAY = Parameter(converter=_convert_date_option)
+DATE_PARAMETER = Parameter(converter=_convert_date_option)
 """Makes an option take 1980-01-31 and 1/31/1980: ``Annotated[date, DAY]``."""
 
 
-def or_any(choice: str) -> str:
+def choice_to_filter(choice: str) -> str:
     """Return a choice as a filter of the store, where '' means any."""
     return "" if choice == "any" else choice
 
 
-def moment_of(text: str, zone: tzinfo, *, option: str) -> datetime:
+def parse_time_option(text: str, zone: tzinfo, *, option: str) -> datetime:
     """Parse an option's date or time, and return it in UTC.
 
     A date means its midnight, and ``zone`` is the default time zone.
@@ -289,28 +290,28 @@ def _parse_date_or_time(text: str) -> datetime:
 # Actions of an operator on several rows: by number, or all that match.
 
 
-def decision(settings: Settings, why: str) -> Decision:
+def build_decision(settings: Settings, reason: str) -> Decision:
     """Return the operator's decision with its reason.
 
     Raises:
         WrongUse: the reason is empty.
     """
-    if not why.strip():
+    if not reason.strip():
         raise WrongUse("--why needs a reason. It is stored.")
-    return Decision(operator_of(settings), why, now)
+    return Decision(build_operator(settings), reason, now)
 
 
-async def act(
+async def apply_operator_action(
     action: Action,
     numbers: Sequence[int],
     matching: Callable[[Store], Awaitable[Sequence[int]]] | None,
     *,
     words: tuple[str, str],
     has_filters: bool,
-    why: str,
+    reason: str,
     dry_run: bool,
     json: bool,
-    extra: Extra = lambda _: {},
+    extra: ExtraArguments = lambda _: {},
 ) -> tuple[int, Sequence[int]]:
     """Apply an operator's action to rows and print the result. Return the exit code and the numbers of the changed rows.
 
@@ -320,7 +321,7 @@ async def act(
         matching: Returns the numbers of all rows that match the filters. None without ``--all-matching``.
         words: The action's past participle (``replayed``), and the JSON key for the rows whose state did not allow it.
         has_filters: Whether the operator gave filters.
-        why: The operator's reason.
+        reason: The operator's reason.
         dry_run: Whether to print only what would happen.
         json: Whether to print JSON.
         extra: Returns additional arguments of the action for the first row, the second row, and so on.
@@ -332,13 +333,13 @@ async def act(
         raise WrongUse("Give either numbers or --all-matching.")
     if numbers and has_filters:
         raise WrongUse("Filters go with --all-matching, not with numbers.")
-    settings = site_settings()
-    operator_decision = decision(settings, why)
+    settings = load_site_settings()
+    operator_decision = build_decision(settings, reason)
     participle, skipped_key = words
     async with store_to_change(settings, dry_run=dry_run) as store:
         selected = await matching(store) if matching else numbers
         if dry_run:
-            changed = await action.possible(store, selected)
+            changed = await action.find_eligible(store, selected)
         else:
             outcomes = action.perform(store, selected, operator_decision, extra)
             with progress_bar(action.name.capitalize(), len(selected), quiet=json) as bar:
@@ -349,11 +350,11 @@ async def act(
         print_json({"act": action.name, "dry_run": dry_run, "numbers": changed, skipped_key: skipped})
     else:
         _print_action_result(action, participle, len(changed), skipped, dry_run=dry_run)
-    return AT_FAULT if skipped else GOOD, changed
+    return EXIT_FAILURE if skipped else EXIT_OK, changed
 
 
 async def _collect_changed_rows(
-    outcomes: AsyncIterator[tuple[int, bool]], bar: Bar, *, total: int, participle: str
+    outcomes: AsyncIterator[tuple[int, bool]], bar: ProgressBar, *, total: int, participle: str
 ) -> list[int]:
     """Run an action to its end and return the changed rows. If it fails, tell the operator how far it got."""
     changed = []
@@ -363,7 +364,7 @@ async def _collect_changed_rows(
                 changed.append(number)
             bar.advance()
     except PmpError:
-        hint(f"{len(changed)} of {total} were {participle} before this error. Repeat the command for the rest.")
+        print_notice(f"{len(changed)} of {total} were {participle} before this error. Repeat the command for the rest.")
         raise
     return changed
 
@@ -372,9 +373,9 @@ def _print_action_result(
     action: Action, participle: str, changed_count: int, skipped: Sequence[int], *, dry_run: bool
 ) -> None:
     if dry_run:
-        say(f"Would be {participle}: {changed_count}. Nothing was changed.")
+        print_line(f"Would be {participle}: {changed_count}. Nothing was changed.")
     else:
-        say(f"{participle.capitalize()}: {changed_count}.")
+        print_line(f"{participle.capitalize()}: {changed_count}.")
     if skipped:
         allowed_states = " or ".join(sorted(action.states))
-        say(f"Not {participle}: {', '.join(map(str, skipped))}. The state must be {allowed_states}.")
+        print_line(f"Not {participle}: {', '.join(map(str, skipped))}. The state must be {allowed_states}.")

@@ -15,7 +15,7 @@ from contextlib import AsyncExitStack, asynccontextmanager
 from messages.errors import Misconfigured, Transient
 from store.contract import Store
 from store.recovery import journal
-from workers.cli.output import hint
+from workers.command_support.terminal import print_notice
 from workers.factory import now
 from workers.settings import Settings
 
@@ -27,7 +27,7 @@ _RETRY_ADVICE = (
 
 
 @asynccontextmanager
-async def noted(settings: Settings, store: Store) -> AsyncIterator[None]:
+async def journal_changes(settings: Settings, store: Store) -> AsyncIterator[None]:
     """Publish the changes made in this block, even if it raises an error. Do nothing if the site has no journal."""
     try:
         yield
@@ -48,7 +48,7 @@ async def _publish_or_warn(settings: Settings, store: Store) -> None:
     except (Transient, Misconfigured) as error:
         failure = f"{error} {_RETRY_ADVICE}"
     if failure:
-        hint(
+        print_notice(
             f"warning: What this command changed is NOT in the journal, so a recovery would silently undo it. {failure}"
         )
 
@@ -56,17 +56,17 @@ async def _publish_or_warn(settings: Settings, store: Store) -> None:
 async def _publish_changes(settings: Settings, store: Store) -> str | None:
     """Publish the pending change record. Return None if the journal confirmed it, or else the reason for the failure."""
     # These load slowly, and only a site with a journal needs them.
-    from workers.recovery.change_records import NoteWriter  # noqa: PLC0415
+    from workers.recovery.change_records import ChangeRecordWriter  # noqa: PLC0415
     from workers.recovery.journal import is_ahead  # noqa: PLC0415
-    from workers.recovery.journal_publisher import JournalNotes  # noqa: PLC0415
-    from workers.startup.process import processor_of  # noqa: PLC0415
+    from workers.recovery.journal_publisher import JournalPublisher  # noqa: PLC0415
+    from workers.startup.process import build_processor  # noqa: PLC0415
 
     url = settings.amqp_url.get_secret_value()
     keys = settings.private_keys()
     if not url or not keys:
         return f"{'PMP_SEALING_KEYS' if url else 'PMP_AMQP_URL'} is not set. {_RETRY_ADVICE}"
     with ThreadPoolExecutor(1) as threads:
-        processor = processor_of(settings, store, threads)
+        processor = build_processor(settings, store, threads)
         is_journal_ahead = await is_ahead(processor, url, settings.machine, keys)  # None: the journal does not exist.
     if is_journal_ahead:  # A new record would fork the chain, and a recovery would prefer it to all the real work.
         return (
@@ -75,9 +75,9 @@ async def _publish_changes(settings: Settings, store: Store) -> str | None:
         )
     if is_journal_ahead is not None:
         async with AsyncExitStack() as stack:
-            publisher = JournalNotes(url)
+            publisher = JournalPublisher(url)
             stack.push_async_callback(publisher.close)
-            writer = NoteWriter(store, keys, now, publisher.send, is_on=True)
+            writer = ChangeRecordWriter(store, keys, now, publisher.send, is_on=True)
             await writer.flush()
         if writer.is_on:  # The writer turns itself off if it finds that the journal is gone.
             return None

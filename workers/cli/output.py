@@ -12,13 +12,8 @@ from datetime import datetime
 from itertools import zip_longest
 from typing import TYPE_CHECKING, Any, TypeVar
 
-from handlers.program.dates import age as age  # noqa: PLC0414 - the commands import these words from here
-from handlers.program.dates import counted as counted  # noqa: PLC0414
-from handlers.program.dates import span as span  # noqa: PLC0414
-from store.contract import as_text
-from workers.command_support.terminal import clean as clean  # noqa: PLC0414
-from workers.command_support.terminal import hint as hint  # noqa: PLC0414
-from workers.command_support.terminal import wrap_text
+from store.contract import format_db_timestamp
+from workers.command_support.terminal import print_notice, sanitize_text, wrap_text
 
 if TYPE_CHECKING:
     from rich.progress import Progress, TaskID
@@ -33,7 +28,7 @@ _LAST_COLUMN_MIN_WIDTH = 32
 """The last column of a table is a text. It gets its own line if less than this is left for it."""
 
 
-def moment(text: str) -> str:
+def format_timestamp(text: str) -> str:
     """Format a stored UTC timestamp to the second, as in ``2026-11-24 15:59:42 UTC``. A date is returned unchanged."""
     is_date = len(text) <= len("2026-11-24")
     if is_date:
@@ -41,21 +36,21 @@ def moment(text: str) -> str:
     return f"{text[:10]} {text[11:19].rstrip('Z')} UTC"
 
 
-def say(line: str = "") -> None:
+def print_line(line: str = "") -> None:
     """Print a line on standard output."""
-    sys.stdout.write(clean(line) + "\n")
+    sys.stdout.write(sanitize_text(line) + "\n")
 
 
-def say_folded(line: str, *, indent: str = "", rest: str = "") -> None:
+def print_wrapped(line: str, *, indent: str = "", rest: str = "") -> None:
     """Print a line on standard output, wrapped to the terminal. ``indent`` precedes its first line, and ``rest`` the others."""
     for wrapped_line in wrap_text(line, _get_screen_width(), first=indent, rest=rest or indent or "    "):
         sys.stdout.write(wrapped_line + "\n")
 
 
-def pointer(line: str) -> None:
+def print_next_step(line: str) -> None:
     """Print the next step on standard error, but only for a person at a terminal."""
     if sys.stderr.isatty():
-        hint(f"→ {line}")
+        print_notice(f"→ {line}")
 
 
 def print_json(document: object) -> None:
@@ -68,12 +63,12 @@ def print_result(document: object, sentence: str, *, json: bool) -> None:
     if json:
         print_json(document)
     else:
-        say(sentence)
+        print_line(sentence)
 
 
 def _convert_to_json(value: object) -> object:
     if isinstance(value, datetime):
-        return as_text(value)
+        return format_db_timestamp(value)
     if is_dataclass(value) and not isinstance(value, type):
         return asdict(value)
     raise TypeError(type(value).__name__)
@@ -108,7 +103,7 @@ def print_list(
     print_table(title, list(columns), cells, empty=empty)
     if rows:
         for step in next_steps:
-            say_folded(f"→ {step}")
+            print_wrapped(f"→ {step}")
 
 
 def _get_cell(row: T, column: str | Callable[[T], object]) -> object:
@@ -126,8 +121,8 @@ def print_fields(row: Mapping[str, object]) -> None:
         if value in (None, ""):
             continue
         label = name.replace("_", " ")
-        displayed = moment(str(value)) if name.endswith("_at") else value
-        say(f"{label:<{label_width}}{displayed}")
+        displayed = format_timestamp(str(value)) if name.endswith("_at") else value
+        print_line(f"{label:<{label_width}}{displayed}")
 
 
 def print_table(title: str, columns: Sequence[str], rows: Iterable[Sequence[object]], *, empty: str = "none") -> None:
@@ -138,13 +133,15 @@ def print_table(title: str, columns: Sequence[str], rows: Iterable[Sequence[obje
     """
     text_rows = [[_format_cell(cell) for cell in row] for row in rows]
     if not text_rows:
-        say(f"{title}: {empty}")
+        print_line(f"{title}: {empty}")
         return
     screen_width = _get_screen_width()
     width_limit = screen_width - len(_CONTINUATION_INDENT)
     widths = [min(max(map(len, column)), width_limit) for column in zip(columns, *text_rows, strict=True)]
     layout = _lay_out_columns(widths, screen_width)
-    heading = f"\x1b[1m{clean(title)}\x1b[0m" if sys.stdout.isatty() else clean(title)  # bold on a terminal
+    heading = (
+        f"\x1b[1m{sanitize_text(title)}\x1b[0m" if sys.stdout.isatty() else sanitize_text(title)
+    )  # bold on a terminal
     sys.stdout.write(f"{heading}\n")
     for row in (columns, *text_rows):
         _print_row(row, layout)
@@ -152,7 +149,7 @@ def print_table(title: str, columns: Sequence[str], rows: Iterable[Sequence[obje
 
 def _format_cell(cell: object) -> str:
     """Return a cell as one line of safe text. An empty cell becomes a dash."""
-    text = clean("–" if cell in (None, "") else cell)
+    text = sanitize_text("–" if cell in (None, "") else cell)
     return " ".join(text.split())
 
 
@@ -164,7 +161,7 @@ def _print_row(row: Sequence[str], layout: Sequence[Sequence[tuple[int, int]]]) 
         wrapped_cells = [wrap_text(row[index], width) or [""] for index, width in line_columns]
         for texts in zip_longest(*wrapped_cells, fillvalue=""):
             padded = [text.ljust(width) for text, width in zip(texts, widths, strict=True)]
-            say(indent + "  ".join(padded).rstrip())
+            print_line(indent + "  ".join(padded).rstrip())
 
 
 def _lay_out_columns(widths: Sequence[int], screen_width: int) -> list[list[tuple[int, int]]]:
@@ -190,7 +187,7 @@ def _get_screen_width() -> int:
 
 
 @dataclass(frozen=True, slots=True)
-class Bar:
+class ProgressBar:
     """A progress bar, or nothing if nobody would see it."""
 
     _shown: tuple[Progress, TaskID] | None = None
@@ -223,13 +220,13 @@ class Bar:
 
 
 @contextmanager
-def progress_bar(doing: str, total: int | None = None, *, quiet: bool = False) -> Iterator[Bar]:
+def progress_bar(description: str, total: int | None = None, *, quiet: bool = False) -> Iterator[ProgressBar]:
     """Show the progress of the work in the block; without a total, only the time.
 
     Show nothing with ``--json`` (``quiet``), in a file or in a pipe.
     """
     if quiet or not sys.stderr.isatty():
-        yield Bar()
+        yield ProgressBar()
         return
     from rich.console import Console  # noqa: PLC0415 - most commands need no bar
     from rich.progress import BarColumn, Progress, SpinnerColumn, TaskProgressColumn, TextColumn, TimeElapsedColumn  # noqa: PLC0415
@@ -246,4 +243,4 @@ def progress_bar(doing: str, total: int | None = None, *, quiet: bool = False) -
         redirect_stderr=False,
     )
     with progress:
-        yield Bar((progress, progress.add_task(doing, total=total)))
+        yield ProgressBar((progress, progress.add_task(description, total=total)))

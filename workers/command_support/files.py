@@ -19,9 +19,9 @@ from messages.answer import Answer
 from messages.codec import Limits
 from messages.envelope import ASAP
 from messages.errors import Invalid, Malformed, Permanent
-from messages.files.packing import wire_form
+from messages.files.packing import compress_for_sending
 from workers.client import Publisher
-from workers.command_support.terminal import hint
+from workers.command_support.terminal import print_notice
 
 APP_ID = "pmp-cli"
 """The AMQP ``app_id`` of the messages that commands send."""
@@ -42,7 +42,7 @@ class _FileError(Malformed, Invalid):
 
 
 @contextmanager
-def explaining(name: Path | str, verb: str = "read") -> Iterator[None]:
+def translate_os_errors(name: Path | str, verb: str = "read") -> Iterator[None]:
     """Turn an error of the operating system into ``Malformed``."""
     try:
         yield
@@ -51,9 +51,9 @@ def explaining(name: Path | str, verb: str = "read") -> Iterator[None]:
 
 
 @contextmanager
-def naming(file: Path) -> Iterator[None]:
+def prefix_errors_with_path(file: Path) -> Iterator[None]:
     """Put the name of a file before the errors of reading it."""
-    with explaining(file):
+    with translate_os_errors(file):
         try:
             yield
         except Permanent as error:
@@ -61,62 +61,64 @@ def naming(file: Path) -> Iterator[None]:
 
 
 @contextmanager
-def reading(file: Path) -> Iterator[IO[bytes]]:
+def open_for_reading(file: Path) -> Iterator[IO[bytes]]:
     """Provide the bytes of a file as a stream."""
-    with explaining(file), file.open("rb") as stream:
+    with translate_os_errors(file), file.open("rb") as stream:
         yield stream
 
 
 @contextmanager
-def writing(file: Path, mode: str = "w", *, encoding: str = "utf-8", permissions: int = 0o600) -> Iterator[IO[str]]:
+def open_for_writing(
+    file: Path, mode: str = "w", *, encoding: str = "utf-8", permissions: int = 0o600
+) -> Iterator[IO[str]]:
     """Provide a text file. By default only its owner can read a new one, because it may get patient data."""
     opener = partial(os.open, mode=permissions)
     with (
-        explaining(file, "written"),
+        translate_os_errors(file, "written"),
         open(file, mode, encoding=encoding, errors="replace", newline="", opener=opener) as out,
     ):
         yield out
 
 
-def refuse_unwritable(file: Path, *, must_be_new: bool = False) -> None:
+def check_writable(file: Path, *, must_be_new: bool = False) -> None:
     """Check that an output file can be written, before anything is sent or disclosed. The check leaves the file unchanged."""
     if not os.path.lexists(file):
-        with writing(file, "x") as probe:
+        with open_for_writing(file, "x") as probe:
             file.unlink()
             probe.write("x")  # A full disk may still have room for a name.
     elif must_be_new:
         raise _FileError(f"{file} exists. This command replaces no file.")
     elif not (os.path.exists(file) and file.is_fifo()):  # noqa: PTH110 - it never raises. A probe would end a pipe.
-        with writing(file, "a") as probe:
+        with open_for_writing(file, "a") as probe:
             os.write(probe.fileno(), b"")
 
 
-def refuse_unreadable(files: Iterable[Path]) -> None:
+def check_readable(files: Iterable[Path]) -> None:
     """Check that every file can be opened, before the first one is sent.
 
     Raises:
         Malformed: one cannot be read.
     """
     for file in files:
-        with reading(file):
+        with open_for_reading(file):
             pass
 
 
-def read(file: Path) -> bytes:
+def read_file_bytes(file: Path) -> bytes:
     """Return the bytes of the file.
 
     Raises:
         Malformed: it cannot be read, or is larger than any file that the workers accept.
     """
     bytes_max = Limits().file_unpacked_bytes_max
-    with reading(file) as stream:
+    with open_for_reading(file) as stream:
         content = stream.read(bytes_max + 1)  # a device may have no end
     if len(content) > bytes_max:
         raise Malformed(f"{file} has more than {bytes_max} bytes.")
     return content
 
 
-def packed(file: Path, *, use_gzip: bool | None, bytes_max: int) -> Body:
+def pack_file(file: Path, *, use_gzip: bool | None, bytes_max: int) -> Body:
     """Return the file as it is sent: a large one is gzipped.
 
     Args:
@@ -127,15 +129,17 @@ def packed(file: Path, *, use_gzip: bool | None, bytes_max: int) -> Body:
     Raises:
         Malformed: it cannot be read, or is too large.
     """
-    body = Body(*wire_form(read(file), use_gzip=use_gzip))
+    body = Body(*compress_for_sending(read_file_bytes(file), use_gzip=use_gzip))
     if len(body.wire) > bytes_max:
         raise Malformed(f"{file} has {len(body.wire)} bytes to send. At most {bytes_max} are allowed: split it.")
     return body
 
 
-async def ask_about(publisher: Publisher, file: Path, body: Body, *, message_id: str, timeout_seconds: float) -> Answer:
+async def submit_file(
+    publisher: Publisher, file: Path, body: Body, *, message_id: str, timeout_seconds: float
+) -> Answer:
     """Send an ASAP file to the workers and return their reply."""
-    with telling_of_silence(file.name, timeout_seconds):
+    with warn_if_no_reply(file.name, timeout_seconds):
         return await publisher.ask_body(
             _ASAP_KIND,
             body.wire,
@@ -148,10 +152,10 @@ async def ask_about(publisher: Publisher, file: Path, body: Body, *, message_id:
 
 
 @contextmanager
-def telling_of_silence(name: str, timeout_seconds: float) -> Iterator[None]:
+def warn_if_no_reply(name: str, timeout_seconds: float) -> Iterator[None]:
     """Tell the user if the block still waits for an answer after a few seconds. A sender may not look at the queues."""
     text = f"No answer to {name} yet; waiting up to {timeout_seconds:g} s. `pmp status` shows whether a worker runs."
-    timer = asyncio.get_running_loop().call_later(_SILENT_SECONDS, hint, text)
+    timer = asyncio.get_running_loop().call_later(_SILENT_SECONDS, print_notice, text)
     try:
         yield
     finally:

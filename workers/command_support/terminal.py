@@ -8,15 +8,15 @@ import sys
 import textwrap
 
 
-def clean(text: object) -> str:
+def sanitize_text(text: object) -> str:
     """Return text that is safe for a terminal: without the control characters that a message may contain."""
     normalized = str(text).replace("\u00a0", " ").replace("\u2007", " ")  # spaces that keep words together on a page
     return "".join(character if character.isprintable() or character == "\n" else "�" for character in normalized)
 
 
-def hint(line: str) -> None:
+def print_notice(line: str) -> None:
     """Print a notice for the user on standard error, so that it stays out of the output that programs read."""
-    lines = wrap_text(line, shutil.get_terminal_size().columns) if sys.stderr.isatty() else [clean(line)]
+    lines = wrap_text(line, shutil.get_terminal_size().columns) if sys.stderr.isatty() else [sanitize_text(line)]
     sys.stderr.writelines(f"{wrapped_line}\n" for wrapped_line in lines)
 
 
@@ -25,6 +25,6 @@ def wrap_text(text: str, width: int, *, first: str = "", rest: str = "") -> list
 
     ``first`` and ``rest`` are the indents of the first line and of the other lines.
     """
-    protected = re.sub("`[^`]*`", lambda command: command[0].replace(" ", "\0"), clean(text))
+    protected = re.sub("`[^`]*`", lambda command: command[0].replace(" ", "\0"), sanitize_text(text))
     lines = textwrap.wrap(protected, width, initial_indent=first, subsequent_indent=rest, break_on_hyphens=False)
     return [line.replace("\0", " ") for line in lines]

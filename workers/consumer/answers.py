@@ -26,17 +26,17 @@ def accepted(envelope: Envelope, outcome: Done) -> str:
     return to_json(reply if outcome.result is None else reply | {"result": outcome.result}).decode()
 
 
-def rejected(envelope: Envelope, status: Literal["refused", "failed"], why: Refuse | Reason) -> str:
+def rejected(envelope: Envelope, status: Literal["refused", "failed"], reason: Refuse | Reason) -> str:
     """Return the reply to a refused or failed message, with the reason and the invalid fields."""
     answer = Answer(
         status=status,
         message_id=envelope.own_id,
         kind=envelope.kind,
-        code=why.code,
-        text=why.text,
-        field=why.field,
-        faults=tuple(AnsweredField(field=fault.field, code=fault.code, text=fault.text) for fault in why.faults),
-        result=why.result if isinstance(why, Refuse) else None,
+        code=reason.code,
+        text=reason.text,
+        field=reason.field,
+        faults=tuple(AnsweredField(field=fault.field, code=fault.code, text=fault.text) for fault in reason.faults),
+        result=reason.result if isinstance(reason, Refuse) else None,
     )
     return answer.model_dump_json(exclude_none=True)
 

@@ -17,14 +17,14 @@ from messages.envelope import Envelope
 from messages.errors import Permanent, StoreUnusable, Transient
 from messages.message import Message, is_private
 from store.contract import Conflict
-from store.messaging.backlog import Turn
+from store.messaging.backlog import SenderBatch
 from store.messaging.dead_letters import Origin, Reason
 from store.messaging.deferred import CHECK_AGAIN, Deferred
 from store.operations.overview import RETRIED
 from workers.consumer.sources import BacklogTurn, DeferredRow, Redelivery, Source
-from workers.infrastructure.logs import place_of
+from workers.infrastructure.logs import find_code_location
 
-SERVICE_AWAY = (Transient, StoreUnusable)
+OUTAGE_ERRORS = (Transient, StoreUnusable)
 """Errors that no message caused: a service is unavailable, or the database is damaged."""
 
 LOST_ATTEMPTS_MAX = 3
@@ -48,7 +48,7 @@ class Attempt:
     """Whether ``number`` is stored, as it is for a redelivery. The counter is deleted when the outcome is written."""
     deferred: Deferred | None = None
     """The stored row, if this is a deferred message."""
-    turn: Turn | None = None
+    turn: SenderBatch | None = None
     """The leased batch, if the messages come from one sender's backlog."""
     source: Source = field(init=False, compare=False, repr=False)
     """Where the messages come from. It is derived from the three fields above."""
@@ -133,40 +133,40 @@ class PreparedMessage(NamedTuple):
     """The outcome, if it is already known. Then no handler runs."""
 
 
-def reason_of(error: Permanent) -> Reason:
+def build_dead_letter_reason(error: Permanent) -> Reason:
     """Convert a permanent error into the reason for a dead letter."""
     return Reason(error.code, error.text, error.field, error.faults, is_senders_mistake=True)
 
 
-def if_poison(attempt: Attempt) -> Dead | None:
+def check_poison_message(attempt: Attempt) -> Dead | None:
     """Return a dead letter decision if the message has crashed the process too often, and otherwise None."""
     crashes = attempt.source.lost_attempts
-    return after_lost_attempts(crashes) if crashes >= LOST_ATTEMPTS_MAX else None
+    return decide_after_crashes(crashes) if crashes >= LOST_ATTEMPTS_MAX else None
 
 
-def after_lost_attempts(attempts: int) -> Dead:
+def decide_after_crashes(attempts: int) -> Dead:
     """Return the decision about a message that crashed the process in each attempt."""
     return Dead(Reason("ends_the_process", f"The process ended during each of {attempts} attempts."), attempts)
 
 
-def after_failure(error: Exception, attempt: Attempt, now: datetime, policy: Policy) -> Wait | Dead:
+def decide_after_failure(error: Exception, attempt: Attempt, now: datetime, policy: Policy) -> Wait | Dead:
     """Decide what happens to a message whose attempt failed.
 
     A permanent error makes it a dead letter immediately. Any other error is a bug or a write conflict, so the message is
     retried with exponential backoff until it runs out of attempts. A private message (a query about a patient) is never stored
     for a retry (rule 111).
     """
-    assert not isinstance(error, SERVICE_AWAY)
+    assert not isinstance(error, OUTAGE_ERRORS)
     failures = attempt.failures
     if isinstance(error, Permanent):
-        return Dead(reason_of(error), failures)
+        return Dead(build_dead_letter_reason(error), failures)
     code = "conflict" if isinstance(error, Conflict) else "handler_failed"
     if is_private(attempt.envelopes[0].kind):
         text = f"Handling failed with {type(error).__name__}. Ask again with a new message_id."
-        return Dead(Reason(code, text, place=place_of(error)), failures)
+        return Dead(Reason(code, text, place=find_code_location(error)), failures)
     if failures >= policy.retry_attempts_max:
         text = f"Handling failed {failures} times, last with {type(error).__name__}."
-        return Dead(Reason(code, text, place=place_of(error)), failures)
+        return Dead(Reason(code, text, place=find_code_location(error)), failures)
     return Wait(
         code,
         f"Handling failed with {type(error).__name__}.",
@@ -175,11 +175,11 @@ def after_failure(error: Exception, attempt: Attempt, now: datetime, policy: Pol
         attempts=failures,
         waits_for=attempt.source.waits_for,
         is_ordered=attempt.source.is_ordered,
-        place=place_of(error),
+        place=find_code_location(error),
     )
 
 
-def after_defer(
+def decide_after_defer(
     outcome: Defer, prerequisite: str | None, attempt: Attempt, now: datetime, policy: Policy
 ) -> Wait | Dead:
     """Decide what happens to a message whose prerequisite is missing. The delay doubles until the message becomes a dead letter.
@@ -204,7 +204,7 @@ def after_defer(
     )
 
 
-def behind_others(prerequisite: str, now: datetime, policy: Policy) -> Wait:
+def wait_behind_earlier_messages(prerequisite: str, now: datetime, policy: Policy) -> Wait:
     """Let a message wait behind earlier ones with the same prerequisite. It is due when they are gone."""
     text = "Earlier messages wait for the same prerequisite."
     gives_up_at = now + timedelta(days=policy.defer_days)

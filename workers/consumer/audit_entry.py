@@ -8,21 +8,21 @@ from handlers.patients.lookup import derive_patient_key
 from messages.envelope import Envelope
 from messages.message import Message
 from messages.patient import NamedPatient
-from store.operations.audit import Change, Entry
+from store.operations.audit import AuditEntry, Change
 
 
-def entry_of(
+def build_audit_entry(
     envelope: Envelope, message: Message | None, outcome: str, changes: Sequence[Change] = (), record: str = ""
-) -> Entry:
+) -> AuditEntry:
     """Return the entry of a message with this outcome. Without a decoded message it names no person and no record.
 
     ``record`` is the record that the handler names. Otherwise it is the one that the message names.
     """
     if message is None:
-        return Entry(envelope.sender, envelope.kind, outcome, message_id=envelope.message_id)
+        return AuditEntry(envelope.sender, envelope.kind, outcome, message_id=envelope.message_id)
     actor_field = message.acting  # This names the field that holds the person on whose behalf the sender acts.
     actor = getattr(message, actor_field) if actor_field else ""
-    return Entry(
+    return AuditEntry(
         envelope.sender,
         envelope.kind,
         outcome,

@@ -57,5 +57,5 @@ class DeferredProcessor:
     async def _lease(self) -> Deferred | None:
         now = self.processor.clock()
         until = now + timedelta(seconds=self.lease_seconds)
-        due = await self.processor.store.write(lambda tx: deferred.lease(tx, now=now, leased_until=until, most=1))
+        due = await self.processor.store.write(lambda tx: deferred.lease(tx, now=now, leased_until=until, limit=1))
         return due[0] if due else None

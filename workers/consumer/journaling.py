@@ -10,7 +10,7 @@ from collections.abc import Sequence
 
 from store.contract import Transaction
 
-Sealed = Sequence[tuple[int, bytes]]
+EncryptedChangeRecords = Sequence[tuple[int, bytes]]
 """Encrypted change records with their sequence numbers, oldest first."""
 
 
@@ -20,9 +20,9 @@ class Journal:
     async def catch_up(self) -> None:
         """Return when a new transaction may begin."""
 
-    async def seal_within(self, _tx: Transaction, /) -> Sealed | None:
+    async def seal_within(self, _tx: Transaction, /) -> EncryptedChangeRecords | None:
         """Build and encrypt the change record, as the last step of a transaction."""
         return None
 
-    async def publish(self, sealed: Sealed | None, /) -> None:
+    async def publish(self, sealed: EncryptedChangeRecords | None, /) -> None:
         """Publish the change records, and return when the journal has everything that is committed."""

@@ -22,17 +22,24 @@ from handlers.secrets.stored_bodies import seal_body, shorten_body
 from messages.answer import ANSWER_KIND, Answer
 from messages.envelope import Envelope, Key
 from messages.message import kinds
-from store.contract import Transaction, as_moment
+from store.contract import Transaction, parse_timestamp
 from store.messaging import dead_letters, deferred, inbox, outbox
 from store.messaging.dead_letters import Reason
-from store.messaging.inbox import InboxOutcome, KnownMessage
+from store.messaging.inbox import InboxEntry, InboxOutcome
 from store.messaging.outbox import OutgoingMessage
 from store.operations import attempt_log, audit
 from store.operations.audit import Change
 from store.operations.recording import Counting, Recording, email_changes
 from workers.consumer import answers
-from workers.consumer.attempt import Attempt, Dead, PreparedMessage, Wait, after_defer, behind_others
-from workers.consumer.audit_entry import entry_of
+from workers.consumer.attempt import (
+    Attempt,
+    Dead,
+    PreparedMessage,
+    Wait,
+    decide_after_defer,
+    wait_behind_earlier_messages,
+)
+from workers.consumer.audit_entry import build_audit_entry
 from workers.consumer.replies import Summary
 
 ClaimedMessage = tuple[int, PreparedMessage]
@@ -55,7 +62,7 @@ class OutcomeWriter:
     _answers: dict[int, str] = field(default_factory=dict)
     """The replies to store for accepted messages, by ``seq``."""
     _outgoing: list[OutgoingMessage] = field(default_factory=list)
-    _audit_entries: list[audit.Entry] = field(default_factory=list)
+    _audit_entries: list[audit.AuditEntry] = field(default_factory=list)
     _new_prerequisites: set[str] = field(default_factory=set)
     """The prerequisites that this transaction has created."""
     _first_waiting: dict[str, int] = field(default_factory=dict)
@@ -91,30 +98,30 @@ class OutcomeWriter:
                 else:
                     await self._handle_in_order(seq, item)
 
-    async def answer_duplicate(self, one: PreparedMessage) -> None:
+    async def answer_duplicate(self, item: PreparedMessage) -> None:
         """Repeat the reply to a message whose id is already in the inbox. Refuse the message if its content differs."""
-        envelope = one.envelope
+        envelope = item.envelope
         await self._flush_inbox()  # The original may be in this same transaction.
-        original = await inbox.find_known(self.tx, *envelope.key)
+        original = await inbox.find_message(self.tx, *envelope.key)
         assert original is not None
         if original.digest != envelope.digest():
-            await self._refuse_reused_id(one._replace(envelope=envelope.with_reused_id()))
+            await self._refuse_reused_id(item._replace(envelope=envelope.with_reused_id()))
             return
         was_accepted = original.state == "done"
-        if was_accepted and one.message is not None and handlers()[envelope.kind].reply.is_read_only:
-            await self._run_handler(envelope.kind, [(original.seq, one)])
+        if was_accepted and item.message is not None and handlers()[envelope.kind].reply.is_read_only:
+            await self._run_handler(envelope.kind, [(original.seq, item)])
             return
         self.summary.outcomes.append((envelope.kind, "duplicate"))
-        if was_accepted and not await self._authorize_duplicate(original, one):
+        if was_accepted and not await self._authorize_duplicate(original, item):
             return
         if original.state == "waiting":
             await self._repeat_interim_reply(original.seq, envelope)
         elif original.answer is not None:
             self._stage_reply(original.seq, envelope, original.answer)
         elif was_accepted:
-            self._reply_to_accepted(original.seq, one, DONE)
+            self._reply_to_accepted(original.seq, item, DONE)
         else:  # Without the decoded message, no private result is built.
-            self._reply_to_accepted(original.seq, one._replace(message=None), DONE)
+            self._reply_to_accepted(original.seq, item._replace(message=None), DONE)
 
     async def flush(self) -> Summary:
         """Write the collected rows, and make the deferred messages due whose prerequisites now exist."""
@@ -131,7 +138,7 @@ class OutcomeWriter:
         prerequisites = {item.message.prerequisite for _, item in messages if item.message is not None}
         self._first_waiting = await deferred.first_waiting(self.tx, set(filter(None, prerequisites)), lock=True)
 
-    async def _authorize_duplicate(self, original: KnownMessage, item: PreparedMessage) -> bool:
+    async def _authorize_duplicate(self, original: InboxEntry, item: PreparedMessage) -> bool:
         """Return whether the duplicate of an accepted message may get its reply again (rule 109).
 
         If the reply has private data or signs a user in, the duplicate is audited, and it is refused if the permission has ended.
@@ -146,13 +153,13 @@ class OutcomeWriter:
         prepared = item.decision if isinstance(item.decision, Refuse) else item.prepared
         context = self._build_context(original.seq, item._replace(prepared=prepared), self.tx)
         original_result = Answer.model_validate_json(original.answer).result if original.answer else None
-        refusal = await repeats.refusal_of_repeat(context, original_result or {}, handler.check_repeat)
+        refusal = await repeats.recheck_duplicate(context, original_result or {}, handler.check_repeat)
         if refusal is not None:
-            self._audit_entries.append(entry_of(item.envelope, message, f"repeat refused {refusal.code}"))
+            self._audit_entries.append(build_audit_entry(item.envelope, message, f"repeat refused {refusal.code}"))
             self._stage_reply(original.seq, item.envelope, answers.rejected(item.envelope, "refused", refusal))
             return False
-        audited_record = await repeats.record_of_repeat(context)
-        self._audit_entries.append(entry_of(item.envelope, message, "repeated", record=audited_record))
+        audited_record = await repeats.find_audit_record_for_duplicate(context)
+        self._audit_entries.append(build_audit_entry(item.envelope, message, "repeated", record=audited_record))
         return True
 
     async def _handle_in_order(self, seq: int, item: PreparedMessage) -> None:
@@ -161,7 +168,9 @@ class OutcomeWriter:
         if prerequisite is None or self._first_waiting.get(prerequisite, seq) >= seq:
             await self._run_handler(item.envelope.kind, [(seq, item)])
         else:
-            await self._write_outcome(seq, item, behind_others(prerequisite, self.now, self.programme.policy))
+            await self._write_outcome(
+                seq, item, wait_behind_earlier_messages(prerequisite, self.now, self.programme.policy)
+            )
 
     async def _run_handler(self, kind: str, messages: Sequence[ClaimedMessage]) -> None:
         """Run one handler on the messages, and write their outcomes.
@@ -185,7 +194,7 @@ class OutcomeWriter:
                 changes += email_changes((outgoing.key for outgoing in context.outgoing), audit_key)
             await self._write_outcome(seq, item, outcome, changes)
         if has_shared_entry and bulk_recorder.changes:
-            self._audit_entries.append(audit.Entry("pmp", kind, "done", changes=bulk_recorder.changes))
+            self._audit_entries.append(audit.AuditEntry("pmp", kind, "done", changes=bulk_recorder.changes))
 
     def _build_context(self, seq: int, item: PreparedMessage, tx: Transaction) -> HandlerContext[Any, Any]:
         return HandlerContext(
@@ -209,14 +218,14 @@ class OutcomeWriter:
             case Done():
                 self.summary.outcomes.append((envelope.kind, "done"))
                 self._new_prerequisites.update(outcome.brings)
-                self._audit_entries.append(entry_of(envelope, item.message, "done", changes, outcome.record))
+                self._audit_entries.append(build_audit_entry(envelope, item.message, "done", changes, outcome.record))
                 self._reply_to_accepted(seq, item, outcome)
             case Refuse(code):
-                self._audit_entries.append(entry_of(envelope, item.message, f"refused {code}", changes))
+                self._audit_entries.append(build_audit_entry(envelope, item.message, f"refused {code}", changes))
                 self._reject(seq, envelope, "refused", outcome)
             case Defer():  # The handler lacks a prerequisite. The message either waits or has waited too long.
                 prerequisite = item.message.prerequisite if item.message is not None else None
-                decision = after_defer(outcome, prerequisite, self.attempt, self.now, self.programme.policy)
+                decision = decide_after_defer(outcome, prerequisite, self.attempt, self.now, self.programme.policy)
                 await self._write_outcome(seq, item, decision)
             case Wait():
                 await self._defer(seq, envelope, outcome)
@@ -245,7 +254,7 @@ class OutcomeWriter:
             gives_up_at=wait.gives_up_at,
             waits_for=wait.waits_for,
             is_ordered=wait.is_ordered,
-            place=wait.place,
+            code_location=wait.place,
         )
         await attempt_log.add(
             self.tx,
@@ -254,7 +263,7 @@ class OutcomeWriter:
             self.now,
             code=wait.code,
             text=wait.text,
-            place=wait.place,
+            code_location=wait.place,
         )
         if not self.attempt.is_sender_informed:
             self._stage_interim_reply(seq, envelope, wait)
@@ -263,12 +272,12 @@ class OutcomeWriter:
         """Store a dead letter, and tell the sender why. It is left open for an operator unless the sender must correct it."""
         is_refused = needs_correction(envelope, dead.reason, self.programme)
         state: Literal["refused", "dead"] = "refused" if is_refused else "dead"
-        self._audit_entries.append(entry_of(envelope, None, f"{state} {dead.reason.code}"))
+        self._audit_entries.append(build_audit_entry(envelope, None, f"{state} {dead.reason.code}"))
         self._reject(seq, envelope, state, dead.reason)
         await dead_letters.put(
             self.tx,
             seq=seq,
-            envelope=body_to_keep(envelope, dead.reason, self.programme),
+            envelope=encrypt_dead_letter(envelope, dead.reason, self.programme),
             reason=dead.reason,
             origin=dead.origin,
             attempts=dead.attempts,
@@ -312,9 +321,9 @@ class OutcomeWriter:
         self._stage_reply(seq, envelope, reply)
 
     async def _repeat_interim_reply(self, seq: int, envelope: Envelope) -> None:
-        row = await deferred.reason_to_wait(self.tx, seq)
+        row = await deferred.get_deferral(self.tx, seq)
         if row is not None:
-            wait = Wait(row["code"], row["text"], due_at=self.now, gives_up_at=as_moment(row["gives_up_at"]))
+            wait = Wait(row["code"], row["text"], due_at=self.now, gives_up_at=parse_timestamp(row["gives_up_at"]))
             self._stage_interim_reply(seq, envelope, wait)
 
     def _stage_interim_reply(self, seq: int, envelope: Envelope, wait: Wait) -> None:
@@ -365,7 +374,7 @@ def needs_correction(envelope: Envelope, reason: Reason, programme: Programme) -
     return reason.is_senders_mistake and envelope.sender in programme.publishers
 
 
-def body_to_keep(envelope: Envelope, reason: Reason, programme: Programme) -> Envelope:
+def encrypt_dead_letter(envelope: Envelope, reason: Reason, programme: Programme) -> Envelope:
     """Return a dead letter's envelope as it is stored: encrypted, and truncated if the sender must send it again anyway."""
     if needs_correction(envelope, reason, programme):
         envelope = shorten_body(envelope)

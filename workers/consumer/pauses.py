@@ -10,7 +10,7 @@ from store.contract import Store
 from store.operations import paused
 from workers.consumer.queue_consumer import Consumer
 
-LOOK_SECONDS: Final = 5.0
+POLL_SECONDS: Final = 5.0
 """How often each process polls the store for pauses."""
 
 

@@ -30,21 +30,21 @@ from store.dispensing import publishers
 from store.messaging.inbox import Claimed
 from workers.consumer import read_ahead
 from workers.consumer.attempt import (
-    SERVICE_AWAY,
+    OUTAGE_ERRORS,
     Attempt,
     Dead,
     PreparedMessage,
     Wait,
-    after_failure,
-    if_poison,
-    reason_of,
+    build_dead_letter_reason,
+    check_poison_message,
+    decide_after_failure,
 )
-from workers.consumer.journaling import Journal, Sealed
-from workers.consumer.outcome_writer import OutcomeWriter, body_to_keep
+from workers.consumer.journaling import EncryptedChangeRecords, Journal
+from workers.consumer.outcome_writer import OutcomeWriter, encrypt_dead_letter
 from workers.consumer.replies import Summary, log_outcomes, send_replies
-from workers.consumer.unrecorded import answer_unrecorded, split_unrecorded
+from workers.consumer.unrecorded import handle_unrecorded, split_unrecorded
 from workers.infrastructure import metrics
-from workers.infrastructure.logs import places
+from workers.infrastructure.logs import list_frames
 
 Arguments = TypeVarTuple("Arguments")
 Result = TypeVar("Result")
@@ -94,12 +94,12 @@ class Processor:
             StoreAway: not all messages are committed. Call this again with the same attempt when the store is available.
             StoreUnusable: the database is damaged. The messages stay in the broker.
         """
-        if dead_letter := if_poison(attempt):  # The message has crashed the process too often.
+        if dead_letter := check_poison_message(attempt):  # The message has crashed the process too often.
             await self.store_decision(attempt, dead_letter)
             return
         try:
             await self._run_steps(attempt)
-        except SERVICE_AWAY:  # An outage is not the fault of any message.
+        except OUTAGE_ERRORS:  # An outage is not the fault of any message.
             raise
         except Exception as error:  # noqa: BLE001 - a bug in one message must not block the others
             await self._isolate_failure(attempt, error)
@@ -124,7 +124,7 @@ class Processor:
 
     async def prepare(self, attempt: Attempt) -> list[PreparedMessage]:
         """Step 1: do the slow work before the transaction, one message at a time, so that other queues also get a thread."""
-        await self.learn_senders(attempt.envelopes)
+        await self.refresh_senders(attempt.envelopes)
         return [await self._prepare_message(envelope, attempt) for envelope in attempt.envelopes]
 
     async def _claim(
@@ -143,7 +143,7 @@ class Processor:
         writer = OutcomeWriter(tx, self.programme, attempt, now, claim.inbox_numbers.anyone_waits)
         await writer.handle_claimed(claim.recorded, claim.inbox_numbers)
         for message in claim.unrecorded:
-            await answer_unrecorded(tx, message, self.programme, now, writer.summary)
+            await handle_unrecorded(tx, message, self.programme, now, writer.summary)
         await attempt.source.finish(tx, attempt.envelopes)  # This deletes the attempt counter or the deferred row.
         return await writer.flush()
 
@@ -154,7 +154,7 @@ class Processor:
         started = time.monotonic()
         start_read_ahead = read_ahead.during_commit(self._decode, len(attempt.envelopes))
 
-        async def transaction(tx: Transaction) -> tuple[Summary, Sealed | None]:
+        async def transaction(tx: Transaction) -> tuple[Summary, EncryptedChangeRecords | None]:
             summary = await write(tx, now)
             change_records = await self._journal.seal_within(tx)
             start_read_ahead()  # The next batch is decoded while this one waits for the disk.
@@ -186,9 +186,9 @@ class Processor:
             kind=envelope.kind,
             message_id=envelope.message_id,
             error=type(error).__name__,
-            where=places(error),
+            where=list_frames(error),
         )
-        decision = after_failure(error, attempt, self.clock(), self.programme.policy)
+        decision = decide_after_failure(error, attempt, self.clock(), self.programme.policy)
         await self.store_decision(attempt, decision)
 
     async def write_outcomes(
@@ -198,10 +198,10 @@ class Processor:
         claim = await self._claim(tx, attempt, messages, now)
         return await self._handle(tx, attempt, claim, now)
 
-    async def write_noted(self, unit: Callable[[Transaction], Awaitable[None]]) -> None:
+    async def write_and_journal(self, transaction: Callable[[Transaction], Awaitable[None]]) -> None:
         """Commit a change that no handler makes. Return when the journal has it, so that the caller may acknowledge."""
         await self._journal.catch_up()
-        await self.store.write(unit)
+        await self.store.write(transaction)
         await self._journal.publish(None)
 
     @property
@@ -209,12 +209,12 @@ class Processor:
         """Return the site's journal, or one that does nothing."""
         return self.notes or Journal()
 
-    async def learn_senders(self, envelopes: Sequence[Envelope]) -> None:
+    async def refresh_senders(self, envelopes: Sequence[Envelope]) -> None:
         """Look up the senders that the settings do not list, so that adding or removing one takes effect immediately."""
         authorized = self.programme.publishers
         unlisted_senders = authorized.may_be_added(envelope.sender for envelope in envelopes)
         if unlisted_senders:
-            active_senders = await self.store.read(lambda tx: publishers.active_among(tx, unlisted_senders))
+            active_senders = await self.store.read(lambda tx: publishers.select_active(tx, unlisted_senders))
             authorized.learn(unlisted_senders, active_senders)
 
     async def _prepare_message(self, envelope: Envelope, attempt: Attempt) -> PreparedMessage:
@@ -223,7 +223,7 @@ class Processor:
             envelope = open_body(envelope, self.programme.vault)  # A replayed dead letter is encrypted.
             message = await self._in_thread(self._decode, envelope) if _is_large(envelope) else self._decode(envelope)
         except Permanent as error:
-            return await self._attach_decision(envelope, Dead(reason_of(error)))
+            return await self._attach_decision(envelope, Dead(build_dead_letter_reason(error)))
         handler = handlers()[message.kind]
         if handler.prepare is None:
             return PreparedMessage(envelope, message)
@@ -253,12 +253,12 @@ class Processor:
 
     async def _prepare_with_decision(self, attempt: Attempt, decision: Wait | Dead) -> list[PreparedMessage]:
         """Prepare messages whose outcome is already decided. They are not decoded."""
-        await self.learn_senders(attempt.envelopes)
+        await self.refresh_senders(attempt.envelopes)
         return [await self._attach_decision(envelope, decision) for envelope in attempt.envelopes]
 
     async def _attach_decision(self, envelope: Envelope, decision: Wait | Dead) -> PreparedMessage:
         if isinstance(decision, Dead):  # Encrypting its body is slow work, so it precedes the transaction.
-            envelope = await self._in_thread(body_to_keep, envelope, decision.reason, self.programme)
+            envelope = await self._in_thread(encrypt_dead_letter, envelope, decision.reason, self.programme)
         return PreparedMessage(envelope, decision=decision)
 
     def _in_thread(self, function: Callable[[*Arguments], Result], *arguments: *Arguments) -> Awaitable[Result]:

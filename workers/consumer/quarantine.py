@@ -33,7 +33,7 @@ class Delivery:
     is_redelivered: bool = False
 
 
-def deliveries_of(batch: Sequence[Delivered]) -> list[Delivery]:
+def to_deliveries(batch: Sequence[Delivered]) -> list[Delivery]:
     """Return a consumer's batch with an envelope for each message."""
     return [Delivery(to_envelope(delivered), delivered.redelivered) for delivered in batch]
 
@@ -74,7 +74,7 @@ class Quarantine:
 
     async def _process_alone(self, envelope: Envelope) -> None:
         with self.limit():
-            inbox_row = await self.processor.store.read(lambda tx: inbox.find_known(tx, *envelope.key))
+            inbox_row = await self.processor.store.read(lambda tx: inbox.find_message(tx, *envelope.key))
             is_duplicate = inbox_row is not None
             number = 1 if is_duplicate else await self._count_attempt(envelope)
         await self.run(Attempt([envelope], self.processor.clock(), number, is_counted=True))
@@ -84,7 +84,7 @@ class Quarantine:
         """Store that another attempt of this message begins, and return its number."""
         store = self.processor.store
         if envelope.key not in self._numbers:
-            self._numbers[envelope.key] = 1 + await store.read(lambda tx: inbox.attempts(tx, envelope))
+            self._numbers[envelope.key] = 1 + await store.read(lambda tx: inbox.count_attempts(tx, envelope))
         number = self._numbers[envelope.key]
         now = self.processor.clock()
         await store.write(lambda tx: _record_attempt_start(tx, envelope, number, now))
@@ -93,7 +93,7 @@ class Quarantine:
 
 async def _record_attempt_start(tx: Transaction, envelope: Envelope, number: int, now: datetime) -> None:
     """Store that an attempt begins. Repeating this after a commit that may have failed adds nothing."""
-    is_new_attempt = await inbox.attempts(tx, envelope) < number
+    is_new_attempt = await inbox.count_attempts(tx, envelope) < number
     if is_new_attempt and not is_unrecorded(envelope.kind):
         if number == 1:
             await attempt_log.add(tx, envelope.key, "redelivered", now)

@@ -25,11 +25,11 @@ from tenacity.stop import stop_base, stop_never, stop_when_event_set
 
 from messages.codec import unpacked_size
 from messages.errors import BrokerAway, Misconfigured, StoreAway, StoreUnusable
-from workers.broker.connection import as_broker_away, open_connection
+from workers.broker.connection import open_connection, translate_cancellation
 from workers.broker.delivery_buffer import BodyBytesMax, Delivered, DeliveryBuffer
 from workers.consumer.stalls import Progress
 from workers.infrastructure.retry import retrying
-from workers.infrastructure.service_loop import Failures, wait_for_any
+from workers.infrastructure.service_loop import FailureTracker, wait_for_any
 
 log = structlog.get_logger("pmp.consumer")
 
@@ -124,7 +124,7 @@ async def until_consuming(consumers: Iterable[Consumer]) -> None:
 class QueueConsumer(Consumer):
     """Consumes one queue of the broker. It waits while the broker or the store is unavailable."""
 
-    def __init__(self, amqp_url: str, settings: ConsumerSettings, handle: Handle, failures: Failures) -> None:
+    def __init__(self, amqp_url: str, settings: ConsumerSettings, handle: Handle, failures: FailureTracker) -> None:
         super().__init__(settings.queue)
         self._url = amqp_url
         self._settings = settings
@@ -179,7 +179,7 @@ class QueueConsumer(Consumer):
     async def _connect_and_consume(self) -> None:
         buffer = DeliveryBuffer(self._settings.held_bytes, self._settings.body_bytes_max)
         connection = await open_connection(self._url, name=f"pmp {self._settings.queue}", intake=buffer)
-        with as_broker_away():
+        with translate_cancellation():
             try:
                 await self._consume(connection, buffer)
             finally:

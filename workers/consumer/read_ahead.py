@@ -61,7 +61,7 @@ class ReadAhead:
             _current.reset(token)
             self._current_batch = {}
 
-    def message_of(self, envelope: Envelope) -> Message | None:
+    def get_message(self, envelope: Envelope) -> Message | None:
         """Return the message of an envelope in the current batch, if it was read ahead."""
         return self._current_batch.get(id(envelope))
 
@@ -84,7 +84,7 @@ def current() -> ReadAhead | None:
 def decoded(envelope: Envelope) -> Message | None:
     """Return the message of an envelope of this task's batch, if it was read ahead."""
     cache = current()
-    return None if cache is None else cache.message_of(envelope)
+    return None if cache is None else cache.get_message(envelope)
 
 
 def during_commit(decode: Callable[[Envelope], Message], batch_size: int) -> Callable[[], object]:

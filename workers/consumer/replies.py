@@ -20,7 +20,7 @@ from messages.envelope import Envelope
 from store.contract import Store
 from store.engines.long_reads import long_reads
 from workers.consumer.answers import accepted
-from workers.infrastructure.logs import places
+from workers.infrastructure.logs import list_frames
 
 log = structlog.get_logger("pmp.process")
 
@@ -74,4 +74,4 @@ def _log_lost_reply(envelope: Envelope) -> Iterator[None]:
     try:
         yield
     except Exception as error:  # noqa: BLE001 - the message is committed, so this must not look like its failure
-        log.warning("private_answer_lost", kind=envelope.kind, error=type(error).__name__, where=places(error))
+        log.warning("private_answer_lost", kind=envelope.kind, error=type(error).__name__, where=list_frames(error))

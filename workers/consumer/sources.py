@@ -13,7 +13,7 @@ from datetime import datetime
 from messages.envelope import Envelope, Key
 from store.contract import Store, Transaction
 from store.messaging import backlog, deferred, inbox
-from store.messaging.backlog import Turn
+from store.messaging.backlog import SenderBatch
 from store.messaging.deferred import Deferred
 from store.messaging.inbox import Claimed
 from store.operations import attempt_log
@@ -68,13 +68,13 @@ class Redelivery(Source):
     async def finish(self, tx: Transaction, envelopes: Sequence[Envelope]) -> None:
         """Delete the attempt counters."""
         for envelope in envelopes:
-            await inbox.forget_attempts(tx, envelope)
+            await inbox.delete_attempts(tx, envelope)
 
 
 class BacklogTurn(Redelivery):
-    """A leased batch (a ``Turn``) of one sender's messages from the backlog."""
+    """A leased batch (a ``SenderBatch``) of one sender's messages from the backlog."""
 
-    def __init__(self, turn: Turn) -> None:
+    def __init__(self, turn: SenderBatch) -> None:
         # As in the broker, the first attempt does not count: it was shared with other messages.
         super().__init__(lost_attempts=max(turn.attempts - 2, 0))
         self._turn = turn
@@ -86,7 +86,7 @@ class BacklogTurn(Redelivery):
     async def claim(self, tx: Transaction, envelopes: Sequence[Envelope], now: datetime) -> Claimed:
         """Move the messages from the backlog to the inbox."""
         claimed = await inbox.claim_all(tx, envelopes, now)
-        await backlog.hand_over(tx, self._turn, [envelope.key for envelope in envelopes], claimed)
+        await backlog.move_to_inbox(tx, self._turn, [envelope.key for envelope in envelopes], claimed)
         return claimed
 
 

@@ -17,8 +17,8 @@ from messages.errors import BrokerAway, Misconfigured, PmpError, StoreFull
 from store.operations import flow
 from store.operations.overview import DAY
 from workers.broker.management import Management
-from workers.infrastructure.logs import place_of
-from workers.infrastructure.service_loop import Failures
+from workers.infrastructure.logs import find_code_location
+from workers.infrastructure.service_loop import FailureTracker
 
 _CHECKS_WITH_CAUSE: Final = 3
 """A queue is stalled after this many checks. They span 40 s, more than a heartbeat. The alert comes one check later."""
@@ -51,7 +51,9 @@ class Progress:
 
     def fail(self, error: BaseException) -> None:
         """Record the error that blocks the consumer. Only the texts of our own errors are known to be free of message data."""
-        self.wait(str(error) if isinstance(error, PmpError) else f"{type(error).__name__} at {place_of(error)}")
+        self.wait(
+            str(error) if isinstance(error, PmpError) else f"{type(error).__name__} at {find_code_location(error)}"
+        )
         self.is_store_full = isinstance(error, StoreFull) or isinstance(error.__cause__, StoreFull)
 
 
@@ -83,7 +85,7 @@ class StallCheck:
     """Checks the consumers of a process. ``failures`` stores each result, and a result of None clears the alert."""
 
     consumers: Sequence[_WatchedConsumer]
-    failures: Failures
+    failures: FailureTracker
     _samples: deque[_Sample] = field(default_factory=lambda: deque(maxlen=_CHECKS_WITH_CAUSE))
     management: Management | None = None
     """RabbitMQ's management API. Without it, a node that is down cannot be distinguished from an unknown consumer."""
@@ -145,7 +147,7 @@ class StallCheck:
         The extra consumer may be a frozen worker or somebody's script. ``readers`` counts each queue's consumers without ours.
         """
         since = self.failures.clock() - DAY
-        processes = await self.failures.store.read(lambda tx: flow.processes(tx, since=since))
+        processes = await self.failures.store.read(lambda tx: flow.list_processes(tx, since=since))
         heartbeats = {process.machine: process.seen_at for process in processes if process.queues}
         self._samples.append(_Sample(readers, heartbeats))
         # A worker is live if its heartbeat has changed since the oldest sample. This count includes our own process.

@@ -5,7 +5,7 @@ from __future__ import annotations
 import structlog
 
 from messages.errors import StoreTooSlow
-from workers.consumer.attempt import Attempt, after_failure
+from workers.consumer.attempt import Attempt, decide_after_failure
 from workers.consumer.processor import Processor
 
 log = structlog.get_logger("pmp.process")
@@ -26,6 +26,6 @@ async def process_or_fail(processor: Processor, attempt: Attempt) -> None:
     except StoreTooSlow as error:
         (envelope,) = attempt.envelopes
         failure = StatementTimeout().with_traceback(error.__traceback__)
-        decision = after_failure(failure, attempt, processor.clock(), processor.programme.policy)
+        decision = decide_after_failure(failure, attempt, processor.clock(), processor.programme.policy)
         await processor.store_decision(attempt, decision)
         log.error("message_too_slow", kind=envelope.kind, message_id=envelope.message_id, reason=str(error))

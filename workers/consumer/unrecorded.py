@@ -37,18 +37,18 @@ def split_unrecorded(
     return recorded, unrecorded
 
 
-async def answer_unrecorded(
-    tx: Transaction, one: PreparedMessage, programme: Programme, now: datetime, summary: Summary
+async def handle_unrecorded(
+    tx: Transaction, item: PreparedMessage, programme: Programme, now: datetime, summary: Summary
 ) -> None:
     """Run the handler of one message, and add its reply to the summary, which is sent after the commit."""
-    envelope = one.envelope
-    assert one.message is not None
+    envelope = item.envelope
+    assert item.message is not None
     context = HandlerContext(
         tx=tx,
         programme=programme,
         now=now,
-        message=one.message,
-        prepared=one.prepared,
+        message=item.message,
+        prepared=item.prepared,
         envelope=envelope,
         seq=0,  # The message has no row in the inbox.
         received_at=now,

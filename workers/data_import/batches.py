@@ -22,23 +22,23 @@ from pydantic import BaseModel
 from messages.asap.values import Pharmacy, Record
 from messages.errors import FieldFault, Invalid, Malformed
 from messages.files.archives import ArchiveLimits
-from messages.files.documents import toml_of
+from messages.files.documents import parse_toml
 from messages.files.table_files import FoundTable, open_table
 from messages.files.tables import Row, Table
 from messages.import_ import Batch
-from messages.sheets.cells import Calendar, has_day_first
-from messages.sheets.column_map import ColumnMap, column_map_of
+from messages.sheets.cells import DateParser, has_day_first
+from messages.sheets.column_map import ColumnMap, parse_column_map
 from messages.sheets.sheet import Column, RowReader, Sheet
-from workers.command_support.files import naming, read, reading
-from workers.command_support.terminal import hint
+from workers.command_support.files import open_for_reading, prefix_errors_with_path, read_file_bytes
+from workers.command_support.terminal import print_notice
 
 LIMITS: Final = ArchiveLimits(64 * 1024**3)
 """Enough for six years of a large state's fills. Files are streamed, so their size does not affect memory."""
-OWN_COLUMNS: Final = ("refused_file", "refused_line", "refused_reason")
+REFUSAL_COLUMNS: Final = ("refused_file", "refused_line", "refused_reason")
 """The columns that we add to a file of refused rows. They are ignored when that file is imported again."""
 BATCH_BYTES: Final = 800_000
 """A batch ends at this size. Even with one more row, it is within the workers' limit for JSON."""
-NOT_WHOLE: Final = (
+BROKEN_ROW_ERROR: Final = (
     "The row has too many or too few cells, or is cut off. Repair it in a copy of the original file. "
     "A value with a separator or a line break needs quotation marks, and a complete last line needs a line break"
 )
@@ -52,7 +52,7 @@ _DAY_FIRST_ERROR: Final = (
 _T = TypeVar("_T")
 
 
-class Origin(NamedTuple):
+class SourceRow(NamedTuple):
     """A source row: its line in the file, and its cells as they are written there."""
 
     line: int
@@ -84,14 +84,14 @@ class ReadBatch:
     file: Path
     header: Sequence[str]
     message: Batch | None = None
-    origins: list[Origin] = field(default_factory=list)
-    refused: list[tuple[Origin, str]] = field(default_factory=list)
+    origins: list[SourceRow] = field(default_factory=list)
+    refused: list[tuple[SourceRow, str]] = field(default_factory=list)
     bytes_read: int = 0
     name_of: Callable[[str], str] = str
-    warnings: Sequence[tuple[Origin, FieldFault]] = ()
-    faults: Sequence[tuple[Origin, FieldFault]] = ()
+    warnings: Sequence[tuple[SourceRow, FieldFault]] = ()
+    faults: Sequence[tuple[SourceRow, FieldFault]] = ()
     empty: Mapping[str, int] = field(default_factory=dict)
-    cell_of: Callable[[Origin, str], str] = lambda _origin, _column: ""
+    cell_of: Callable[[SourceRow, str], str] = lambda _origin, _column: ""
     fills: Sequence[Record] = ()
     pharmacies: Sequence[Pharmacy] = ()
 
@@ -101,7 +101,7 @@ class ReadBatch:
 
 
 @dataclass(frozen=True, slots=True)
-class Survey:
+class FileSurvey:
     """The result of a first pass over a file.
 
     Args:
@@ -148,37 +148,41 @@ class SheetReader:
             Malformed: The file cannot be read, lacks a required column, or has day-first dates without a ``date_format``.
         """
         if ignored := self.survey(file, lambda *_: ()).ignored:
-            hint(f"{file}: These columns of the file are not imported: {', '.join(ignored)}. --columns can map them.")
+            print_notice(
+                f"{file}: These columns of the file are not imported: {', '.join(ignored)}. --columns can map them."
+            )
 
-    def survey(self, file: Path, read_rows: Callable[[Table, list[Row]], Iterable[ReadBatch]] | None = None) -> Survey:
+    def survey(
+        self, file: Path, read_rows: Callable[[Table, list[Row]], Iterable[ReadBatch]] | None = None
+    ) -> FileSurvey:
         """Check a file like ``check_header``, and read a sample. The ignored columns are returned instead of printed.
 
         ``read_rows`` replaces this reader's way to read the sample.
         """
         with self._open_table(file) as (stream, opened):
             table = opened.table
-            unknown_columns = [name for name in table.unknown if name not in OWN_COLUMNS]
+            unknown_columns = [name for name in table.unknown if name not in REFUSAL_COLUMNS]
             if opened.left_out:  # other sheets of a workbook, or other files of an archive
-                hint(f"{file}: These parts are not imported: {'; '.join(opened.left_out)}.")
+                print_notice(f"{file}: These parts are not imported: {'; '.join(opened.left_out)}.")
             all_rows = table if self.column_map.date_format else self._reject_day_first_dates(table)
-            sample_rows = sample_of(all_rows)
+            sample_rows = sample_rows_randomly(all_rows)
             batches = read_rows(table, sample_rows) if read_rows else self._read_batches(file, sample_rows, stream)
             sample = list(batches)
         # The layout has the vendor's names for our columns, in the same order.
-        layout, columns = self.column_map.layout_of(self.sheet)
+        layout, columns = self.column_map.build_layout(self.sheet)
         absent = [column.name for title, column in zip(layout.columns, columns, strict=True) if title in table.absent]
-        return Survey(
+        return FileSurvey(
             self.sheet,
             self.column_map,
             sample,
             present=[name for name in self.sheet.header if name not in absent or name in self.column_map.defaults],
             ignored={name: _find_similar_column(name, absent) for name in unknown_columns},
-            has_refused_rows=any(name in OWN_COLUMNS for name in table.unknown),
+            has_refused_rows=any(name in REFUSAL_COLUMNS for name in table.unknown),
         )
 
     def _reject_day_first_dates(self, table: Table) -> Iterator[Row]:
         """Yield the rows, checking each one: even the last row may show that the dates of the first would be misread."""
-        layout, columns = self.column_map.layout_of(self.sheet)
+        layout, columns = self.column_map.build_layout(self.sheet)
         date_indexes = [
             index
             for index, column in enumerate(columns)
@@ -201,13 +205,13 @@ class SheetReader:
             yield from self._read_batches(file, opened.table, stream)
 
     def _read_batches(self, file: Path, table: Iterable[Row], stream: IO[bytes]) -> Iterator[ReadBatch]:
-        layout, columns = self.column_map.layout_of(self.sheet)
-        reader = RowReader(self.sheet, columns, Calendar(self.column_map.date_format, self.zone))
+        layout, columns = self.column_map.build_layout(self.sheet)
+        reader = RowReader(self.sheet, columns, DateParser(self.column_map.date_format, self.zone))
         batch = self._start_batch(file, layout.columns)
         valid_rows = []
         batch_bytes = 0
         for line, cells, is_whole in table:
-            origin = Origin(line, cells, is_whole)
+            origin = SourceRow(line, cells, is_whole)
             try:
                 row, warnings = self._parse_row(reader, columns, origin)
             except Invalid as error:
@@ -229,12 +233,12 @@ class SheetReader:
         yield self._finish_batch(batch, valid_rows, stream)
 
     def _parse_row(
-        self, reader: RowReader, columns: Sequence[Column], origin: Origin
+        self, reader: RowReader, columns: Sequence[Column], origin: SourceRow
     ) -> tuple[BaseModel, list[FieldFault]]:
         """Return a row as a model, with its warnings. Raise ``Invalid`` if it fails validation."""
         if not origin.is_whole:
-            raise Invalid(NOT_WHOLE, faults=(FieldFault("", "not_valid", NOT_WHOLE),))
-        row, warnings = reader.read_with_warnings(self.column_map.translated(columns, origin.cells))
+            raise Invalid(BROKEN_ROW_ERROR, faults=(FieldFault("", "not_valid", BROKEN_ROW_ERROR),))
+        row, warnings = reader.read_with_warnings(self.column_map.translate_cells(columns, origin.cells))
         if faults := self.check(row):
             raise Invalid("The row does not fit.", faults=tuple(faults))
         return row, [*warnings, *self.warn(row)]
@@ -246,36 +250,40 @@ class SheetReader:
         """Give the batch its message, which needs no second validation, and count its empty cells."""
         batch.message = self.sheet.batch.model_construct(rows=tuple(rows)) if rows else None
         batch.bytes_read = stream.tell()
-        _, columns = self.column_map.layout_of(self.sheet)
-        translated_rows = [self.column_map.translated(columns, origin.cells) for origin in batch.origins]
+        _, columns = self.column_map.build_layout(self.sheet)
+        translated_rows = [self.column_map.translate_cells(columns, origin.cells) for origin in batch.origins]
         batch.empty = {
             column.name: [row[index] for row in translated_rows].count("") for index, column in enumerate(columns)
         }
-        batch.cell_of = cell_reader(self.column_map, columns)
+        batch.cell_of = build_cell_reader(self.column_map, columns)
         return batch
 
     @contextmanager
     def _open_table(self, file: Path) -> Iterator[tuple[IO[bytes], FoundTable]]:
-        layout, _ = self.column_map.layout_of(self.sheet)
-        with reading(file) as stream, naming(file), open_table(stream, [layout], LIMITS) as opened:
+        layout, _ = self.column_map.build_layout(self.sheet)
+        with (
+            open_for_reading(file) as stream,
+            prefix_errors_with_path(file),
+            open_table(stream, [layout], LIMITS) as opened,
+        ):
             yield stream, opened
 
 
-def sample_of(rows: Iterable[_T]) -> list[_T]:
+def sample_rows_randomly(rows: Iterable[_T]) -> list[_T]:
     """Return a random sample in the order of the rows. The beginning of a sorted file says little about the rest."""
     random_number = Random(0).random  # noqa: S311 - a dry run and the import must judge the same rows
     sampled = heapq.nsmallest(_SAMPLE_ROWS, enumerate(rows), key=lambda _: random_number())
     return [row for _, row in sorted(sampled)]
 
 
-def cell_reader(column_map: ColumnMap, columns: Sequence[Column]) -> Callable[[Origin, str], str]:
+def build_cell_reader(column_map: ColumnMap, columns: Sequence[Column]) -> Callable[[SourceRow, str], str]:
     """Return ``ReadBatch.cell_of`` for rows with these columns. A column that they lack is empty."""
     indexes = {column.name: index for index, column in enumerate(columns)}
 
-    def read_cell(origin: Origin, column_name: str) -> str:
+    def read_cell(origin: SourceRow, column_name: str) -> str:
         if column_name not in indexes:
             return ""
-        return column_map.translated(columns, origin.cells)[indexes[column_name]]
+        return column_map.translate_cells(columns, origin.cells)[indexes[column_name]]
 
     return read_cell
 
@@ -297,6 +305,6 @@ def load_column_map(file: Path | None, sheet: Sheet) -> ColumnMap:
     """
     if file is None:
         return ColumnMap()
-    raw = read(file)
-    with naming(file):
-        return column_map_of(toml_of(raw), sheet)
+    raw = read_file_bytes(file)
+    with prefix_errors_with_path(file):
+        return parse_column_map(parse_toml(raw), sheet)

@@ -15,16 +15,16 @@ from functools import cache
 from typing import Any, Final, cast
 
 from handlers.program.policy import Policy
-from handlers.switching.fills import check_fills
-from messages.asap.fields import ANIMAL, species_of
+from handlers.switching.fills import check_fill_batch
+from messages.asap.fields import ANIMAL, resolve_species
 from messages.asap.severities import CHECKS, CheckRules
-from messages.asap.validation_errors import Fault, Finding, Ledger, Subject
+from messages.asap.validation_errors import ErrorCollector, Fault, Finding, Subject
 from messages.asap.values import Pharmacy, Record
 from messages.errors import FieldFault
 from messages.fill_columns import COLUMNS, FIELDS, INGREDIENTS
 from messages.import_ import ImportFills
 from messages.record_layout import JSON_NAMES
-from workers.data_import.batches import Origin, ReadBatch
+from workers.data_import.batches import ReadBatch, SourceRow
 from workers.data_import.profile import EMPTY, UNDERSTOOD, UNUSABLE
 
 _HARMLESS_CASES: Final = frozenset(
@@ -52,7 +52,7 @@ class _FaultWithCase(Fault):
     case: str = ""
 
 
-class _CachingLedger(Ledger):
+class _CachingLedger(ErrorCollector):
     """Builds each kind of validation error once instead of once per row, and leaves the row's values out of its text."""
 
     def __init__(self, rules: CheckRules) -> None:
@@ -68,9 +68,9 @@ class _CachingLedger(Ledger):
         return self._cache[key]
 
 
-def checked(batch: ReadBatch, message: ImportFills, now: datetime, policy: Policy) -> ReadBatch:
+def validate_fill_batch(batch: ReadBatch, message: ImportFills, now: datetime, policy: Policy) -> ReadBatch:
     """Return the batch with its message, and with the errors and warnings that can be found without the database."""
-    records, pharmacies, refused = check_fills(message, now, policy, _CachingLedger)
+    records, pharmacies, refused = check_fill_batch(message, now, policy, _CachingLedger)
     faults = [(batch.origins[refusal.row], FieldFault(refusal.field, "not_valid", refusal.text)) for refusal in refused]
     return replace(
         batch,
@@ -89,7 +89,7 @@ def _list_segments(record: Record, pharmacies: Sequence[Pharmacy]) -> _Segments:
 
 def _iter_warnings(
     batch: ReadBatch, records: Sequence[Record], pharmacies: Sequence[Pharmacy]
-) -> Iterator[tuple[Origin, FieldFault]]:
+) -> Iterator[tuple[SourceRow, FieldFault]]:
     for record in records:
         origin = batch.origins[record.line]  # In an import, a record's "line" is its index in the message.
         for fault in pharmacies[record.pharmacy].faults + record.faults:
@@ -117,7 +117,7 @@ def _classify_cell(column: str, case: str, record: Record, pharmacies: Sequence[
         value = _list_segments(record, pharmacies)[segment_index][field_number]
         if not value:
             return EMPTY
-        if case == _SPECIES_WARNING and (column != "patient.species" or species_of(value, "") == ANIMAL):
+        if case == _SPECIES_WARNING and (column != "patient.species" or resolve_species(value, "") == ANIMAL):
             return UNDERSTOOD
     return UNDERSTOOD if case in _HARMLESS_CASES else UNUSABLE
 

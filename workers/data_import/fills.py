@@ -21,35 +21,35 @@ from pydantic_core import to_json
 
 from handlers.program.policy import Policy
 from messages import fill_columns
-from messages.asap.stream import CutRecord, is_asap, records_of
+from messages.asap.stream import RawRecord, is_asap, split_records
 from messages.dispenser import Exempt
 from messages.errors import FieldFault, Malformed
-from messages.files.archives import Member, is_workbook, members_of
+from messages.files.archives import Member, is_workbook, open_members
 from messages.files.table_files import open_table
 from messages.files.tables import Row, Table
-from messages.fill_columns import AS_IS, COLUMNS, EXEMPTION, EXTRACTED_AT, FillRows, WrongCell, cells_in
+from messages.fill_columns import AS_IS, COLUMNS, EXEMPTION, EXTRACTED_AT, FillRows, WrongCell, convert_record_to_row
 from messages.import_ import FILL_CHARS_MAX, SEQ_MAX, BatchRange, ImportFills
 from messages.record_layout import VERSION
-from messages.sheets.cells import Calendar
+from messages.sheets.cells import DateParser
 from messages.sheets.column_map import ColumnMap
 from messages.sheets.sheet import Column, Sheet
-from messages.values.amounts import plain_amount, shows_decimal_commas
+from messages.values.amounts import normalize_amount, shows_decimal_commas
 from messages.values.identifiers import FIRST_YEAR
-from workers.command_support.files import naming, reading
+from workers.command_support.files import open_for_reading, prefix_errors_with_path
 from workers.data_import.batches import (
     BATCH_BYTES,
+    BROKEN_ROW_ERROR,
     LIMITS,
-    NOT_WHOLE,
-    OWN_COLUMNS,
-    Origin,
+    REFUSAL_COLUMNS,
+    FileSurvey,
     ReadBatch,
     SheetReader,
-    Survey,
-    cell_reader,
-    sample_of,
+    SourceRow,
+    build_cell_reader,
+    sample_rows_randomly,
 )
-from workers.data_import.fill_checks import checked
-from workers.data_import.transaction_times import date_transaction
+from workers.data_import.fill_checks import validate_fill_batch
+from workers.data_import.transaction_times import find_transaction_time
 from workers.factory import now
 
 _BATCH_ROWS: Final = 2500
@@ -91,7 +91,7 @@ class _FillRow(NamedTuple):
     """One fill that has been read, but is not in a batch yet."""
 
     batch_header: _BatchHeader
-    origin: Origin
+    origin: SourceRow
     """The source row, with its line number."""
     text: str = ""
     """The fill as ASAP text."""
@@ -124,19 +124,19 @@ class FillReader:
         Raises:
             Malformed: The file cannot be read, lacks a required column, or is an ASAP file that cannot be imported.
         """
-        with reading(file) as stream, naming(file), _open_asap_files(stream) as members:
+        with open_for_reading(file) as stream, prefix_errors_with_path(file), _open_asap_files(stream) as members:
             for member in members:
                 next(_read_records(member), None)
         if not members:
             SheetReader(FILLS, self.column_map, self.policy.zone).check_header(file)
 
-    def survey(self, file: Path) -> Survey:
+    def survey(self, file: Path) -> FileSurvey:
         """Check a file's header, and return its columns with a random sample of its rows."""
-        with reading(file) as stream:
-            with naming(file), _open_asap_files(stream) as members:
+        with open_for_reading(file) as stream:
+            with prefix_errors_with_path(file), _open_asap_files(stream) as members:
                 if members:
-                    fills = sample_of(fill for member in members for fill in self._read_until_damage(member))
-                    return Survey(
+                    fills = sample_rows_randomly(fill for member in members for fill in self._read_until_damage(member))
+                    return FileSurvey(
                         FILLS, None, list(self._split_into_batches(fills, _build_asap_template(file), stream))
                     )
             reader = SheetReader(FILLS, self.column_map, self.policy.zone)
@@ -148,20 +148,20 @@ class FillReader:
         Raises:
             Malformed: the file is damaged. The batches before the damage have been yielded.
         """
-        with reading(file) as stream, naming(file):
+        with open_for_reading(file) as stream, prefix_errors_with_path(file):
             with _open_asap_files(stream) as members:
                 for member in members:
                     template = _build_asap_template(file / member.name.lstrip("/"))
                     yield from self._split_into_batches(self._read_asap(member), template, stream)
             if not members:
-                layout, _ = self.column_map.layout_of(FILLS)
+                layout, _ = self.column_map.build_layout(FILLS)
                 with open_table(stream, [layout], LIMITS) as opened:
                     yield from self._read_table(file, opened.table, opened.table, stream)
 
     def _read_table(self, file: Path, table: Table, rows: Iterable[Row], stream: IO[bytes]) -> Iterator[ReadBatch]:
         may_have_decimal_commas = cache(partial(self._may_have_decimal_commas, file))
         fills = _TableRows(table, rows, self, may_have_decimal_commas)
-        cell_of = cell_reader(self.column_map, fills.columns)
+        cell_of = build_cell_reader(self.column_map, fills.columns)
         template = ReadBatch(file, fills.header, name_of=self.column_map.name_of, cell_of=cell_of)
         return self._split_into_batches(fills, template, stream)
 
@@ -174,24 +174,24 @@ class FillReader:
 
     def _may_have_decimal_commas(self, file: Path) -> bool:
         """Read the file once more, because its last quantity may show what the comma of the first one means."""
-        layout, columns = self.column_map.layout_of(FILLS)
+        layout, columns = self.column_map.build_layout(FILLS)
         quantity_index = [column.name for column in columns].index("quantity")
-        with reading(file) as stream, open_table(stream, [layout], LIMITS) as opened:
+        with open_for_reading(file) as stream, open_table(stream, [layout], LIMITS) as opened:
             # Semicolons go with decimal commas, and a file of refused rows lacks the rows that showed them.
-            is_likely = opened.table.separator == ";" or OWN_COLUMNS[0] in opened.table.unknown
+            is_likely = opened.table.separator == ";" or REFUSAL_COLUMNS[0] in opened.table.unknown
             return shows_decimal_commas(
                 (row.cells[quantity_index] for row in opened.table if row.is_whole), is_likely=is_likely
             )
 
     def _read_asap(self, member: Member) -> Iterator[_FillRow]:
         for (header, separator, terminator), records in groupby(_read_records(member), attrgetter("transaction")):
-            made_at, dated_records = date_transaction(header, records, self.policy.zone)
+            made_at, dated_records = find_transaction_time(header, records, self.policy.zone)
             made_at = self.extracted_at or made_at
             if made_at is None:
                 raise Malformed("TH05 and TH06 do not say when it was made. Say that with --extracted-at.")
             batch_header = _BatchHeader(header.version, separator, terminator, made_at)
             for record in dated_records:
-                origin = Origin(record.line, _CellsOfRecord(record, made_at), is_whole=not record.fault)
+                origin = SourceRow(record.line, _CellsOfRecord(record, made_at), is_whole=not record.fault)
                 yield _FillRow(batch_header, origin, record.text, exemption=None, reason=record.fault)
 
     def _split_into_batches(
@@ -224,7 +224,7 @@ class FillReader:
                 rows=tuple(fill.text for fill in sendable),
                 exemptions=exemptions if any(exemptions) else (),
             )
-            batch = checked(batch, message, now(), self.policy)
+            batch = validate_fill_batch(batch, message, now(), self.policy)
         if self.checks_rows:  # No worker will reply, so apply the errors that validation has just added.
             errors = list(batch.faults)
             # ``batch.fills`` has the valid records, and a record's "line" is its index in the message.
@@ -234,7 +234,7 @@ class FillReader:
 
 
 def _build_asap_template(file: Path) -> ReadBatch:
-    return ReadBatch(file, COLUMNS, cell_of=cell_reader(ColumnMap(), FILLS.columns))
+    return ReadBatch(file, COLUMNS, cell_of=build_cell_reader(ColumnMap(), FILLS.columns))
 
 
 class _TableRows:
@@ -246,11 +246,11 @@ class _TableRows:
         self._rows = rows
         self._column_map = reader.column_map
         self._extracted_at = reader.extracted_at
-        self._is_file_of_refused_rows = any(name in OWN_COLUMNS for name in table.unknown)
+        self._is_file_of_refused_rows = any(name in REFUSAL_COLUMNS for name in table.unknown)
 
         # The layout has the vendor's names for our columns, in the same order. A column that the file lacks is kept if it
         # has a default. So is AS_IS, which says that a row's numbers have not lost their leading zeros in a spreadsheet.
-        layout, all_columns = self._column_map.layout_of(FILLS)
+        layout, all_columns = self._column_map.build_layout(FILLS)
         always_kept = (AS_IS, *self._column_map.defaults)
         kept_indexes = [
             index
@@ -266,12 +266,12 @@ class _TableRows:
         empty_cell_index = len(index_by_name)
         self._reorder_cells = itemgetter(*(index_by_name.get(name, empty_cell_index) for name in COLUMNS))
 
-        self._calendar = Calendar(self._column_map.date_format, reader.policy.zone)
+        self._calendar = DateParser(self._column_map.date_format, reader.policy.zone)
         self._converter = FillRows(
-            self._calendar.date_of,
+            self._calendar.parse_date,
             reader.policy.ndc_digits,
-            read_birth_day=self._calendar.birth_date_of,
-            read_amount=lambda text: plain_amount(text, self._column_map.decimal_mark, may_have_decimal_commas),
+            read_birth_day=self._calendar.parse_birth_date,
+            read_amount=lambda text: normalize_amount(text, self._column_map.decimal_mark, may_have_decimal_commas),
         )
 
     def __iter__(self) -> Iterator[_FillRow]:
@@ -280,11 +280,11 @@ class _TableRows:
             default_header  # A refused row keeps the previous row's header, so that it does not split a batch.
         )
         for line, all_cells, is_whole in self._rows:
-            origin = Origin(line, self._select_present_cells(all_cells), is_whole)
+            origin = SourceRow(line, self._select_present_cells(all_cells), is_whole)
             if not is_whole:
-                yield _FillRow(batch_header, origin, reason=NOT_WHOLE)
+                yield _FillRow(batch_header, origin, reason=BROKEN_ROW_ERROR)
                 continue
-            cells = self._reorder_cells([*self._column_map.translated(self.columns, origin.cells), ""])
+            cells = self._reorder_cells([*self._column_map.translate_cells(self.columns, origin.cells), ""])
             try:
                 if time_text := cells[_EXTRACTED_AT_INDEX]:
                     batch_header = self._build_batch_header(self._parse_extract_time(time_text))
@@ -301,7 +301,7 @@ class _TableRows:
 
     def _parse_extract_time(self, text: str) -> datetime:
         try:
-            return moment_of(text, self._calendar)
+            return parse_extract_time(text, self._calendar)
         except ValueError as error:
             raise WrongCell(EXTRACTED_AT, str(error)) from None
 
@@ -312,7 +312,7 @@ def _parse_exemption(text: str) -> Exempt | None:
     return cast("Exempt", text) if text else None
 
 
-def moment_of(text: str, calendar: Calendar) -> datetime:
+def parse_extract_time(text: str, calendar: DateParser) -> datetime:
     """Parse the time at which an extract was made.
 
     Raises:
@@ -327,13 +327,13 @@ def moment_of(text: str, calendar: Calendar) -> datetime:
 class _CellsOfRecord(Sequence[str]):
     """A record of an ASAP file as a row of a table. Only refused records need that, so it is made on demand."""
 
-    def __init__(self, record: CutRecord, made_at: datetime) -> None:
+    def __init__(self, record: RawRecord, made_at: datetime) -> None:
         self._record = record
         self._made_at = made_at
 
     @cached_property
     def _cells(self) -> list[str]:
-        return cells_in(self._record, min(self._made_at, now()))
+        return convert_record_to_row(self._record, min(self._made_at, now()))
 
     def __getitem__(self, index: Any) -> Any:
         return self._cells[index]
@@ -348,12 +348,12 @@ def _open_asap_files(stream: IO[bytes]) -> Iterator[Sequence[Member]]:
     if is_workbook(stream):
         yield ()
         return
-    with members_of(stream, _ASAP_ARCHIVE_LIMITS) as members:
+    with open_members(stream, _ASAP_ARCHIVE_LIMITS) as members:
         yield members if any(is_asap(member.stream) for member in members) else ()
 
 
-def _read_records(member: Member) -> Iterator[CutRecord]:
+def _read_records(member: Member) -> Iterator[RawRecord]:
     try:
-        yield from records_of(member.stream)
+        yield from split_records(member.stream)
     except Malformed as error:
         raise Malformed(f"{member.name}: {error.text}" if member.name else error.text) from None

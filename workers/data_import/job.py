@@ -13,13 +13,13 @@ from pathlib import Path
 from typing import Final
 
 from messages.import_ import ImportedRows
-from workers.command_support.files import refuse_unreadable
-from workers.data_import.batches import ReadBatch, Survey
+from workers.command_support.files import check_readable
+from workers.data_import.batches import FileSurvey, ReadBatch
 from workers.data_import.profile import Profile
 from workers.data_import.refused import RefusedRows, WarnedRows
 from workers.data_import.sending import BatchSender
 from workers.data_import.snapshot import Snapshot
-from workers.data_import.stops import Stop, stops_of
+from workers.data_import.stops import Stop, find_stops
 
 _TABLES_WITH_WARNING_FILES: Final = ("accounts", "licenses", "dispensers")
 """The warnings of these tables are also listed row by row, because somebody must follow up on each one."""
@@ -80,7 +80,7 @@ class ImportJob:
         files: Sequence[Path],
         *,
         check_header: Callable[[Path], None],
-        survey_file: Callable[[Path], Survey] | None,
+        survey_file: Callable[[Path], FileSurvey] | None,
         accepted_columns: Collection[str],
     ) -> None:
         """Check the files and the output folder. Stop at the first file that blocks the import.
@@ -91,7 +91,7 @@ class ImportJob:
             survey_file: Returns a file's columns and a sample of its rows. Without it, the mapping is not checked.
             accepted_columns: The columns to import even if they are unusable in most rows.
         """
-        refuse_unreadable(files)
+        check_readable(files)
         self.refused_rows.check_folder()
         for file in files:
             check_header(file)
@@ -100,13 +100,13 @@ class ImportJob:
             if self.is_blocked:
                 return
 
-    def _check_mapping(self, file: Path, survey: Survey, accepted_columns: Collection[str]) -> None:
+    def _check_mapping(self, file: Path, survey: FileSurvey, accepted_columns: Collection[str]) -> None:
         sample_profile = Profile(is_sample=True)
         sample_profile.expect(survey)
         for batch in survey.sample:
             sample_profile.add(batch)
         self.profile.expect(survey)
-        self.stops += stops_of(file, survey, sample_profile, accepted_columns)
+        self.stops += find_stops(file, survey, sample_profile, accepted_columns)
         if self.is_blocked:  # No other rows will be read, so the operator sees the profile of the sample.
             self.profile = sample_profile
 

@@ -1,7 +1,7 @@
 """Build the profile of an import: statistics on its columns, its validation errors and its fills.
 
 A fill is the record of one dispensed prescription. Each cell of a row counts as understood, empty or unusable. A
-``FieldFault`` is a validation error or a warning, and an ``Origin`` is the source row that it belongs to. The profile
+``FieldFault`` is a validation error or a warning, and an ``SourceRow`` is the source row that it belongs to. The profile
 contains no patient data, and its memory is bounded.
 """
 
@@ -14,12 +14,12 @@ from hashlib import blake2b
 from typing import Final
 
 from handlers.patients.names import name_words
-from messages.asap.fields import ANIMAL, species_of
+from messages.asap.fields import ANIMAL, resolve_species
 from messages.asap.values import Record
 from messages.errors import FieldFault
 from messages.fill_columns import INGREDIENTS
 from messages.import_ import ImportedRows, RefusedRow
-from workers.data_import.batches import Origin, ReadBatch, Survey
+from workers.data_import.batches import FileSurvey, ReadBatch, SourceRow
 
 UNDERSTOOD: Final = "understood"
 EMPTY: Final = "empty"
@@ -37,7 +37,7 @@ _ALL_NAMES: Final = slice(7, 12)
 _SPECIES: Final = 20
 _ANIMAL_NAME: Final = 23
 
-_RowFault = tuple[Origin, FieldFault]
+_RowFault = tuple[SourceRow, FieldFault]
 
 
 @dataclass(frozen=True, slots=True)
@@ -64,7 +64,7 @@ class FaultCount:
 
 
 @dataclass(frozen=True, slots=True)
-class Amount:
+class DistinctCount:
     """A count of distinct values, which is an estimate if there are very many."""
 
     number: int
@@ -77,8 +77,8 @@ class FillSummary:
 
     first_day: str | None
     last_day: str | None
-    pharmacies: Amount
-    patients: Amount
+    pharmacies: DistinctCount
+    patients: DistinctCount
     for_animals: int
     unknown_drugs: int | None
     months: Mapping[str, int]
@@ -86,7 +86,7 @@ class FillSummary:
 
 
 @dataclass(frozen=True, slots=True)
-class Summary:
+class ProfileSummary:
     """A profile as it is printed. ``ignored`` has the missing column of ours that each ignored one resembles."""
 
     rows: int
@@ -117,7 +117,7 @@ class Profile:
         self._faults: dict[tuple[str, str, bool], FaultCount] = {}
         self._fills: _FillStatistics | None = None
 
-    def expect(self, survey: Survey) -> None:
+    def expect(self, survey: FileSurvey) -> None:
         """Register the columns of a file before its batches are added."""
         name_of = survey.column_map.name_of if survey.column_map else str
         self._vendor_names = {column: name_of(column) for column in survey.sheet.header} | self._vendor_names
@@ -146,7 +146,7 @@ class Profile:
             self._fills.add(batch, result)
         return warnings
 
-    def summary(self) -> Summary:
+    def summary(self) -> ProfileSummary:
         """Return the counts. A column that the files lack is left out, unless that is a fault."""
         always_shown = self._present_columns | {fault.column for fault in self._faults.values()}
         columns = []
@@ -157,19 +157,21 @@ class Profile:
                 columns.append(ColumnCounts(column, vendor_name, counts[UNDERSTOOD], counts[EMPTY], counts[UNUSABLE]))
         faults = sorted(self._faults.values(), key=lambda fault: (not fault.is_refused, -fault.rows))
         fills = self._fills.summary() if self._fills else None
-        return Summary(self.rows, self._is_sample, self.warned_rows, columns, self._ignored, faults, fills)
+        return ProfileSummary(self.rows, self._is_sample, self.warned_rows, columns, self._ignored, faults, fills)
 
     def _count_cells(self, batch: ReadBatch, valid_row_count: int, faults: Iterable[_RowFault]) -> None:
         """Count all cells of the valid rows, which have these ``faults``. Of an invalid row, count only the invalid cells."""
         unusable_cells = {
-            (fault.field, origin.line) for origin, fault in faults if verdict_of(batch, origin, fault) == UNUSABLE
+            (fault.field, origin.line) for origin, fault in faults if classify_cell(batch, origin, fault) == UNUSABLE
         }
         unusable_by_column = Counter(column for column, _ in unusable_cells)
         for column, empty in batch.empty.items():
             unusable = unusable_by_column[column]
             understood = valid_row_count - empty - unusable
             self._cell_counts[column].update({UNDERSTOOD: understood, EMPTY: empty, UNUSABLE: unusable})
-        invalid_cells = {(fault.field, origin.line): verdict_of(batch, origin, fault) for origin, fault in batch.faults}
+        invalid_cells = {
+            (fault.field, origin.line): classify_cell(batch, origin, fault) for origin, fault in batch.faults
+        }
         for (column, _), cell_state in invalid_cells.items():
             self._cell_counts[column][cell_state] += 1
             if cell_state == EMPTY:
@@ -185,7 +187,7 @@ class Profile:
             self._faults[kind].rows += len(lines)
 
 
-def verdict_of(batch: ReadBatch, origin: Origin, fault: FieldFault) -> str:
+def classify_cell(batch: ReadBatch, origin: SourceRow, fault: FieldFault) -> str:
     """Return whether the cell that caused a fault counts as understood, empty or unusable."""
     if fault.code in _CELL_STATES:
         return fault.code
@@ -194,10 +196,10 @@ def verdict_of(batch: ReadBatch, origin: Origin, fault: FieldFault) -> str:
 
 def is_for_animal(record: Record) -> bool:
     """Return whether a fill is stored as an animal's."""
-    return species_of(record.pat[_SPECIES], record.pat[_ANIMAL_NAME], record.pat[_ALL_NAMES]) == ANIMAL
+    return resolve_species(record.pat[_SPECIES], record.pat[_ANIMAL_NAME], record.pat[_ALL_NAMES]) == ANIMAL
 
 
-def patient_of(record: Record) -> str:
+def build_patient_key(record: Record) -> str:
     """Return the name and date of birth of a fill's patient, or of the animal's owner, however the name is typed."""
     return f"{name_words(record.pat[_LAST_NAME])}{name_words(record.pat[_FIRST_NAME])}{record.born_on}"
 
@@ -245,13 +247,13 @@ class _Distinct:
             self._halvings += 1
             self._hashes = self._filter_sampled(self._hashes)
 
-    def amount(self, without: _Distinct | None = None) -> Amount:
+    def amount(self, without: _Distinct | None = None) -> DistinctCount:
         """Return the count, leaving out the strings in ``without``. An estimate has three significant digits."""
         hashes = self._hashes - without._hashes if without else self._hashes
         if not self._halvings:
-            return Amount(len(hashes), is_estimate=False)
+            return DistinctCount(len(hashes), is_estimate=False)
         estimate = len(hashes) << self._halvings
-        return Amount(int(float(f"{estimate:.3g}")), is_estimate=True)
+        return DistinctCount(int(float(f"{estimate:.3g}")), is_estimate=True)
 
     def _filter_sampled(self, hashes: Iterable[int]) -> set[int]:
         limit = 256**_HASH_BYTES >> self._halvings
@@ -278,7 +280,7 @@ class _FillStatistics:
         human_fills = [fill for fill in fills if not is_for_animal(fill)]
         self._fills_by_day.update([fill.filled_on for fill in fills])
         self._count_pharmacies(batch, fills, result)
-        self._patients.add(set(map(patient_of, human_fills)))
+        self._patients.add(set(map(build_patient_key, human_fills)))
         self._for_animals += len(fills) - len(human_fills)
         self._unknown_drugs += unknown_drugs or 0
         self._are_drugs_checked &= unknown_drugs is not None

@@ -13,16 +13,16 @@ from itertools import count
 from pathlib import Path
 from tempfile import TemporaryFile
 
-from messages.files.formulas import escaped, unescaped
-from workers.command_support.files import explaining, writing
-from workers.data_import.batches import OWN_COLUMNS, Origin, ReadBatch
+from messages.files.formulas import escape_formula, unescape_formula
+from workers.command_support.files import open_for_writing, translate_os_errors
+from workers.data_import.batches import REFUSAL_COLUMNS, ReadBatch, SourceRow
 
 
 class RefusedRows:
     """The files of refused rows: one for each header. Only their owner can read them, and none replaces another file."""
 
     _prefix = "refused"
-    _own_columns: tuple[str, ...] = OWN_COLUMNS
+    _own_columns: tuple[str, ...] = REFUSAL_COLUMNS
 
     def __init__(self, folder: Path, what: str) -> None:
         """Name the files in ``folder`` after ``what``, the imported table."""
@@ -43,10 +43,10 @@ class RefusedRows:
         Raises:
             Malformed: no file can be created in it.
         """
-        with explaining(f"{self._folder} (--refused-to)", "written"), TemporaryFile(dir=self._folder) as probe:
+        with translate_os_errors(f"{self._folder} (--refused-to)", "written"), TemporaryFile(dir=self._folder) as probe:
             probe.write(b"x")  # A full disk may still have room for a name.
 
-    def add(self, batch: ReadBatch, refused: Sequence[tuple[Origin, str]]) -> None:
+    def add(self, batch: ReadBatch, refused: Sequence[tuple[SourceRow, str]]) -> None:
         """Append source rows with their reasons. They are in the file when this returns, so a killed import loses none.
 
         Raises:
@@ -57,7 +57,7 @@ class RefusedRows:
         header = tuple(batch.header)
         rows = []
         self.has_broken_rows |= not all(origin.is_whole for origin, _ in refused)
-        with explaining(self._folder, "written"):
+        with translate_os_errors(self._folder, "written"):
             if header not in self._files:
                 self._files[header] = self._create_file()
                 # The last column is never empty, because Excel may drop empty cells at the end of a row.
@@ -66,10 +66,12 @@ class RefusedRows:
             for origin, reason in sorted(refused, key=_get_line_number):
                 # A shifted row gets a cell too many, so that it is not imported before somebody has looked at it.
                 extra_cells = () if origin.is_whole else ("not imported while this cell has text",)
-                rows.append([str(origin.line), reason, *map(unescaped, origin.cells), batch.file.name, *extra_cells])
+                rows.append(
+                    [str(origin.line), reason, *map(unescape_formula, origin.cells), batch.file.name, *extra_cells]
+                )
             # Excel reads UTF-8 only behind a byte order mark. Python writes it once, at the beginning.
-            with writing(self._files[header], "a", encoding="utf-8-sig") as file:
-                csv.writer(file, quoting=csv.QUOTE_ALL).writerows(map(escaped, row) for row in rows)
+            with open_for_writing(self._files[header], "a", encoding="utf-8-sig") as file:
+                csv.writer(file, quoting=csv.QUOTE_ALL).writerows(map(escape_formula, row) for row in rows)
 
     def _create_file(self) -> Path:
         for number in count(1):
@@ -82,7 +84,7 @@ class RefusedRows:
         raise AssertionError("count has no end")
 
 
-def _get_line_number(refused_row: tuple[Origin, str]) -> int:
+def _get_line_number(refused_row: tuple[SourceRow, str]) -> int:
     origin, _reason = refused_row
     return origin.line
 

@@ -17,7 +17,7 @@ from messages.errors import Invalid, NotAuthorised
 from messages.import_ import Batch, ImportedRows, ImportFills, ImportStarted, StartedImport
 from messages.message import Message
 from workers.client import Publisher, new_message_id
-from workers.command_support.files import telling_of_silence
+from workers.command_support.files import warn_if_no_reply
 from workers.data_import.sent_fills import SentFills
 
 _PERMISSION_ERROR = (
@@ -44,7 +44,7 @@ class BatchSender:
         Raises:
             NotAuthorised: The broker user may not import.
         """
-        answer = await ask(self.publisher, started, self.timeout_seconds)
+        answer = await send_import_message(self.publisher, started, self.timeout_seconds)
         self._last_seq = self.started_seq = StartedImport.model_validate(answer.result).seq
 
     async def send(self, batch: Batch) -> ImportedRows:
@@ -64,7 +64,7 @@ class BatchSender:
     async def _send_batch(self, batch: Batch) -> ImportedRows:
         body, content_type = encode(batch)
         message_id = f"{batch.kind}-{hashlib.sha256(body).hexdigest()}"
-        with telling_of_silence(batch.kind, self.timeout_seconds):
+        with warn_if_no_reply(batch.kind, self.timeout_seconds):
             answer = await self.publisher.ask_body(
                 batch.kind, body, content_type=content_type, timeout_seconds=self.timeout_seconds, message_id=message_id
             )
@@ -76,7 +76,7 @@ class BatchSender:
             if not _is_outdated(batch, result):
                 return result.model_copy(update={"stored": 0, "repeated": result.stored + result.repeated})
         # The same ID would get the failed or outdated reply forever. A new ID is safe: a row is never stored twice.
-        answer = await ask(self.publisher, batch, self.timeout_seconds)
+        answer = await send_import_message(self.publisher, batch, self.timeout_seconds)
         result = ImportedRows.model_validate(answer.result)
         self._last_seq = result.seq
         return result
@@ -93,7 +93,7 @@ def _is_outdated(batch: Batch, result: ImportedRows) -> bool:
     return bool(result.warnings and batch.can_warning_lapse)
 
 
-async def ask(publisher: Publisher, message: Message, timeout_seconds: float) -> Answer:
+async def send_import_message(publisher: Publisher, message: Message, timeout_seconds: float) -> Answer:
     """Send an import message under a new ID, and return the reply if the message was accepted.
 
     Raises:
@@ -101,7 +101,7 @@ async def ask(publisher: Publisher, message: Message, timeout_seconds: float) ->
         Invalid: The message had no effect.
     """
     try:
-        with telling_of_silence(message.kind, timeout_seconds):
+        with warn_if_no_reply(message.kind, timeout_seconds):
             answer = await publisher.ask(message, message_id=new_message_id(), timeout_seconds=timeout_seconds)
     except NotAuthorised:
         raise NotAuthorised(_PERMISSION_ERROR) from None

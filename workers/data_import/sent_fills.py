@@ -65,7 +65,7 @@ class SentFills:
                 self._untimed_seqs.append(seq)
                 _add_to_ranges(self._untimed_ranges, seq)
 
-    def is_all_of(self, extracted_at: datetime) -> bool:
+    def all_have_extract_time(self, extracted_at: datetime) -> bool:
         """Tell whether every fill was stored with this time."""
         return self._times <= {extracted_at}
 

@@ -26,11 +26,11 @@ from messages.import_ import (
     WithdrawnFills,
 )
 from workers.command_support.errors import WrongUse
-from workers.command_support.files import reading
-from workers.command_support.terminal import hint
-from workers.data_import.batches import OWN_COLUMNS
+from workers.command_support.files import open_for_reading
+from workers.command_support.terminal import print_notice
+from workers.data_import.batches import REFUSAL_COLUMNS
 from workers.data_import.missing_fills import MISSING_PERCENT_MAX, MissingFills, exceeds_threshold
-from workers.data_import.sending import BatchSender, ask
+from workers.data_import.sending import BatchSender, send_import_message
 
 _HEADER_BYTES: Final = 200
 
@@ -131,7 +131,7 @@ class Snapshot:
 
         ``corrected_count`` is the number of rows read if all files are corrected files of refused rows, and otherwise 0.
         """
-        if not sender.fills.is_all_of(extracted_at):
+        if not sender.fills.all_have_extract_time(extracted_at):
             self._refuse_withdrawal(
                 "Some rows were stored with another time than --extracted-at. Compare it with the column extracted_at, "
                 "and with the workers' clock."
@@ -176,7 +176,7 @@ class Snapshot:
             while after_seq is not None and self.result.withdrawn < missing_count:
                 limit = min(WITHDRAWALS_MAX, missing_count - self.result.withdrawn)
                 message = ImportWithdrawal(extracted_at=extracted_at, period=period, after_seq=after_seq, limit=limit)
-                answer = await ask(sender.publisher, message, sender.timeout_seconds)
+                answer = await send_import_message(sender.publisher, message, sender.timeout_seconds)
                 step = WithdrawnFills.model_validate(answer.result)
                 self.result.withdrawn += step.withdrawn
                 after_seq = step.next_seq
@@ -195,10 +195,10 @@ class Snapshot:
 
     def _report(self, text: str) -> None:
         self.result.notes.append(text)
-        hint(text)
+        print_notice(text)
 
 
-def period_of(text: str | None) -> FillPeriod | None:
+def parse_period(text: str | None) -> FillPeriod | None:
     """Read the value of ``--complete-for``.
 
     Raises:
@@ -220,7 +220,7 @@ async def _compare(sender: BatchSender, comparison: ImportComparison) -> tuple[C
     counts = Counter[str]()
     missing_fills = MissingFills()
     while True:
-        answer = await ask(sender.publisher, comparison, sender.timeout_seconds)
+        answer = await send_import_message(sender.publisher, comparison, sender.timeout_seconds)
         page = ComparedFills.model_validate(answer.result)
         counts.update(page.model_dump(exclude={"next_seq", "pharmacy_months"}))
         missing_fills.add(page.pharmacy_months)
@@ -231,7 +231,7 @@ async def _compare(sender: BatchSender, comparison: ImportComparison) -> tuple[C
 
 def _is_file_of_refused_rows(file: Path) -> bool:
     """Tell whether an import wrote the file for its refused rows. Those say nothing about what an extract lacks."""
-    with reading(file) as stream:
+    with open_for_reading(file) as stream:
         header = stream.read(_HEADER_BYTES).replace(b"\0", b"")  # A file in UTF-16 has a zero byte for each letter.
-    *_, reason_column = OWN_COLUMNS
+    *_, reason_column = REFUSAL_COLUMNS
     return reason_column.encode() in header

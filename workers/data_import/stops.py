@@ -14,15 +14,15 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final, NamedTuple, get_args
 
-from messages.asap.fields import ANIMAL, species_of
-from messages.asap.table import named
+from messages.asap.fields import ANIMAL, resolve_species
+from messages.asap.table import get_field
 from messages.asap.values import Record
 from messages.fill_columns import FIELDS, INGREDIENTS
-from messages.sheets.cells import Calendar
+from messages.sheets.cells import DateParser
 from messages.sheets.sheet import Column
 from workers.command_support.errors import WrongUse
-from workers.data_import.batches import Survey
-from workers.data_import.profile import UNDERSTOOD, Profile, is_for_animal, patient_of, verdict_of
+from workers.data_import.batches import FileSurvey
+from workers.data_import.profile import UNDERSTOOD, Profile, build_patient_key, classify_cell, is_for_animal
 
 _ROWS_MIN: Final = 2
 """One row is no pattern."""
@@ -65,7 +65,7 @@ class _Suspicion(NamedTuple):
     suggestions: list[str]
 
 
-def stops_of(file: Path, survey: Survey, sample: Profile, accepted: Collection[str]) -> list[Stop]:
+def find_stops(file: Path, survey: FileSurvey, sample: Profile, accepted: Collection[str]) -> list[Stop]:
     """Return the columns that look wrongly mapped. ``accepted`` has our names or the vendor's.
 
     Raises:
@@ -100,7 +100,7 @@ def _is_majority(rows: int, sample: Profile) -> bool:
     return rows >= _ROWS_MIN and 2 * rows > sample.rows
 
 
-def _find_unusable_columns(survey: Survey, sample: Profile) -> Iterator[_Suspicion]:
+def _find_unusable_columns(survey: FileSurvey, sample: Profile) -> Iterator[_Suspicion]:
     """Yield the columns that are unusable in most rows, or empty where a value is needed."""
     columns = {column.name: column for column in survey.sheet.columns}
     for counts in sample.summary().columns:
@@ -120,26 +120,26 @@ def _find_unusable_columns(survey: Survey, sample: Profile) -> Iterator[_Suspici
         yield _Suspicion(column.name, problem, suggestions)
 
 
-def _find_example(survey: Survey, column: str) -> tuple[int, str, str] | None:
+def _find_example(survey: FileSurvey, column: str) -> tuple[int, str, str] | None:
     """Return the line, cell and cause of a fault. There is none if the rows, such as voids, do not need the column."""
     for batch in survey.sample:
         for origin, fault in (*batch.faults, *batch.warnings):
-            if fault.field == column and verdict_of(batch, origin, fault) != UNDERSTOOD:
+            if fault.field == column and classify_cell(batch, origin, fault) != UNDERSTOOD:
                 return origin.line, batch.cell_of(origin, column), fault.text
     return None
 
 
-def _find_placeholder_animal_names(survey: Survey, sample: Profile) -> Iterator[_Suspicion]:
+def _find_placeholder_animal_names(survey: FileSurvey, sample: Profile) -> Iterator[_Suspicion]:
     """Detect a vendor's placeholder in the animal name column, which would turn many people's fills into animals' fills."""
     by_name = defaultdict[str, list[tuple[int, Record]]](list)
     for batch in survey.sample:
         for fill in batch.fills:
-            if is_for_animal(fill) and species_of(fill.pat[_SPECIES_FIELD], "") != ANIMAL:
+            if is_for_animal(fill) and resolve_species(fill.pat[_SPECIES_FIELD], "") != ANIMAL:
                 animal_name = fill.pat[_ANIMAL_NAME_FIELD].casefold()
                 source_row = batch.origins[fill.line]  # A record's "line" is its index in the batch.
                 by_name[animal_name].append((source_row.line, fill))
     for fills in by_name.values():
-        if _is_majority(len(fills), sample) and len({patient_of(fill) for _, fill in fills}) >= _OWNERS_MIN:
+        if _is_majority(len(fills), sample) and len({build_patient_key(fill) for _, fill in fills}) >= _OWNERS_MIN:
             line, _ = fills[0]
             problem = (
                 f"has the same word in {len(fills):,} of {sample.rows:,} rows checked (line {line}), "
@@ -161,13 +161,13 @@ def _suggest_value_mappings(column: Column, cell: str, line: int) -> list[str]:
     if column.has_dates:
         day_format = next((candidate for candidate in _DATE_FORMATS if _is_date(cell, candidate)), "THEIR FORMAT")
         return [] if _is_date(cell, "") else [f'date_format = "{day_format}"']
-    asap_field = named(FIELDS[column.name]) if column.name in FIELDS else None
+    asap_field = get_field(FIELDS[column.name]) if column.name in FIELDS else None
     allowed_values = sorted(get_args(column.type) or (asap_field.codes if asap_field else ()))
     replacement = f"ONE OF {', '.join(allowed_values)}" if allowed_values else "OUR VALUE"
     return [f'[values."{column.name}"]\n"TEXT IN LINE {line}" = "{replacement}"']
 
 
-def _suggest_column_mapping(survey: Survey, column: str) -> str:
+def _suggest_column_mapping(survey: FileSurvey, column: str) -> str:
     vendor_name = next(
         (name for name, similar_column in survey.ignored.items() if similar_column == column), "THEIR COLUMN"
     )
@@ -176,7 +176,7 @@ def _suggest_column_mapping(survey: Survey, column: str) -> str:
 
 def _is_date(cell: str, day_format: str) -> bool:
     try:
-        Calendar(day_format).date_of(cell)
+        DateParser(day_format).parse_date(cell)
     except ValueError:
         return False
     return True

@@ -2,7 +2,7 @@
 
 ASAP is the file format in which pharmacies report fills (dispensed prescriptions). A transaction's header has its
 creation
-date in the field TH05. A ``CutRecord`` is the unparsed text of one fill: its PHA, PAT and DSP segments, and any others.
+date in the field TH05. A ``RawRecord`` is the unparsed text of one fill: its PHA, PAT and DSP segments, and any others.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ from datetime import datetime, tzinfo
 from itertools import chain, islice
 from typing import Final
 
-from messages.asap.stream import CutRecord
+from messages.asap.stream import RawRecord
 from messages.asap.values import Header
 
 _RECORDS_CHECKED: Final = 5000
@@ -21,9 +21,9 @@ _DSP_POSITION: Final = 2
 _DATE_FILLED_POSITION: Final = 5
 
 
-def date_transaction(
-    header: Header, records: Iterator[CutRecord], zone: tzinfo
-) -> tuple[datetime | None, Iterator[CutRecord]]:
+def find_transaction_time(
+    header: Header, records: Iterator[RawRecord], zone: tzinfo
+) -> tuple[datetime | None, Iterator[RawRecord]]:
     """Return when a transaction was created, and an iterator that replaces ``records``.
 
     An archived file has no time of receipt to show whether TH05 is the local date or the date in UTC. Its records can show
@@ -38,7 +38,7 @@ def date_transaction(
     return made_at, chain(first_records, records)
 
 
-def _read_date_filled(record: CutRecord) -> str:
+def _read_date_filled(record: RawRecord) -> str:
     """Return DSP05 as it is written, or an empty string if the segment is too short."""
     segments = record.text.split(record.transaction.terminator)
     fields = segments[_DSP_POSITION].split(record.transaction.separator)

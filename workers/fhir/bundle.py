@@ -32,9 +32,9 @@ from messages.history_report import (
 from messages.values.identifier_systems import DEA, NPI
 from messages.values.identifiers import npi_is_valid
 from workers.fhir.elements import ANIMAL
-from workers.patient_report.fills import daily_dose, drug_name, has_unknown_mme, remarks
+from workers.patient_report.fills import describe_daily_dose, drug_name, has_unknown_mme, remarks
 from workers.patient_report.gaps import has_mme
-from workers.patient_report.wording import count, number
+from workers.patient_report.wording import count, format_number
 
 Json = dict[str, JsonValue]
 
@@ -239,7 +239,7 @@ class BundleBuilder:
         """Return what is unusual about a fill, and its daily dose."""
         notes = list(remarks(fill, self.report))
         if fill.daily_doses and fill.mme_per_day:
-            notes.append(daily_dose([fill]))
+            notes.append(describe_daily_dose([fill]))
         if has_mme(self.report) and has_unknown_mme(fill):
             notes.append("MME may be higher" if fill.mme_per_day else "MME unknown")
         return notes
@@ -265,7 +265,8 @@ class BundleBuilder:
         if indicator.rule == "daily_mme":
             when = "today" if indicator.last_day >= report.made_on else "at the peak"
             text = (
-                f"{number(indicator.value)} MME a day {when}. The threshold is {number(indicator.threshold)} MME a day."
+                f"{format_number(indicator.value)} MME a day {when}. "
+                f"The threshold is {format_number(indicator.threshold)} MME a day."
             )
         elif indicator.rule == "prescribers_and_dispensers":
             pharmacies = len({fill.pharmacy for fill in report.fills if fill.no in indicator.fills})

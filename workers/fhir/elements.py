@@ -18,13 +18,13 @@ ANIMAL: Final = "http://hl7.org/fhir/StructureDefinition/patient-animal"
 _DATE_CHARS: Final = len("2026-12-27")
 
 
-def readable(kind: Any, *, is_needed: bool = False) -> BeforeValidator:
+def drop_invalid_items(item_type: Any, *, is_required: bool = False) -> BeforeValidator:
     """Return a validator that keeps the items of a list that are valid for a type, and drops the others.
 
-    If the list ``is_needed`` and has no valid item, its validation errors are raised.
+    If the list ``is_required`` and has no valid item, its validation errors are raised.
     """
-    item_adapter = TypeAdapter(kind)
-    list_adapter = TypeAdapter(tuple[kind, ...])
+    item_adapter = TypeAdapter(item_type)
+    list_adapter = TypeAdapter(tuple[item_type, ...])
 
     def keep_valid_items(items: object) -> tuple[object, ...]:
         valid_items = []
@@ -32,16 +32,16 @@ def readable(kind: Any, *, is_needed: bool = False) -> BeforeValidator:
             for item in items:
                 with suppress(ValidationError):
                     valid_items.append(item_adapter.validate_json(to_json(item, by_alias=True)))
-        if is_needed and not valid_items:
+        if is_required and not valid_items:
             return list_adapter.validate_json(to_json(items))  # This raises, unless the list is empty.
         return tuple(valid_items)
 
     return BeforeValidator(keep_valid_items)
 
 
-def or_default(kind: Any, default: object) -> BeforeValidator:
+def default_if_invalid(value_type: Any, default: object) -> BeforeValidator:
     """Return a validator that replaces a value with the default if it is not valid for a type."""
-    adapter = TypeAdapter(kind)
+    adapter = TypeAdapter(value_type)
 
     def read(value: object) -> object:
         try:
@@ -52,7 +52,7 @@ def or_default(kind: Any, default: object) -> BeforeValidator:
     return BeforeValidator(read)
 
 
-Text = Annotated[str, or_default(str, "")]
+Text = Annotated[str, default_if_invalid(str, "")]
 
 
 class Resource(BaseModel):
@@ -92,8 +92,8 @@ class Name(Resource):
 
     use: Text = ""
     family: ShortLine | None = None
-    given: Annotated[tuple[ShortLine, ...], readable(ShortLine)] = ()
-    period: Annotated[Period, or_default(Period, Period())] = Period()
+    given: Annotated[tuple[ShortLine, ...], drop_invalid_items(ShortLine)] = ()
+    period: Annotated[Period, default_if_invalid(Period, Period())] = Period()
 
     @model_validator(mode="after")
     def _require_family_or_given(self) -> Name:
@@ -107,7 +107,7 @@ class Address(Resource):
 
     use: Text = ""
     zip: ShortLine | None = Field(None, alias="postalCode")
-    period: Annotated[Period, or_default(Period, Period())] = Period()
+    period: Annotated[Period, default_if_invalid(Period, Period())] = Period()
 
 
 class Coding(Resource):
@@ -119,7 +119,7 @@ class Coding(Resource):
 class Concept(Resource):
     """A CodeableConcept."""
 
-    coding: Annotated[tuple[Coding, ...], readable(Coding)] = ()
+    coding: Annotated[tuple[Coding, ...], drop_invalid_items(Coding)] = ()
 
 
 class Extension(Resource):
@@ -135,4 +135,4 @@ class Identifier(Resource):
 
     system: Text = ""
     value: str = ""
-    type: Annotated[Concept, or_default(Concept, Concept())] = Concept()
+    type: Annotated[Concept, default_if_invalid(Concept, Concept())] = Concept()

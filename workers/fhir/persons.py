@@ -21,7 +21,7 @@ _ADDRESS_RANKS: Final = {"home": 0, "": 1, "temp": 2}
 _NAME_LENGTH_MAX: Final = 60
 
 
-def ranked(names: Sequence[Name], today: date) -> list[Name]:
+def rank_names(names: Sequence[Name], today: date) -> list[Name]:
     """Return the names, the current ones first. A pseudonym may be another person's name, so it is used only as a last resort."""
     real_names = [name for name in names if name.use != "anonymous"] or names
     return sorted(
@@ -33,15 +33,15 @@ def _is_current(name: Name, today: date) -> bool:
     return name.use not in ("maiden", "old") and name.period.has(today)
 
 
-def searched_names(names: Sequence[Name], today: date, *, otherwise_called: str = "") -> list[OtherName]:
+def list_search_names(names: Sequence[Name], today: date, *, default_first_name: str = "") -> list[OtherName]:
     """Return each name that a pharmacy may have reported, the current one first. The list is empty if no name can be completed.
 
     A missing component of a name is taken from the best name that has it. This keeps a name without the middle name from matching
-    a namesake. ``otherwise_called`` is the first name to use if no name has one.
+    a namesake. ``default_first_name`` is the first name to use if no name has one.
     """
-    names = ranked(names, today)
+    names = rank_names(names, today)
     best_family = next((name.family for name in names if name.family), None)
-    best_given = next((name.given for name in names if name.given), (otherwise_called,))
+    best_given = next((name.given for name in names if name.given), (default_first_name,))
     best_middle = next((name.given[1] for name in names if len(name.given) > 1), None)
     if not best_family or not best_given[0]:
         return []

@@ -16,7 +16,7 @@ from pydantic_core import to_json
 
 from handlers.program.policy import Policy
 from messages.errors import Invalid
-from messages.files.documents import not_json
+from messages.files.documents import build_json_error
 from messages.history import OTHER_NAMES_MAX, Animal, Criteria, Number, OtherName
 from messages.message import Day, Reference
 from workers.fhir.elements import (
@@ -27,11 +27,11 @@ from workers.fhir.elements import (
     Name,
     Resource,
     Text,
-    or_default,
-    readable,
+    default_if_invalid,
+    drop_invalid_items,
 )
-from workers.fhir.persons import home_zip, ranked, searched_names
-from workers.fhir.users import User, usable
+from workers.fhir.persons import home_zip, list_search_names, rank_names
+from workers.fhir.users import User, select_identifiers
 
 _HUMAN_SPECIES_CODES: Final = frozenset({"01", "337915000"})
 """The human species in the codes of PMIX (the exchange standard between states) and of SNOMED CT."""
@@ -48,16 +48,16 @@ R = TypeVar("R", bound=Resource)
 class Person(Resource):
     """A Patient, or a RelatedPerson who owns an animal."""
 
-    name: Annotated[tuple[Name, ...], readable(Name, is_needed=True)] = Field(min_length=1)
-    born_on: Annotated[Day | None, or_default(Day, None)] = Field(None, alias="birthDate")
+    name: Annotated[tuple[Name, ...], drop_invalid_items(Name, is_required=True)] = Field(min_length=1)
+    born_on: Annotated[Day | None, default_if_invalid(Day, None)] = Field(None, alias="birthDate")
     gender: Text = ""
-    address: Annotated[tuple[Address, ...], readable(Address)] = ()
+    address: Annotated[tuple[Address, ...], drop_invalid_items(Address)] = ()
     extension: tuple[Extension, ...] = ()
 
     @property
     def official_name(self) -> Name:
         """Return the name by which the person is known. Earlier names may also be there."""
-        return ranked(self.name, datetime.now(Policy().zone))[0]
+        return rank_names(self.name, datetime.now(Policy().zone))[0]
 
     @property
     def is_animal(self) -> bool:
@@ -74,15 +74,15 @@ class Person(Resource):
 class Qualification(Resource):
     """A qualification of a Practitioner. Many systems keep licenses here."""
 
-    identifier: Annotated[tuple[Identifier, ...], readable(Identifier)] = ()
+    identifier: Annotated[tuple[Identifier, ...], drop_invalid_items(Identifier)] = ()
 
 
 class Practitioner(Resource):
     """A Practitioner."""
 
-    identifier: Annotated[tuple[Identifier, ...], readable(Identifier)] = ()
-    name: Annotated[tuple[Name, ...], readable(Name)] = ()
-    qualification: Annotated[tuple[Qualification, ...], readable(Qualification)] = ()
+    identifier: Annotated[tuple[Identifier, ...], drop_invalid_items(Identifier)] = ()
+    name: Annotated[tuple[Name, ...], drop_invalid_items(Name)] = ()
+    qualification: Annotated[tuple[Qualification, ...], drop_invalid_items(Qualification)] = ()
 
 
 class Parameter(Resource):
@@ -110,7 +110,7 @@ class Parameters(Resource):
 
 
 @dataclass(frozen=True, slots=True)
-class Question:
+class FhirRequest:
     """A parsed request for a patient report."""
 
     patient: Criteria
@@ -129,7 +129,7 @@ class Question:
     """All identifiers and last names of the practitioner, followed by those of the delegate."""
 
 
-def read_question(body: bytes, policy: Policy | None = None) -> Question:
+def parse_request(body: bytes, policy: Policy | None = None) -> FhirRequest:
     """Parse a request body. The date in the program's time zone decides which names and addresses are current.
 
     Raises:
@@ -151,7 +151,7 @@ def read_question(body: bytes, policy: Policy | None = None) -> Question:
     practitioner = _identify_user(parse_parameter(Practitioner, _PRACTITIONER), _PRACTITIONER)
     delegate = _identify_user(parse_parameter(Practitioner, _DELEGATE), _DELEGATE) if _DELEGATE in resources else None
     lists_persons = any(parameter.name == "list-persons" and parameter.is_true is True for parameter in parameters)
-    return Question(
+    return FhirRequest(
         patient=criteria,
         practitioner=practitioner.identifiers[0],
         delegate=delegate.identifiers[0] if delegate else None,
@@ -190,7 +190,7 @@ def _build_search(
 
     Pharmacies report an animal under its owner, so the animal's own sex and address must not be used.
     """
-    first_name = next((name.given[0] for name in ranked(patient.name, today) if name.given), None)
+    first_name = next((name.given[0] for name in rank_names(patient.name, today) if name.given), None)
     if first_name is None:
         raise _invalid_element("patient.name.given")
     person = owner or patient
@@ -210,7 +210,7 @@ def _build_search(
 
 def _require_names(person: Person, parameter_name: str, default_first_name: str, today: date) -> list[OtherName]:
     """Return the names to search, the current one first. Reject the request if there are none or too many."""
-    names = searched_names(person.name, today, otherwise_called=default_first_name)
+    names = list_search_names(person.name, today, default_first_name=default_first_name)
     if not names:
         raise _invalid_element(f"{parameter_name}.name.family")
     if len(names) > OTHER_NAMES_MAX + 1:
@@ -234,7 +234,7 @@ def _identify_user(person: Practitioner, role: str) -> User:
     supplied = list(person.identifier)
     for qualification in person.qualification:
         supplied += qualification.identifier
-    identifiers = usable(supplied, has_name=bool(last_names))
+    identifiers = select_identifiers(supplied, has_name=bool(last_names))
     if not identifiers:
         text = f"{role} needs an NPI, a DEA number, the account's id, or a state license together with name.family."
         raise Invalid(text, field=f"{role}.identifier")
@@ -249,7 +249,7 @@ def _parse_resource(model: type[R], body: bytes, name: str) -> R:
     except ValidationError as error:
         first_error = error.errors(include_input=False, include_url=False, include_context=False)[0]
         if first_error["type"] == "json_invalid":
-            raise not_json(body) from None
+            raise build_json_error(body) from None
         # The path has names of FHIR elements and positions, and no value.
         raise _invalid_element(".".join([name, *map(str, first_error["loc"])])) from None
 

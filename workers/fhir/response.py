@@ -21,7 +21,7 @@ from messages.history_report import (
     ListedPerson,
     Similar,
 )
-from messages.values.sentences import joined
+from messages.values.sentences import join_with_and
 from workers.fhir.bundle import (
     PDMP_DEFINITIONS,
     PMIX_CODES,
@@ -33,10 +33,17 @@ from workers.fhir.bundle import (
     normalize_spaces,
     omit_empty,
 )
-from workers.patient_report.assessments import cannot_tell, not_reached
+from workers.patient_report.assessments import describe_not_reached, describe_undetermined
 from workers.patient_report.fills import drug_name, group_by_product
-from workers.patient_report.gaps import cautions_of, included, is_weak, late_pharmacies, notices_of, similar_to
-from workers.patient_report.wording import comparison, number
+from workers.patient_report.gaps import (
+    describe_cutoff,
+    is_weak_match,
+    late_pharmacies,
+    list_cautions,
+    list_notices,
+    list_similar_persons,
+)
+from workers.patient_report.wording import describe_comparison, format_number
 
 _OTHER_STATES_NOTE: Final = "Other states were not searched."
 _ISSUES: Final = {
@@ -84,7 +91,7 @@ def as_parameters(answer: HistoryAnswer, source: str, *, lists_persons: bool = F
         _explain_missing_report(answer, link) if report is None else _report_parameters(report, answer.persons, source)
     )
     if lists_persons:
-        persons = answer.persons if report is None else similar_to(report, answer.persons)
+        persons = answer.persons if report is None else list_similar_persons(report, answer.persons)
         if persons:
             request_id: Json = {"name": "request-id", "valueString": answer.request_id}
             parameters = [request_id, *map(_person_parameter, persons), *parameters]
@@ -136,7 +143,7 @@ def _advise_on_search(persons: Sequence[ListedPerson]) -> str:
             differing_labels += person.differs or ()
     advice = "They have the same name and birth date."
     if differing_labels:
-        advice += f" Their records differ in {joined(list(dict.fromkeys(differing_labels)))}."
+        advice += f" Their records differ in {join_with_and(list(dict.fromkeys(differing_labels)))}."
     return advice
 
 
@@ -150,9 +157,9 @@ def _report_parameters(report: HistoryReport, listed_persons: Sequence[ListedPer
     ]
     status = "remark" if warnings or late_warnings else "complete"
     information = [issue("remark", text) for text in _list_remarks(report, listed_persons)]
-    standard_notices = notices_of(report)
+    standard_notices = list_notices(report)
     information += [issue(status, text) for text in (*_list_findings(report), *standard_notices)]
-    completeness_note = included(report)  # Says up to when the report is complete.
+    completeness_note = describe_cutoff(report)  # Says up to when the report is complete.
     scope = f"{completeness_note} {_OTHER_STATES_NOTE}"
     if not report.fills:
         no_fills_text = f"No fills from {period.from_on} to {period.to_on} were found. {scope}"
@@ -177,18 +184,18 @@ def _outcome_parameter(issues: list[Json]) -> Json:
 
 
 def _list_warnings(report: HistoryReport, listed_persons: Sequence[ListedPerson]) -> Iterator[str]:
-    for caution in cautions_of(report, listed_persons):
+    for caution in list_cautions(report, listed_persons):
         label = "Not assessed" if caution.code in ("unknown_drug", "unknown_dose") else "Concerns"
         yield _append_fill_references(caution, label, report)
-    if undetermined_indicators := cannot_tell(report):
+    if undetermined_indicators := describe_undetermined(report):
         yield f"Cannot tell: {' '.join(undetermined_indicators)}"
 
 
 def _list_remarks(report: HistoryReport, listed_persons: Sequence[ListedPerson]) -> Iterator[str]:
     """Yield what is not a warning: neutral facts, and that weakly similar patients exist. These are named only on request."""
     yield from (_append_fill_references(fact, "Concerns", report) for fact in report.facts or ())
-    for person in filter(is_weak, similar_to(report, listed_persons)):
-        yield f"A similar record is probably another person's, and is not included. {comparison(person)}".rstrip()
+    for person in filter(is_weak_match, list_similar_persons(report, listed_persons)):
+        yield f"A similar record is probably another person's, and is not included. {describe_comparison(person)}".rstrip()
 
 
 def _append_fill_references(statement: Caution | Fact, label: str, report: HistoryReport) -> str:
@@ -202,8 +209,8 @@ def _append_fill_references(statement: Caution | Fact, label: str, report: Histo
 
 def _list_findings(report: HistoryReport) -> Iterator[str]:
     if report.fills and (mme := report.summary.active_mme):
-        yield f"Active today: {'' if report.summary.mme_is_complete else 'at least '}{number(mme)} MME a day."
-    if report.fills and (sentences := not_reached(report)):
+        yield f"Active today: {'' if report.summary.mme_is_complete else 'at least '}{format_number(mme)} MME a day."
+    if report.fills and (sentences := describe_not_reached(report)):
         yield f"Below threshold in these fills: {' '.join(sentences)}"
 
 

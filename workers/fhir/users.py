@@ -43,7 +43,7 @@ class User:
     last_names: tuple[str, ...] = ()
 
 
-def usable(identifiers: Iterable[Identifier], *, has_name: bool) -> tuple[Identifier, ...]:
+def select_identifiers(identifiers: Iterable[Identifier], *, has_name: bool) -> tuple[Identifier, ...]:
     """Return the identifiers that can identify an account, normalized, and the strongest first.
 
     A license number counts only together with a last name (``has_name``).

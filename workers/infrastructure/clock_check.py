@@ -9,26 +9,26 @@ from functools import partial
 
 from handlers.operations.alert_keys import AlertKey
 from store.operations import clocks
-from workers.infrastructure.service_loop import Failures
+from workers.infrastructure.service_loop import FailureTracker
 
 
 @dataclass(slots=True)
 class ClockCheck:
     """Compares this machine's clock with the database's."""
 
-    failures: Failures
+    failures: FailureTracker
     """Stores failed checks, which become operator alerts. It also has this process's database, clock and name."""
     lease: timedelta | None = None
     """How long this process leases outgoing and deferred messages. Only a relay leases and releases them."""
     machine_clock: Callable[[], datetime] = field(default=partial(datetime.now, UTC))
     _ahead_by: timedelta = field(default=timedelta(0), init=False)
     """How far this machine's clock was ahead of the database's at the last check."""
-    _on_database_time: Failures = field(init=False)
+    _on_database_time: FailureTracker = field(init=False)
     """Stores failures with the database's time instead of this machine's."""
 
     def __post_init__(self) -> None:
         own = self.failures
-        self._on_database_time = Failures(own.store, lambda: own.clock() - self._ahead_by, own.machine)
+        self._on_database_time = FailureTracker(own.store, lambda: own.clock() - self._ahead_by, own.machine)
 
     async def is_wrong(self) -> bool:
         """Return whether the two clocks differ too much. The duration of the query does not count as a difference."""
@@ -37,7 +37,7 @@ class ClockCheck:
         answered_at = self.machine_clock()
         closest_local_time = min(max(database_time, requested_at), answered_at)
         self._ahead_by = closest_local_time - database_time
-        return abs(self._ahead_by) > clocks.CLOCKS_DIFFER
+        return abs(self._ahead_by) > clocks.CLOCK_SKEW_MAX
 
     async def run_once(self) -> int:
         """Report the comparison. If the clocks agree, free stuck work, and return how much there was."""
@@ -52,7 +52,7 @@ class ClockCheck:
         if is_wrong or lease is None:
             return 0
         now = self.failures.clock()
-        work = await store.read(lambda tx: clocks.stuck_work(tx, now, lease))
+        work = await store.read(lambda tx: clocks.find_stuck_work(tx, now, lease))
         if work:
             await store.write(lambda tx: clocks.release(tx, work, now, lease))
         return len(work)

@@ -17,16 +17,16 @@ _PROBE: Final = bytes(64 * 1024)
 """About one commit or email. The file is gone before it is synced, so it costs no disk access."""
 
 
-def lack_of_space(folder: Path, what: str) -> str | None:
+def describe_low_space(folder: Path, contents: str) -> str | None:
     """Return an error message if the folder's disk is full or nearly full, or else None.
 
-    ``what`` says what the folder holds, such as "the database". Other problems with the folder are ignored. This
+    ``contents`` says what the folder holds, such as "the database". Other problems with the folder are ignored. This
     blocks, so call it in a thread.
     """
-    return why_full(folder, what) or why_nearly_full(folder, what)
+    return describe_full(folder, contents) or describe_nearly_full(folder, contents)
 
 
-def why_nearly_full(folder: Path, what: str) -> str | None:
+def describe_nearly_full(folder: Path, contents: str) -> str | None:
     """Return an error message if little space is left, or else None."""
     try:
         disk = os.statvfs(_find_existing_ancestor(folder))
@@ -35,14 +35,14 @@ def why_nearly_full(folder: Path, what: str) -> str | None:
     free_bytes = disk.f_bavail * disk.f_frsize
     is_low = free_bytes < _LOW_SPACE_BYTES and disk.f_bavail < disk.f_blocks * _LOW_SPACE_SHARE
     is_read_only = bool(disk.f_flag & os.ST_RDONLY)
-    return f"The disk of {what} is nearly full: {folder}" if is_low and not is_read_only else None
+    return f"The disk of {contents} is nearly full: {folder}" if is_low and not is_read_only else None
 
 
-def why_full(folder: Path, what: str) -> str | None:
+def describe_full(folder: Path, contents: str) -> str | None:
     """Return an error message if no file can be written to the folder for lack of space, or else None."""
     with suppress(OSError):
         if is_full(folder):
-            return f"The disk of {what} is full: {folder}"
+            return f"The disk of {contents} is full: {folder}"
     return None
 
 

@@ -36,7 +36,7 @@ class Heartbeat:
     _started_at: datetime = field(init=False)
     _last_consumed: dict[str, datetime] = field(default_factory=dict)
     _is_stopped: bool = field(default=False, init=False)
-    _stored: Counter[tuple[str, str]] = field(default_factory=metrics.counted)
+    _stored: Counter[tuple[str, str]] = field(default_factory=metrics.read_counts)
     """The message counts, by kind and outcome, that are already in the database."""
 
     def __post_init__(self) -> None:
@@ -46,7 +46,7 @@ class Heartbeat:
     async def run_once(self) -> int:
         """Write the row. Return 0, because there is never more to do."""
         now = self.clock()
-        counts = metrics.counted()
+        counts = metrics.read_counts()
         for queue, is_consuming in self.consuming().items():
             metrics.CONSUMING.labels(queue).set(is_consuming)
             last_consumed_at = self._last_consumed.get(queue)
@@ -63,7 +63,7 @@ class Heartbeat:
             queues=self._last_consumed,
             is_stopped=self._is_stopped,
         )
-        await self.store.write(lambda tx: flow.beat(tx, process, counts - self._stored))
+        await self.store.write(lambda tx: flow.write_heartbeat(tx, process, counts - self._stored))
         self._stored = counts
         return 0
 

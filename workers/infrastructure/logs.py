@@ -48,7 +48,7 @@ def configure(level: int = logging.INFO, *, to: TextIO | None = None, process: s
     logging.getLogger("aio_pika").setLevel(logging.CRITICAL)
 
 
-def places(error: BaseException) -> list[str]:
+def list_frames(error: BaseException) -> list[str]:
     """Return the last frames of a traceback as ``file:line:function``, the innermost last.
 
     The error's text is left out, because it may contain values from a message.
@@ -63,7 +63,7 @@ def places(error: BaseException) -> list[str]:
 _OWN_SOURCE_FILE = re.compile(r"/((?:handlers|messages|store|notifier|workers)/.+\.py)$")
 
 
-def place_of(error: BaseException) -> str:
+def find_code_location(error: BaseException) -> str:
     """Return the innermost line of our own code in a traceback: ``handlers/reviews/reviews.py:88 record``."""
     location = ""
     for frame, line in walk_tb(error.__traceback__):

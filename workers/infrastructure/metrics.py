@@ -61,13 +61,13 @@ def observe_waits(sent_at: Iterable[datetime | None], now: datetime) -> None:
             WAIT_SECONDS.observe(max(0.0, (now - timestamp).total_seconds()))
 
 
-def count_left(channel: str, outcomes: Iterable[str]) -> None:
+def count_outgoing(channel: str, outcomes: Iterable[str]) -> None:
     """Count the outcomes of a relay's attempts to send. The channel is ``mail``, ``event`` or ``answer``."""
     for outcome, count in Counter(outcomes).items():
         _OUTGOING.labels(channel, outcome).inc(count)
 
 
-def counted() -> Counter[tuple[str, str]]:
+def read_counts() -> Counter[tuple[str, str]]:
     """Return the message counts since this process started, keyed by kind (or outgoing channel) and outcome."""
     counts: Counter[tuple[str, str]] = Counter()
     for metric in (*_MESSAGES.collect(), *_OUTGOING.collect()):

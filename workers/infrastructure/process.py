@@ -24,7 +24,7 @@ from workers.infrastructure.retry import retrying
 
 log = structlog.get_logger("pmp.start")
 
-Opening = Callable[[], AbstractAsyncContextManager[Store]]
+StoreOpener = Callable[[], AbstractAsyncContextManager[Store]]
 """A function that opens the database as an async context manager."""
 
 _GC_THRESHOLD = 50_000
@@ -36,11 +36,11 @@ EXIT_CODE = 70  # EX_SOFTWARE: the supervisor starts the process again
 
 def run(main: Coroutine[None, None, None]) -> None:
     """Run a coroutine to its end."""
-    with asyncio.Runner(loop_factory=new_loop()) as runner:
+    with asyncio.Runner(loop_factory=find_loop_factory()) as runner:
         runner.run(main)
 
 
-def new_loop() -> Callable[[], asyncio.AbstractEventLoop] | None:
+def find_loop_factory() -> Callable[[], asyncio.AbstractEventLoop] | None:
     """Return the factory of uvloop's loop if it is installed (the extra ``fast``), or None for asyncio's own."""
     try:
         import uvloop  # noqa: PLC0415 - only where a loop is wanted, and only where it is installed
@@ -58,8 +58,8 @@ def tune_interpreter() -> None:
 
 
 @asynccontextmanager
-async def migrated(
-    opening: Opening,
+async def open_migrated_store(
+    open_store: StoreOpener,
     patience_seconds: float,
     prepare: Callable[[Store], Awaitable[None]] | None = None,
     *,
@@ -79,11 +79,11 @@ async def migrated(
         async def attempt() -> Store:
             nonlocal is_new
             async with AsyncExitStack() as attempt_cleanup:
-                store = await attempt_cleanup.enter_async_context(opening())
+                store = await attempt_cleanup.enter_async_context(open_store())
                 is_new = is_new or not await store.read(age.applied_migrations)  # another process may make them first
                 await store.migrate()
                 if is_new:
-                    await store.write(identity.note_creation)
+                    await store.write(identity.flag_as_created)
                 if prepare is not None:
                     await prepare(store)
                 await final_cleanup.enter_async_context(attempt_cleanup.pop_all())  # Success: keep the database open.

@@ -13,7 +13,7 @@ def retrying(
     stop: stop_base,
     never_after: tuple[type[Exception], ...] = (),
     first_seconds: float = 0.2,
-    most_seconds: float = 5.0,
+    max_seconds: float = 5.0,
     on_failure: Callable[[RetryCallState], None] | None = None,
 ) -> AsyncRetrying:
     """Return a function that calls another one until it works. The pause doubles each time. At the end the last error is raised.
@@ -23,7 +23,7 @@ def retrying(
     return AsyncRetrying(
         retry=retry_if_exception(lambda error: isinstance(error, errors) and not isinstance(error, never_after)),
         stop=stop,
-        wait=wait_exponential(first_seconds, max=most_seconds),
+        wait=wait_exponential(first_seconds, max=max_seconds),
         before_sleep=on_failure,
         reraise=True,
     )

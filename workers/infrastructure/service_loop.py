@@ -19,7 +19,7 @@ from handlers.operations.alert_keys import COMPONENT_FAILS, AlertKey
 from messages.errors import Misconfigured, Transient
 from store.contract import Store
 from store.operations import failures as failure_table
-from workers.infrastructure.logs import places
+from workers.infrastructure.logs import list_frames
 
 log = structlog.get_logger("pmp.failures")
 
@@ -27,7 +27,7 @@ _PAUSE_SECONDS_MAX = 300.0
 
 
 @dataclass(slots=True)
-class Failures:
+class FailureTracker:
     """Tracks the components of this process that fail. `pmp status` lists them."""
 
     store: Store
@@ -47,7 +47,7 @@ class Failures:
         """Log and store a failure. Return the seconds to wait: 1 at first, then twice as many each time, 300 at most."""
         count = self._counts.get(part, 0) + 1
         self._counts[part] = count
-        frames = places(error)
+        frames = list_frames(error)
         log.error("part_failed", role=part, error=type(error).__name__, where=frames)
         now = self.clock()
         pause_seconds = _backoff_seconds(count, first=1.0, limit=_PAUSE_SECONDS_MAX)
@@ -103,7 +103,7 @@ async def run_until_stopped(
     run_once: Callable[[], Awaitable[int]],
     *,
     stopping: asyncio.Event,
-    failures: Failures,
+    failures: FailureTracker,
     wake_signal: WakeSignal | None = None,
     poll_seconds: float = 1.0,
 ) -> None:

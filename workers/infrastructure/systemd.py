@@ -24,7 +24,7 @@ def notify(state: str) -> None:
             notify_socket.sendall(state.encode())
 
 
-async def show_life(stopping: asyncio.Event) -> None:
+async def send_keepalives(stopping: asyncio.Event) -> None:
     """Send systemd's watchdog keepalive until the process stops. None is sent if the event loop hangs."""
     while not stopping.is_set():
         notify("WATCHDOG=1")

@@ -30,7 +30,7 @@ HOST = "127.0.0.1"
 ENGINE_SECONDS = 2  # if Docker does not respond within this time, it counts as absent
 READY_SECONDS = 90
 
-Answers = Callable[[str, int], bool]
+ReadinessProbe = Callable[[str, int], bool]
 """A readiness probe: takes a host and a port, and returns whether the server responds."""
 
 
@@ -71,7 +71,7 @@ class Container(Protocol):
 class ContainerNode:
     """A container whose ports are open on this machine only. A restart keeps their numbers."""
 
-    def __init__(self, container: Container, ports: Mapping[int, int], answers: Answers) -> None:
+    def __init__(self, container: Container, ports: Mapping[int, int], answers: ReadinessProbe) -> None:
         self._container = container
         self._is_ready = answers
         self.host = HOST
@@ -110,13 +110,13 @@ class ContainerNode:
 
 
 @contextmanager
-def container(
+def run_container(
     image: str,
     ports: tuple[int, ...],
     environment: dict[str, str],
-    answers: Answers,
+    is_ready: ReadinessProbe,
     say: Say,
-    wanted: Sequence[int] = (),
+    preferred_ports: Sequence[int] = (),
     *,
     volume: Volume | None = None,
 ) -> Iterator[ContainerNode | None]:
@@ -125,11 +125,11 @@ def container(
     ``ports`` are the ports inside the container, and the first one is probed for readiness. The preferred host ports
     are used if they are free. Without a ``volume``, the data is lost when the container ends.
     """
-    if not engine_answers():
+    if not is_docker_available():
         yield None
         return
     name = volume.name if volume else f"pmp-{secrets.token_hex(6)}"
-    port_pairs = zip_longest(ports, wanted[: len(ports)], fillvalue=0)  # 0 asks for any free port
+    port_pairs = zip_longest(ports, preferred_ports[: len(ports)], fillvalue=0)  # 0 asks for any free port
     port_mapping = {port: _choose_port(preferred) for port, preferred in port_pairs}
     with ExitStack() as stack:
         try:
@@ -138,7 +138,7 @@ def container(
             if volume is not None:
                 _attach_volume(test_container, volume, say)
             say(f"Docker: starting {image}. The first start downloads it.")
-            node = ContainerNode(_start_without_reaper(test_container), port_mapping, answers)
+            node = ContainerNode(_start_without_reaper(test_container), port_mapping, is_ready)
             guard.write(b"keep")  # the server started, so the guard must not delete a new volume
         except Exception as error:  # noqa: BLE001 - whatever fails here, a private server may still run
             say(f"Docker could not run {image} ({_summarize_error(error)}). Trying a private server.")
@@ -227,7 +227,7 @@ def is_on_this_machine(address: str) -> bool:
     return engine.scheme == "unix" or (engine.scheme in {"tcp", "http"} and engine.hostname in {"localhost", HOST})
 
 
-def engine_answers() -> bool:
+def is_docker_available() -> bool:
     """Return whether Docker answers on this machine."""
     with suppress(ValueError):  # not an address
         address = _engine_address()

@@ -15,7 +15,7 @@ from pydantic import SecretStr
 
 from handlers.secrets import new_private_key
 from messages.errors import Misconfigured
-from workers.local.private import write_private
+from workers.local.private import write_owner_only_file
 from workers.settings import Settings
 from workers.settings.warnings import IF_KEY_LOST
 
@@ -29,10 +29,10 @@ REPORT_KEY = "report-key"
 def make_key(file: Path) -> None:
     """Write a new key into the file, unless it exists."""
     with suppress(FileExistsError):
-        write_private(file, base64.b64encode(new_private_key()).decode())
+        write_owner_only_file(file, base64.b64encode(new_private_key()).decode())
 
 
-def make_keys_of_store(settings: Settings, local: Path) -> None:
+def create_store_keys(settings: Settings, local: Path) -> None:
     """Make the keys for audit trail and reports that the settings lack. Call it only for a store that has no trail yet."""
     if not _uses_local_keys(settings, local):
         return
@@ -42,7 +42,7 @@ def make_keys_of_store(settings: Settings, local: Path) -> None:
         make_key(local / REPORT_KEY)
 
 
-def with_keys_of_store(settings: Settings, local: Path) -> Settings:
+def with_store_keys(settings: Settings, local: Path) -> Settings:
     """Return the settings with the folder's audit and report keys added after any keys that are already configured.
 
     Raises:

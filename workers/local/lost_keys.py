@@ -8,7 +8,7 @@ from messages.errors import Misconfigured
 from store.contract import Store
 from workers.local.keys import AUDIT_KEY, KEY_ID, SEALING_KEY
 from workers.local.private import Say
-from workers.local.sample_site import is_new
+from workers.local.sample_site import is_new_store
 from workers.operator_tools import key_uses
 from workers.settings import Settings
 from workers.settings.warnings import IF_KEY_LOST
@@ -22,17 +22,17 @@ async def refuse_lost_key_files(store: Store, settings: Settings, local: Path, s
     """
     missing_files = {}
     if not settings.sealing_keys and not (local / SEALING_KEY).exists():
-        missing_files[key_uses.SEALING] = local / SEALING_KEY
+        missing_files[key_uses.SEALING_SETTING] = local / SEALING_KEY
     if not settings.audit_keys:
-        missing_files[key_uses.AUDIT] = local / AUDIT_KEY
+        missing_files[key_uses.AUDIT_SETTING] = local / AUDIT_KEY
     if not missing_files:
         return
-    for use in await store.read(lambda tx: key_uses.uses(tx, settings)):
+    for use in await store.read(lambda tx: key_uses.load_key_uses(tx, settings)):
         if use.key_id == KEY_ID and use.setting in missing_files:
             raise Misconfigured(
                 f"{missing_files[use.setting]} is missing. It is needed by {use.needs}. Restore it from your copy. {IF_KEY_LOST}"
             )
-    if key_uses.SEALING in missing_files and not await is_new(store):
+    if key_uses.SEALING_SETTING in missing_files and not await is_new_store(store):
         say(
             f"warning: {local / SEALING_KEY} is missing, so a new key is made. The database needs none, but passwords in "
             "queued messages and the journal's records may. Clients need the new public key."

@@ -8,7 +8,7 @@ import shlex
 import sys
 from contextlib import suppress
 
-from handlers.program.publishers import all_rights
+from handlers.program.publishers import build_full_permissions
 
 _RETRY_HINT = "Then repeat this command."
 _DOCKER_HINT = "Or start Docker, or set PMP_AMQP_URL and PMP_MANAGEMENT_URL to a RabbitMQ that you have."
@@ -23,7 +23,7 @@ _INSTALL_BY_LINUX = {
 _INSTALL_ELSEWHERE = "Install RabbitMQ as https://www.rabbitmq.com/docs/platforms describes, and start it."
 
 
-def names_of_system() -> list[str]:
+def list_os_names() -> list[str]:
     """Return the name of this operating system. For Linux, the distribution and those that it is like come first."""
     with suppress(OSError):
         release = platform.freedesktop_os_release()
@@ -31,7 +31,7 @@ def names_of_system() -> list[str]:
     return [sys.platform]
 
 
-def next_step(names: list[str]) -> str:
+def explain_rabbitmq_install(names: list[str]) -> str:
     """Return what a person must do on the system with these names."""
     if "win32" in names:
         return (
@@ -53,7 +53,7 @@ def _add_broker_settings(install: str) -> str:
     variables = {
         "PMP_AMQP_URL": "amqp://guest:guest@127.0.0.1/",
         "PMP_MANAGEMENT_URL": "http://guest:guest@127.0.0.1:15672",
-    } | {f"PMP_{name.upper()}": json.dumps(table) for name, table in all_rights("guest").items()}
+    } | {f"PMP_{name.upper()}": json.dumps(table) for name, table in build_full_permissions("guest").items()}
     commands = ["rabbitmq-plugins enable rabbitmq_management"]
     commands += [f"export {name}={shlex.quote(value)}" for name, value in variables.items()]
     return "\n  ".join([f"{install} Without Docker, also run:", *commands]) + f"\n{_RETRY_HINT}"

@@ -28,7 +28,7 @@ def with_portal_user(settings: Settings, kinds: tuple[str, ...]) -> Settings:
 async def add_portal_user(settings: Settings) -> SecretStr:
     """Create the user in the private broker, or bring its permissions up to date. Return its address."""
     url = settings.amqp_url.get_secret_value()
-    management = factory.management_of(settings)
+    management = factory.build_management_client(settings)
     assert management is not None
     parts = urlsplit(url)
     # The password is derived from the main user's, so that it is the same in every run.

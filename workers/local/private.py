@@ -16,7 +16,7 @@ from pathlib import Path
 from typing import Protocol
 
 from messages.errors import Misconfigured
-from workers.local.next_step import names_of_system, next_step
+from workers.local.next_step import explain_rabbitmq_install, list_os_names
 
 Say = Callable[[str], None]
 """A callback that prints a line for the user."""
@@ -24,8 +24,8 @@ Say = Callable[[str], None]
 SCRIPTS = Path(__file__).resolve().with_name("scripts")
 SHELL = Path("/bin/sh")
 UNAVAILABLE = 69  # the exit code of a script if this machine lacks the server or a tool
-ANSWERS = frozenset({"ready", "stopped", "killed", "failed"})
-LEAVE_SECONDS = 30  # a server needs a second; a download stops at its next line
+STATUS_WORDS = frozenset({"ready", "stopped", "killed", "failed"})
+SHUTDOWN_SECONDS = 30  # a server needs a second; a download stops at its next line
 
 
 class Node(Protocol):
@@ -92,7 +92,7 @@ class PrivateNode:
             status, _, details = line.strip().partition(" ")
             if status == "failed":
                 raise Misconfigured(details)
-            if status in ANSWERS:
+            if status in STATUS_WORDS:
                 return details
             self.how = line.strip()
             self._say(self.how)
@@ -104,7 +104,7 @@ class PrivateNode:
         self.facts = dict(pair.split("=", 1) for pair in details.split())
 
 
-def write_private(file: Path, content: str) -> None:
+def write_owner_only_file(file: Path, content: str) -> None:
     """Write a new file that only its owner can ever read.
 
     Raises:
@@ -116,8 +116,8 @@ def write_private(file: Path, content: str) -> None:
 
 
 @contextmanager
-def private_node(script: str, say: Say, *, kept: Path | None = None) -> Iterator[PrivateNode]:
-    """Run a private server with ``scripts/<script>`` while the block runs. Its data stay in the folder ``kept``, if given.
+def run_private_server(script: str, say: Say, *, data_dir: Path | None = None) -> Iterator[PrivateNode]:
+    """Run a private server with ``scripts/<script>`` while the block runs. Its data stay in the folder ``data_dir``, if given.
 
     Raises:
         Misconfigured: the server cannot run here. The text says what to do.
@@ -127,7 +127,7 @@ def private_node(script: str, say: Say, *, kept: Path | None = None) -> Iterator
         raise Misconfigured(f"{path} is missing. Run from a checkout, or install the package again.")
     if not SHELL.is_file():
         raise _unavailable_error(script, f"A private server needs {SHELL}.")
-    folder_arguments = [] if kept is None else ["--in", str(kept.resolve())]
+    folder_arguments = [] if data_dir is None else ["--in", str(data_dir.resolve())]
     with subprocess.Popen(  # noqa: S603 - a script of this package
         [str(SHELL), str(path), *folder_arguments],
         stdin=subprocess.PIPE,
@@ -149,7 +149,9 @@ def private_node(script: str, say: Say, *, kept: Path | None = None) -> Iterator
 
 def _unavailable_error(script: str, cause: str) -> Misconfigured:
     """Return the error for a server that cannot be had. For the broker, it has the next step on this system."""
-    return Misconfigured(f"{cause} {next_step(names_of_system())}" if script == "private-rabbitmq" else cause)
+    return Misconfigured(
+        f"{cause} {explain_rabbitmq_install(list_os_names())}" if script == "private-rabbitmq" else cause
+    )
 
 
 def _stop_script(process: subprocess.Popen[str]) -> None:
@@ -158,6 +160,6 @@ def _stop_script(process: subprocess.Popen[str]) -> None:
     with suppress(BrokenPipeError):
         process.stdin.close()
     try:
-        process.wait(LEAVE_SECONDS)
+        process.wait(SHUTDOWN_SECONDS)
     except subprocess.TimeoutExpired:
         process.terminate()

@@ -17,8 +17,8 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from messages.errors import Misconfigured
-from workers.local.container import Volume, container, engine_answers
-from workers.local.private import Node, Say, private_node, write_private
+from workers.local.container import Volume, is_docker_available, run_container
+from workers.local.private import Node, Say, run_private_server, write_owner_only_file
 
 IMAGE = "rabbitmq:4.2-management"  # RabbitMQ opens the data of a kept volume only if no release series is skipped
 DATA_IN_IMAGE = "/var/lib/rabbitmq"
@@ -85,7 +85,7 @@ def private_rabbitmq(say: Say, *, kept: Path | None = None) -> Iterator[Broker]:
     has_node_data = kept is not None and (kept / "data").is_dir()
     is_node_forced = "PMP_PRIVATE_RABBITMQ" in os.environ  # its value tells the script where to get RabbitMQ
     prefers_docker = bool(volume) or not has_node_data
-    if not is_node_forced and prefers_docker and engine_answers():
+    if not is_node_forced and prefers_docker and is_docker_available():
         with _run_in_docker(say, kept) as broker:
             if broker is not None:
                 if has_node_data:
@@ -100,7 +100,7 @@ def private_rabbitmq(say: Say, *, kept: Path | None = None) -> Iterator[Broker]:
             f"warning: This site ran in Docker before. Messages that still waited stay in the volume {volume}. "
             "They are handled when `pmp up` runs with Docker again."
         )
-    with private_node("private-rabbitmq", say, kept=kept) as node:
+    with run_private_server("private-rabbitmq", say, data_dir=kept) as node:
         yield Broker(node.facts["amqp"], node.facts["management"], node.how, keeps=kept is not None, node=node)
 
 
@@ -112,7 +112,9 @@ def _run_in_docker(say: Say, data_dir: Path | None) -> Iterator[Broker | None]:
     ports = (AMQP_PORT, MANAGEMENT_PORT)
     with ExitStack() as stack:
         volume = None if data_dir is None else stack.enter_context(_lock_volume(data_dir))
-        node = stack.enter_context(container(IMAGE, ports, login, answers_amqp, say, preferred_ports, volume=volume))
+        node = stack.enter_context(
+            run_container(IMAGE, ports, login, answers_amqp, say, preferred_ports, volume=volume)
+        )
         if node is None:
             yield None
             return
@@ -174,7 +176,7 @@ def _load_password_and_ports(data_dir: Path | None) -> tuple[str, list[int]]:
     if data_dir is None:
         return secrets.token_hex(16), []
     with suppress(FileExistsError):
-        write_private(data_dir / "password", secrets.token_hex(16))
+        write_owner_only_file(data_dir / "password", secrets.token_hex(16))
     ports = (data_dir / "ports").read_text() if (data_dir / "ports").is_file() else ""
     return (data_dir / "password").read_text().strip(), [int(port) for port in ports.split()]
 

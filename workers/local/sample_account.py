@@ -37,14 +37,14 @@ async def add_test_account(store: Store, now: datetime) -> None:
         if newest_message.seq:
             return
         expires_on = now.date() + timedelta(days=3650)
-        await open_approved(
+        await open_approved_account(
             tx, message, password_hash="", by="pmp up", now=now, set_on=now.date(), expires_on=expires_on
         )
 
     await store.write(open_if_store_is_new)
 
 
-async def open_approved(
+async def open_approved_account(
     tx: Transaction,
     message: RegistrationSubmitted,
     password_hash: str,

@@ -25,8 +25,8 @@ from store.contract import Store, Transaction
 from store.registration import agencies
 from store.reviews import projection_progress
 from workers.client import Publisher
-from workers.local.private import write_private
-from workers.local.sample_account import PLACEHOLDER_PASSWORD, TEST_ACCOUNT, open_approved
+from workers.local.private import write_owner_only_file
+from workers.local.sample_account import PLACEHOLDER_PASSWORD, TEST_ACCOUNT, open_approved_account
 from workers.local.without_samples import is_without_samples
 
 LOGINS_FILE: Final = "sample-logins"
@@ -97,12 +97,12 @@ _FILLS: Final = (
 SAMPLE_PATIENT: Final = f"{_PATIENT.first_name} {_PATIENT.last_name}, born {_PATIENT.date_of_birth:%B %d, %Y}"
 
 
-def address_of(name: str) -> str:
+def sample_user_address(name: str) -> str:
     """Return the email address of a sample user."""
     return f"{name}@example.org"
 
 
-async def is_new(store: Store) -> bool:
+async def is_new_store(store: Store) -> bool:
     """Return whether no site has ever run on this store. Any other may have real patients."""
     has_test_account = await store.read(lambda tx: accounts.get(tx, TEST_ACCOUNT)) is not None
     if has_test_account or await is_without_samples(store):
@@ -123,15 +123,15 @@ async def add_sample_users(store: Store, programme: Programme, now: datetime, fi
         await terms.accept(tx, TEST_ACCOUNT, TERMS_VERSION, accepted_at=now, now=now)
         for name, user in _USERS.items():
             await _open_account(tx, name, user, hashes[name], now, today, expires_on)
-        await agencies.train(tx, _account_id("investigator"), trained_on=today, by=_SAMPLE_ACTOR, now=now)
-        await delegates.ask(tx, _account_id("delegate"), _account_id("prescriber"), now=now)
+        await agencies.record_training(tx, _account_id("investigator"), trained_on=today, by=_SAMPLE_ACTOR, now=now)
+        await delegates.request_link(tx, _account_id("delegate"), _account_id("prescriber"), now=now)
         await delegates.decide(tx, _account_id("delegate"), _account_id("prescriber"), "approved", now=now)
 
     _write_logins(file, passwords)
     await store.write(store_samples)
 
 
-async def sample_logins(store: Store, file: Path) -> Mapping[str, str]:
+async def load_sample_logins(store: Store, file: Path) -> Mapping[str, str]:
     """Return the first password of each sample user by name, if this store has them."""
     return _read_logins(file) if await store.read(lambda tx: accounts.get(tx, _account_id("admin"))) else {}
 
@@ -178,7 +178,7 @@ async def send_sample_fills(publisher: Publisher, submitters: tuple[str, ...], t
         name="Main Street Pharmacy",
         dispenser_kind="pharmacy",
         submitters=submitters,
-        contact_email=address_of("pharmacist"),
+        contact_email=sample_user_address("pharmacist"),
     )
     for message in (pharmacy, DispensationRecordsSubmitted(transaction="sample-fills", records=tuple(records))):
         reply = await publisher.ask(message)
@@ -191,18 +191,20 @@ async def _open_account(
 ) -> None:
     message = RegistrationSubmitted(
         registration_id=_account_id(name),
-        email=address_of(name),
+        email=sample_user_address(name),
         password=PLACEHOLDER_PASSWORD,
         role=user.role,
         applicant=user.form,
         consent=Consent(terms_version=TERMS_VERSION, agreed_at=now),
     )
-    await open_approved(tx, message, password_hash, by=_SAMPLE_ACTOR, now=now, set_on=today, expires_on=expires_on)
+    await open_approved_account(
+        tx, message, password_hash, by=_SAMPLE_ACTOR, now=now, set_on=today, expires_on=expires_on
+    )
 
 
 def _write_logins(file: Path, passwords: Mapping[str, str]) -> None:
     file.unlink(missing_ok=True)
-    write_private(file, "".join(f"{name} {password}\n" for name, password in passwords.items()))
+    write_owner_only_file(file, "".join(f"{name} {password}\n" for name, password in passwords.items()))
 
 
 def _read_logins(file: Path) -> Mapping[str, str]:

@@ -16,7 +16,7 @@ def has_sftp() -> bool:
     return find_spec("asyncssh") is not None
 
 
-def need_sftp() -> None:
+def require_sftp() -> None:
     """Refuse to go on without the extra.
 
     Raises:
@@ -36,12 +36,12 @@ def with_sftp(settings: Settings, *, is_private: bool) -> Settings:
 
 
 @asynccontextmanager
-async def sftp_of(site: Settings, say: Say) -> AsyncIterator[None]:
+async def serve_sftp_if_configured(site: Settings, say: Say) -> AsyncIterator[None]:
     """Serve SFTP while the block runs, if the site has an address for it."""
     if not site.sftp_listen:
         yield
         return
-    need_sftp()
+    require_sftp()
     from workers.startup.sftp_role import serving_sftp  # noqa: PLC0415 - it needs the extra
 
     async with serving_sftp(site) as fingerprints:

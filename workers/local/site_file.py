@@ -13,10 +13,10 @@ from urllib.parse import urlsplit
 
 from pydantic import SecretStr
 
-from handlers.program.publishers import all_rights
-from workers.local.keys import KEY_ID, SEALING_KEY, read_sealing_key, with_keys_of_store
+from handlers.program.publishers import build_full_permissions
+from workers.local.keys import KEY_ID, SEALING_KEY, read_sealing_key, with_store_keys
 from workers.local.portal_user import PORTAL_USER, with_portal_user
-from workers.local.private import write_private
+from workers.local.private import write_owner_only_file
 from workers.local.sample_account import TEST_ACCOUNT
 from workers.settings import Settings
 
@@ -28,7 +28,7 @@ _HEADER = """\
 """
 
 
-def running_site(settings: Settings, local: Path = LOCAL, *, is_portal: bool = False) -> Settings:
+def with_running_site_settings(settings: Settings, local: Path = LOCAL, *, is_portal: bool = False) -> Settings:
     """Return the settings for a command that runs beside ``pmp up``. Missing values come from its files."""
     updates: dict[str, object] = {}
     if not settings.amqp_url.get_secret_value() and (local / SITE_FILE).is_file():
@@ -45,7 +45,7 @@ def running_site(settings: Settings, local: Path = LOCAL, *, is_portal: bool = F
             updates = {}
     if not settings.sealing_keys and (local / SEALING_KEY).is_file():
         updates["sealing_keys"] = {KEY_ID: SecretStr(read_sealing_key(local / SEALING_KEY))}
-    return with_keys_of_store(settings, local).model_copy(update=updates)
+    return with_store_keys(settings, local).model_copy(update=updates)
 
 
 def _broker_settings(settings: Settings, variables: Mapping[str, str]) -> dict[str, object]:
@@ -56,12 +56,12 @@ def _broker_settings(settings: Settings, variables: Mapping[str, str]) -> dict[s
         "console_listen": variables.get("PMP_CONSOLE_LISTEN", settings.console_listen),
     }
     if not settings.publishers:
-        updates |= all_rights(variables.get("RABBITMQ_USER", "guest"))
+        updates |= build_full_permissions(variables.get("RABBITMQ_USER", "guest"))
     return updates
 
 
 @contextmanager
-def site_file(
+def write_site_file(
     site: Settings,
     public_key: tuple[str, str],
     local: Path = LOCAL,
@@ -95,7 +95,7 @@ def site_file(
     values |= {f"SAMPLE_{name.upper()}_PASSWORD": password for name, password in (logins or {}).items()}
     file = local / SITE_FILE
     file.unlink(missing_ok=True)
-    write_private(file, _HEADER + "".join(f"{name}={value}\n" for name, value in values.items()))
+    write_owner_only_file(file, _HEADER + "".join(f"{name}={value}\n" for name, value in values.items()))
     try:
         yield file
     finally:

@@ -30,7 +30,7 @@ from urllib.parse import urlsplit
 from pydantic import SecretStr
 
 from handlers.context import Programme
-from handlers.program.publishers import all_rights
+from handlers.program.publishers import build_full_permissions
 from messages.errors import PmpError
 from store.operations import audit
 from workers import bootstrap, factory
@@ -38,9 +38,9 @@ from workers.broker.declare import declare
 from workers.broker.queue_depths import depths
 from workers.broker.topology import plan
 from workers.client import Publisher
-from workers.infrastructure.process import migrated
+from workers.infrastructure.process import open_migrated_store
 from workers.local.example_drugs import has_only_examples, start_with_examples
-from workers.local.keys import KEY_ID, SEALING_KEY, make_key, make_keys_of_store, read_sealing_key, with_keys_of_store
+from workers.local.keys import KEY_ID, SEALING_KEY, create_store_keys, make_key, read_sealing_key, with_store_keys
 from workers.local.lost_keys import refuse_lost_key_files
 from workers.local.portal_user import PORTAL_USER, add_portal_user, with_portal_user
 from workers.local.private import Say
@@ -50,24 +50,24 @@ from workers.local.sample_site import (
     LOGINS_FILE,
     SAMPLE_PATIENT,
     add_sample_users,
-    address_of,
-    is_new,
+    is_new_store,
+    load_sample_logins,
     open_to_any_pharmacy,
-    sample_logins,
+    sample_user_address,
     send_sample_fills,
 )
-from workers.local.sftp import sftp_of, with_sftp
-from workers.local.site_file import LOCAL, site_file
+from workers.local.sftp import serve_sftp_if_configured, with_sftp
+from workers.local.site_file import LOCAL, write_site_file
 from workers.local.without_samples import is_without_samples, rule_out_samples
 from workers.portal.routing import sent_kinds
 from workers.recovery.ownership import Ownership
 from workers.server_common.guard import is_loopback
-from workers.server_common.serve import reserved
+from workers.server_common.serve import reserve_address
 from workers.settings import Settings
-from workers.settings.descriptions import masked
+from workers.settings.descriptions import mask_url
 from workers.startup.bulk_process import BULK_COMMAND
 from workers.startup.portal_role import serving_portal
-from workers.web.role import new_link
+from workers.web.role import create_sign_in_link
 
 Server = TypeVar("Server")
 
@@ -92,11 +92,11 @@ async def up(settings: Settings, say: Say, *, no_samples: bool = False) -> None:
         Misconfigured: no broker can run here, a setting is wrong, or ``no_samples`` meets a site that has some.
     """
     is_private = not settings.amqp_url.get_secret_value()
-    async with prepared(settings, say) as base_site, AsyncExitStack() as port_reservations:
+    async with prepare_site(settings, say) as base_site, AsyncExitStack() as port_reservations:
         api_address = base_site.entrance_listen or "127.0.0.1:8485"
         site = with_sftp(base_site.model_copy(update={"entrance_listen": api_address}), is_private=is_private)
-        site = with_portal(site, is_private=is_private, held=port_reservations)
-        programme = factory.programme_of(site)
+        site = with_portal(site, is_private=is_private, port_reservations=port_reservations)
+        programme = factory.build_programme(site)
         sealing_key = programme.vault.sealing_key
         public_key = (sealing_key.key_id, base64.b64encode(sealing_key.public_key).decode())
         if is_private and site.transport == "folder":
@@ -110,7 +110,7 @@ async def up(settings: Settings, say: Say, *, no_samples: bool = False) -> None:
         if is_private and site.portal_listen:
             portal_amqp_url = await add_portal_user(site)
 
-        client_file = site_file(
+        client_file = write_site_file(
             site,
             public_key,
             portal_login=portal_amqp_url,
@@ -121,7 +121,7 @@ async def up(settings: Settings, say: Say, *, no_samples: bool = False) -> None:
             await _print_addresses(site, public_key, file, say, has_test_account=samples.has_test_account)
             portal_settings = site.model_copy(update={"amqp_url": portal_amqp_url})
             portal_server = serving_portal(portal_settings) if site.portal_listen else nullcontext()
-            async with portal_server, sftp_of(site, say):
+            async with portal_server, serve_sftp_if_configured(site, say):
                 await _run_roles(site, say, samples.logins, needs_fills=samples.needs_fills)
         say("Stopping. The last messages are finished first.")
 
@@ -132,19 +132,19 @@ async def _prepare_samples(
     """Add sample drugs and users to a local development site, unless samples are ruled out now or were in an earlier run."""
     async with factory.open_store(site) as store:
         if no_samples:
-            await rule_out_samples(store, factory.operator_of(site), factory.now())
+            await rule_out_samples(store, factory.build_operator(site), factory.now())
         if not is_private:
             return _Samples()
         if await is_without_samples(store):
             say("Samples:      none. This site is for a rehearsal, and lacks the protection of an installed one.")
             return _Samples()
 
-        is_new_with_portal = bool(site.portal_listen) and await is_new(store)
+        is_new_with_portal = bool(site.portal_listen) and await is_new_store(store)
         await start_with_examples(store, site.programme.ndc_digits, factory.now())
         await add_test_account(store, factory.now())
         if is_new_with_portal and _is_portal_loopback_only(site):
             await add_sample_users(store, programme, factory.now(), LOCAL / LOGINS_FILE)
-        logins = dict(await sample_logins(store, LOCAL / LOGINS_FILE))
+        logins = dict(await load_sample_logins(store, LOCAL / LOGINS_FILE))
         if await has_only_examples(store):
             say("Drugs:        made-up examples. For real data, run `pmp drugs update` first.")
         return _Samples(has_test_account=True, logins=logins, needs_fills=is_new_with_portal and bool(logins))
@@ -154,12 +154,12 @@ async def _print_addresses(
     site: Settings, public_key: tuple[str, str], file: Path | None, say: Say, *, has_test_account: bool
 ) -> None:
     """Tell the user where everything is, including a one-time sign-in link to the console."""
-    for line in whereabouts(site, public_key, file, has_test_account=has_test_account):
+    for line in describe_site_addresses(site, public_key, file, has_test_account=has_test_account):
         say(line)
     say(f"HTTP:         http://{site.entrance_listen}")
     if site.console_listen:
         async with factory.open_store(site) as store:
-            say(f"Console:      {await new_link(store, site)} (works once)")
+            say(f"Console:      {await create_sign_in_link(store, site)} (works once)")
 
 
 async def _run_roles(site: Settings, say: Say, logins: Mapping[str, str], *, needs_fills: bool) -> None:
@@ -180,7 +180,7 @@ async def _run_roles(site: Settings, say: Say, logins: Mapping[str, str], *, nee
         if site.portal_listen:
             say(f"Portal:       {site.portal_url}")
         for name, password in logins.items():
-            say(f"              {address_of(name):<26}{password}")
+            say(f"              {sample_user_address(name):<26}{password}")
         if logins:
             say(f"              A made-up patient: {SAMPLE_PATIENT}")
         say("Ready. Press Ctrl-C to stop.")
@@ -192,7 +192,7 @@ async def _run_roles(site: Settings, say: Say, logins: Mapping[str, str], *, nee
         greeting.cancel()
 
 
-def with_portal(settings: Settings, *, is_private: bool, held: AsyncExitStack | None = None) -> Settings:
+def with_portal(settings: Settings, *, is_private: bool, port_reservations: AsyncExitStack | None = None) -> Settings:
     """Return the settings with free addresses, and with the portal that this site runs.
 
     A local development site runs one unless it names another. While only this machine can reach it, it needs no second factor.
@@ -200,7 +200,7 @@ def with_portal(settings: Settings, *, is_private: bool, held: AsyncExitStack | 
     explicit_settings = settings.model_fields_set
     if is_private and explicit_settings.isdisjoint({"portal_listen", "portal_url"}):
         settings = settings.model_copy(update={"portal_listen": "127.0.0.1:8480"})
-    site = with_free_addresses(settings, held)
+    site = with_free_addresses(settings, port_reservations)
     if "portal_url" in explicit_settings:  # the URL names the port, so the portal cannot move to another one
         site = site.model_copy(update={"portal_listen": settings.portal_listen})
     elif site.portal_listen:
@@ -225,16 +225,17 @@ async def with_own_keys(settings: Settings, local: Path = LOCAL) -> Settings:
     A store that has an audit trail gets no new key, because other processes may use it with the keys that it had.
     """
     if not settings.amqp_url.get_secret_value():
-        async with migrated(partial(factory.open_store, settings), settings.store_patience_seconds) as store:
+        async with open_migrated_store(partial(factory.open_store, settings), settings.store_patience_seconds) as store:
             if not await store.read(audit.heads):
-                make_keys_of_store(settings, local)
-    return with_keys_of_store(settings, local)
+                create_store_keys(settings, local)
+    return with_store_keys(settings, local)
 
 
-def with_free_addresses(settings: Settings, held: AsyncExitStack | None = None) -> Settings:
+def with_free_addresses(settings: Settings, port_reservations: AsyncExitStack | None = None) -> Settings:
     """Return the settings with other ports for the web pages if theirs are taken, so that two sites can run here.
 
-    The stack ``held`` keeps the ports for this process. Otherwise a site that starts at the same time may choose them, too.
+    The stack ``port_reservations`` keeps the ports for this process. Otherwise a site that starts at the same time may choose
+    them, too.
     """
     new_addresses = {}
     with ExitStack() as temporary_reservations:
@@ -242,24 +243,24 @@ def with_free_addresses(settings: Settings, held: AsyncExitStack | None = None) 
             address: str = getattr(settings, name)
             if not address:
                 continue
-            reserved_address = (held or temporary_reservations).enter_context(reserved(address))
+            reserved_address = (port_reservations or temporary_reservations).enter_context(reserve_address(address))
             if reserved_address != address:
                 new_addresses[name] = reserved_address
     return settings.model_copy(update=new_addresses)
 
 
 @asynccontextmanager
-async def prepared(settings: Settings, say: Say, *, local: Path = LOCAL) -> AsyncIterator[Settings]:
+async def prepare_site(settings: Settings, say: Say, *, local: Path = LOCAL) -> AsyncIterator[Settings]:
     """Prepare a site and return its settings: broker, topology, migrated store and sealing key.
 
     If no broker is set, a private RabbitMQ runs while the block runs. The folder ``local`` keeps its data and the sealing key for
     the next run.
     """
-    async with with_broker(settings, say, kept=local / "rabbitmq") as with_broker_settings:
-        site = with_keys_of_store(with_broker_settings, local)
-        await declare(site.amqp_url.get_secret_value(), factory.management_of(site), plan())
+    async with with_broker(settings, say, data_dir=local / "rabbitmq") as with_broker_settings:
+        site = with_store_keys(with_broker_settings, local)
+        await declare(site.amqp_url.get_secret_value(), factory.build_management_client(site), plan())
         async with (
-            migrated(partial(factory.open_store, site), site.store_patience_seconds) as store,
+            open_migrated_store(partial(factory.open_store, site), site.store_patience_seconds) as store,
             aclosing(Ownership(store, site.amqp_url.get_secret_value())) as ownership,
         ):
             # Make sure that the broker's virtual host belongs to this database, before anything is stored or published.
@@ -269,40 +270,40 @@ async def prepared(settings: Settings, say: Say, *, local: Path = LOCAL) -> Asyn
 
 
 @asynccontextmanager
-async def with_broker(settings: Settings, say: Say, *, kept: Path | None = None) -> AsyncIterator[Settings]:
+async def with_broker(settings: Settings, say: Say, *, data_dir: Path | None = None) -> AsyncIterator[Settings]:
     """Return the settings with a broker. If none is set, a private one runs while the block runs.
 
-    The folder ``kept`` keeps the data of a private broker. If the broker cannot use it, ``say`` receives a warning.
+    The folder ``data_dir`` keeps the data of a private broker. If the broker cannot use it, ``say`` receives a warning.
     """
     if settings.amqp_url.get_secret_value():
         yield settings
         return
     with ExitStack() as stack:
-        broker = await started(stack, private_rabbitmq(say, kept=kept))
+        broker = await start_in_thread(stack, private_rabbitmq(say, kept=data_dir))
         updates: dict[str, object] = {
             "amqp_url": SecretStr(broker.amqp_url),
             "management_url": SecretStr(broker.management_url or ""),
         }
         if not settings.publishers:
-            updates |= all_rights(urlsplit(broker.amqp_url).username or "guest")
+            updates |= build_full_permissions(urlsplit(broker.amqp_url).username or "guest")
         site = settings.model_copy(update=updates)
         try:
             yield site
         finally:
-            if kept is not None and not broker.keeps:
-                await say_what_goes(site, say)
+            if data_dir is not None and not broker.keeps:
+                await warn_of_lost_messages(site, say)
 
 
-async def say_what_goes(site: Settings, say: Say) -> None:
+async def warn_of_lost_messages(site: Settings, say: Say) -> None:
     """Warn how many messages are lost with a broker that keeps nothing. The store keeps its data."""
     with suppress(PmpError):  # an error of the block is more important
-        queues = await depths(site.amqp_url.get_secret_value(), factory.management_of(site))
+        queues = await depths(site.amqp_url.get_secret_value(), factory.build_management_client(site))
         message_count = sum(queue.depth or 0 for queue in queues)
         if message_count:
             say(f"This broker keeps nothing. {message_count} messages in its queues are lost. Publish them again.")
 
 
-async def started(stack: ExitStack, server: AbstractContextManager[Server]) -> Server:
+async def start_in_thread(stack: ExitStack, server: AbstractContextManager[Server]) -> Server:
     """Start a server in a thread. Wait for it even after a cancellation, so that the stack can stop the server."""
     starting = asyncio.ensure_future(asyncio.to_thread(stack.enter_context, server))
     try:
@@ -321,7 +322,7 @@ def with_sealing_key(settings: Settings, file: Path) -> Settings:
     return settings.model_copy(update={"sealing_keys": {KEY_ID: SecretStr(read_sealing_key(file))}})
 
 
-def whereabouts(
+def describe_site_addresses(
     site: Settings, public_key: tuple[str, str], file: Path | None, *, has_test_account: bool = True
 ) -> list[str]:
     """Return lines that say where everything is. Passwords are only in the file.
@@ -331,10 +332,10 @@ def whereabouts(
     mail = site.mail_folder if site.transport == "folder" else f"by {site.smtp_host}:{site.smtp_port}"
     keys = "password, public key and a test account" if has_test_account else "password and public key"
     return [
-        f"RabbitMQ:     {masked(site.amqp_url.get_secret_value())}",
+        f"RabbitMQ:     {mask_url(site.amqp_url.get_secret_value())}",
         *([f"For clients:  {file} has address, user, {keys}"] if file else []),
         f"E-mails:      {mail}",
-        f"Store:        {masked(site.store.get_secret_value())}",
+        f"Store:        {mask_url(site.store.get_secret_value())}",
         f"Sealing key:  {' '.join(public_key)} (public; for portals)",
         f"Commands:     {_command()} status, in another terminal",
     ]

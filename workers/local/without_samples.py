@@ -18,7 +18,7 @@ _AUDIT_SUBJECT: Final = "site without samples"
 
 async def is_without_samples(store: Store) -> bool:
     """Return whether ``pmp up --no-samples`` has ever run on this store."""
-    return await store.read(lambda tx: overview.has_acts(tx, _AUDIT_SUBJECT))
+    return await store.read(lambda tx: overview.has_operator_actions(tx, _AUDIT_SUBJECT))
 
 
 async def rule_out_samples(store: Store, operator: audit.Operator, now: datetime) -> None:
@@ -34,9 +34,9 @@ async def rule_out_samples(store: Store, operator: audit.Operator, now: datetime
                 "This site has sample users or example drugs, which must not mix with real data. "
                 "Run `pmp up --no-samples` in a new folder. If PMP_STORE is set, name a new store, too."
             )
-        if not await overview.has_acts(tx, _AUDIT_SUBJECT):
-            await audit.record_act(
-                tx, "samples ruled out", _AUDIT_SUBJECT, operator=operator, why="--no-samples", now=now
+        if not await overview.has_operator_actions(tx, _AUDIT_SUBJECT):
+            await audit.record_operator_action(
+                tx, "samples ruled out", _AUDIT_SUBJECT, operator=operator, reason="--no-samples", now=now
             )
 
     await store.write(record_decision)

@@ -18,7 +18,7 @@ from handlers.secrets import Vault
 from messages.errors import Misconfigured
 from store.contract import Store, Transaction
 from store.operations.key_uses import ids_in_use
-from workers.infrastructure.service_loop import Failures
+from workers.infrastructure.service_loop import FailureTracker
 from workers.operator_tools import key_uses
 from workers.settings import Settings
 from workers.settings.warnings import IF_KEY_LOST
@@ -35,7 +35,7 @@ async def refuse_unusable_audit_key(store: Store, settings: Settings) -> None:
     Raises:
         Misconfigured: the key that the audit trail uses is missing or has another value.
     """
-    if reason := await store.read(lambda tx: key_uses.why_trail_cannot_continue(tx, settings)):
+    if reason := await store.read(lambda tx: key_uses.find_audit_key_problem(tx, settings)):
         raise Misconfigured(f"{reason} Restore the setting from another machine or your copy. {IF_KEY_LOST}")
 
 
@@ -45,7 +45,7 @@ class KeyCheck:
 
     settings: Settings
     vault: Vault
-    failures: Failures
+    failures: FailureTracker
     """Stores and clears this process's operator alerts. It also provides the database and the clock."""
     _ids: set[tuple[str, str]] | None = None
     """The keys that were in use at the last check of the stored data."""
@@ -70,9 +70,9 @@ class KeyCheck:
         key_ids = await ids_in_use(tx)
         if key_ids == self._ids and not self._faults:
             return
-        problems = await key_uses.unusable(tx, self.settings)
+        problems = await key_uses.describe_unusable_keys(tx, self.settings)
         if not problems:  # The audit trail may have switched to a key that no entry uses yet.
-            reason = await key_uses.why_trail_cannot_continue(tx, self.settings)
+            reason = await key_uses.find_audit_key_problem(tx, self.settings)
             problems = [reason] if reason else []
         for problem in problems:
             if problem not in self._faults:
@@ -91,6 +91,6 @@ class KeyCheck:
             self._unopened[sender] = count, changed_at
             if count >= _UNOPENED_MIN and now - changed_at < _UNOPENED_ALERT_DURATION:
                 yield (
-                    f"The broker user {sender} seals passwords to a key that is not in {key_uses.SEALING}. "
+                    f"The broker user {sender} seals passwords to a key that is not in {key_uses.SEALING_SETTING}. "
                     "Compare its public key with `pmp keys public`."
                 )

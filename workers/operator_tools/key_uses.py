@@ -34,11 +34,11 @@ from workers.settings import Settings
 log = structlog.get_logger("pmp.keys")
 
 # The settings that hold keys.
-SEALING = "PMP_SEALING_KEYS"
-REPORT = "PMP_REPORT_KEYS"
-AUDIT = "PMP_AUDIT_KEYS"
-FIRST_AUDIT = "PMP_AUDIT_KEY"
-DERIVED: Final = "sealing-"
+SEALING_SETTING = "PMP_SEALING_KEYS"
+REPORT_SETTING = "PMP_REPORT_KEYS"
+AUDIT_SETTING = "PMP_AUDIT_KEYS"
+FIRST_AUDIT_SETTING = "PMP_AUDIT_KEY"
+DERIVED_KEY_PREFIX: Final = "sealing-"
 """Begins the id of a report key that is derived from a sealing key."""
 # Kinds of data that need a key.
 REPORTS = "stored_reports"
@@ -52,7 +52,7 @@ _DATA_LABELS: Final = {
     FACTORS: "second factors",
     TRAIL: "audit trail",
 }
-_LOST_KEY_PREFIXES: Final = {SEALING: "sealing", REPORT: "report"}
+_LOST_KEY_PREFIXES: Final = {SEALING_SETTING: "sealing", REPORT_SETTING: "report"}
 _SAMPLE_SIZE: Final = 3
 """So many items of each kind are tried, so that one damaged item is not blamed on its key."""
 _SIX_YEARS = timedelta(days=2191)
@@ -90,8 +90,8 @@ class KeyUse:
         text = (
             f"The {self.name} does not open the {unreadable} of that key. It had another value, or they were changed."
         )
-        if self.setting == SEALING and REPORTS in self.does_not_open:
-            text += f" Its derived key {DERIVED}{self.key_id} does not open the reports."
+        if self.setting == SEALING_SETTING and REPORTS in self.does_not_open:
+            text += f" Its derived key {DERIVED_KEY_PREFIX}{self.key_id} does not open the reports."
         return text
 
     @property
@@ -106,24 +106,28 @@ class KeyUse:
         return ", ".join(descriptions) or "nothing in the database"
 
 
-def configured(settings: Settings) -> list[KeyUse]:
+def list_configured_keys(settings: Settings) -> list[KeyUse]:
     """Return the keys that are set, in their order, without asking the store."""
-    keys_by_setting = {SEALING: settings.sealing_keys, REPORT: settings.report_keys, AUDIT: settings.audit_keys}
+    keys_by_setting = {
+        SEALING_SETTING: settings.sealing_keys,
+        REPORT_SETTING: settings.report_keys,
+        AUDIT_SETTING: settings.audit_keys,
+    }
     key_list = [
         KeyUse(setting, key_id, is_set=True, needed_by=None)
         for setting, keys in keys_by_setting.items()
         for key_id in keys
     ]
     if settings.audit_key.get_secret_value():
-        key_list.append(KeyUse(FIRST_AUDIT, "", is_set=True, needed_by=None))
+        key_list.append(KeyUse(FIRST_AUDIT_SETTING, "", is_set=True, needed_by=None))
     return key_list
 
 
-async def uses(tx: Transaction, settings: Settings) -> list[KeyUse]:
+async def load_key_uses(tx: Transaction, settings: Settings) -> list[KeyUse]:
     """Return the keys that are set, followed by those that are needed but missing. Each is tried on a few stored items."""
     counts_by_key = await _count_items_by_key(tx, settings)
     key_list = []
-    for use in configured(settings):
+    for use in list_configured_keys(settings):
         counts = counts_by_key.pop((use.setting, use.key_id), None)
         key_list.append(replace(use, needed_by=dict(counts or {})))
     for (setting, key_id), counts in sorted(counts_by_key.items()):
@@ -137,21 +141,21 @@ async def _count_items_by_key(tx: Transaction, settings: Settings) -> dict[tuple
     for key_id, count in (await report_keys.reports(tx)).items():
         counts[_identify_report_key(key_id, settings)][REPORTS] += count
     async for data_kind, key_id in _iter_sealing_key_uses(tx, Vault(settings.private_keys())):
-        counts[SEALING, key_id][data_kind] += 1
-    for key_id, count in (await factors.per_key(tx)).items():
-        counts[SEALING, key_id][FACTORS] = count
+        counts[SEALING_SETTING, key_id][data_kind] += 1
+    for key_id, count in (await factors.count_by_key(tx)).items():
+        counts[SEALING_SETTING, key_id][FACTORS] = count
     for key_id in await key_uses.audit_keys(tx):
         if key_id:
-            counts[AUDIT, key_id][TRAIL] = 1
+            counts[AUDIT_SETTING, key_id][TRAIL] = 1
         elif settings.audit_key.get_secret_value() or not await _began_without_key(tx):
-            counts[FIRST_AUDIT, ""][TRAIL] = 1
+            counts[FIRST_AUDIT_SETTING, ""][TRAIL] = 1
     return counts
 
 
 def _identify_report_key(key_id: str, settings: Settings) -> tuple[str, str]:
     """Return the setting and the ID of the key that a stored report with this key ID needs."""
-    is_derived = key_id.startswith(DERIVED) and key_id not in settings.report_keys
-    return (SEALING, key_id.removeprefix(DERIVED)) if is_derived else (REPORT, key_id)
+    is_derived = key_id.startswith(DERIVED_KEY_PREFIX) and key_id not in settings.report_keys
+    return (SEALING_SETTING, key_id.removeprefix(DERIVED_KEY_PREFIX)) if is_derived else (REPORT_SETTING, key_id)
 
 
 async def _test_key(tx: Transaction, use: KeyUse, settings: Settings) -> KeyUse:
@@ -161,7 +165,7 @@ async def _test_key(tx: Transaction, use: KeyUse, settings: Settings) -> KeyUse:
         for data_kind in use.needed_by or ():
             if not await _can_open_sample(tx, use, data_kind, settings):
                 unreadable.append(data_kind)
-    if use.setting in (AUDIT, FIRST_AUDIT):
+    if use.setting in (AUDIT_SETTING, FIRST_AUDIT_SETTING):
         is_lost = use.key_id in settings.keys_of_audit().lost
     else:
         is_lost = f"{_LOST_KEY_PREFIXES[use.setting]}:{use.key_id}" in settings.lost_keys
@@ -175,17 +179,17 @@ async def _can_open_sample(tx: Transaction, use: KeyUse, data_kind: str, setting
     if data_kind == TRAIL:
         return await _verifies_trail(tx, key_id, settings.keys_of_audit().by_id[key_id])
     if data_kind == REPORTS:
-        report_key_id = DERIVED + key_id if use.setting == SEALING else key_id
+        report_key_id = DERIVED_KEY_PREFIX + key_id if use.setting == SEALING_SETTING else key_id
         copies = await report_keys.oldest_reports(tx, report_key_id, limit=_SAMPLE_SIZE)
         results = [_can_open(partial(open_copy, keys=settings.keys_of_reports()), copy) for copy in copies]
     elif data_kind == FACTORS:
-        first_page = await anext(factors.with_key(tx, key_id, page=_SAMPLE_SIZE))
+        first_page = await anext(factors.iter_by_key(tx, key_id, page=_SAMPLE_SIZE))
         results = [_can_open(vault.decrypt, factor.seed) for factor in first_page]
     elif data_kind == "links":
-        boxes = [box for box in await key_uses.links(tx) if box.startswith(f"{key_id}.")]
+        boxes = [box for box in await key_uses.list_sealed_link_secrets(tx) if box.startswith(f"{key_id}.")]
         results = [_can_open(vault.decrypt, box) for box in boxes[:_SAMPLE_SIZE]]
     else:  # Only the boxes that we made count: a sender's may never have been right.
-        table: key_uses.Kept = "dead_letters" if data_kind == "dead_letters" else "waiting_messages"
+        table: key_uses.MessageTable = "dead_letters" if data_kind == "dead_letters" else "waiting_messages"
         bodies = await key_uses.sealed_bodies(tx, table, key_id, limit=_SAMPLE_SIZE)
         results = [_can_open(partial(vault.open_bytes, key_id), body) for body in bodies]
     return any(results) or not results
@@ -194,14 +198,14 @@ async def _can_open_sample(tx: Transaction, use: KeyUse, data_kind: str, setting
 async def _verifies_trail(tx: Transaction, key_id: str, key: bytes) -> bool:
     """Return whether a key verifies the first audit entries with its ID, or there are none."""
     first_entry = next((start for start in await audit.key_starts(tx) if start.key_id == key_id), None)
-    return first_entry is None or await audit.is_key_of(tx, key, first_entry, rows=_SAMPLE_SIZE)
+    return first_entry is None or await audit.verifies_any_row(tx, key, first_entry, rows=_SAMPLE_SIZE)
 
 
 async def _began_without_key(tx: Transaction) -> bool:
     return await _verifies_trail(tx, key_id="", key=b"")
 
 
-async def why_trail_cannot_continue(tx: Transaction, settings: Settings) -> str | None:
+async def find_audit_key_problem(tx: Transaction, settings: Settings) -> str | None:
     """Return why these settings cannot add a verifiable entry to the audit trail, or None. Every message needs an entry.
 
     The trail consists of several hash chains, and a chain's head is its newest entry.
@@ -209,16 +213,19 @@ async def why_trail_cannot_continue(tx: Transaction, settings: Settings) -> str 
     keys = settings.keys_of_audit().by_id
     for key_id, chain_heads in (await audit.keys_in_use(tx)).items():
         if key_id not in keys:
-            return f"The audit trail uses the key {key_id}, which is not in {AUDIT}."
+            return f"The audit trail uses the key {key_id}, which is not in {AUDIT_SETTING}."
         # An earlier release may have gone on with another value. That is a fault of the past, and no reason to stop.
-        head_results = [await audit.is_key_of(tx, keys[key_id], head, rows=1) for head in chain_heads]
+        head_results = [await audit.verifies_any_row(tx, keys[key_id], head, rows=1) for head in chain_heads]
         if not chain_heads or any(head_results) or await _verifies_trail(tx, key_id, keys[key_id]):
             continue
         if key_id:
-            return f"The key {key_id} in {AUDIT} is not the one with which the audit trail was written."
+            return f"The key {key_id} in {AUDIT_SETTING} is not the one with which the audit trail was written."
         if await _began_without_key(tx):
-            return f"The audit trail began without a key, so {FIRST_AUDIT} must stay empty. Put the key into {AUDIT}."
-        return f"{FIRST_AUDIT} is not the key with which the audit trail was written."
+            return (
+                f"The audit trail began without a key, so {FIRST_AUDIT_SETTING} must stay empty. "
+                f"Put the key into {AUDIT_SETTING}."
+            )
+        return f"{FIRST_AUDIT_SETTING} is not the key with which the audit trail was written."
     return None
 
 
@@ -229,8 +236,8 @@ async def _iter_sealing_key_uses(tx: Transaction, vault: Vault) -> AsyncIterator
     def has_secrets(kind: str) -> bool:
         return bool(secret_fields.get(kind))
 
-    for table in get_args(key_uses.Kept):  # dead letters and waiting messages
-        async for kind, body_key_id, body in key_uses.messages(tx, table, wants_body=has_secrets):
+    for table in get_args(key_uses.MessageTable):  # dead letters and waiting messages
+        async for kind, body_key_id, body in key_uses.iter_messages(tx, table, wants_body=has_secrets):
             key_ids = {body_key_id} if body_key_id else set()
             with suppress(ValueError):  # The body is not JSON, or its key is missing.
                 plain_body = vault.open_bytes(body_key_id, body) if body_key_id and body else body
@@ -238,7 +245,7 @@ async def _iter_sealing_key_uses(tx: Transaction, vault: Vault) -> AsyncIterator
                 key_ids |= set(filter(vault.has_key, field_key_ids))  # A sender may name a key that never existed.
             for key_id in key_ids:
                 yield table, key_id
-    for box in await key_uses.links(tx):
+    for box in await key_uses.list_sealed_link_secrets(tx):
         yield "links", box.partition(".")[0]
 
 
@@ -250,30 +257,30 @@ def _read_field_key_ids(document: object, field_names: Iterable[str]) -> set[str
     return {box.partition(".")[0] for box in boxes if isinstance(box, str) and is_sealed(box)}
 
 
-def missing(found: Sequence[KeyUse]) -> list[str]:
+def describe_missing_keys(keys: Sequence[KeyUse]) -> list[str]:
     """Return a sentence for each key that is needed, but not set."""
-    return [use.fault for use in found if not use.is_set and use.fault]
+    return [use.fault for use in keys if not use.is_set and use.fault]
 
 
-async def unusable(tx: Transaction, settings: Settings) -> list[str]:
+async def describe_unusable_keys(tx: Transaction, settings: Settings) -> list[str]:
     """Return a sentence for each key that is needed, but is not set or has another value."""
-    return [use.fault for use in await uses(tx, settings) if use.fault]
+    return [use.fault for use in await load_key_uses(tx, settings) if use.fault]
 
 
 async def warn_of_missing_keys(store: Store, settings: Settings) -> None:
     """Log each unusable key, for programs of earlier releases. Processes run a ``KeyCheck``."""
-    for sentence in await store.read(lambda tx: unusable(tx, settings)):
+    for sentence in await store.read(lambda tx: describe_unusable_keys(tx, settings)):
         log.error("key_missing", reason=sentence)
 
 
-async def faults(tx: Transaction, settings: Settings, now: datetime) -> list[str]:
+async def verify_encrypted_data(tx: Transaction, settings: Settings, now: datetime) -> list[str]:
     """Decrypt every stored report and MFA seed, and return a sentence for each problem with them or with the keys."""
-    key_list = await uses(tx, settings)
+    key_list = await load_key_uses(tx, settings)
     usable_keys = {(use.setting, use.key_id) for use in key_list if not (use.fault or use.is_lost)}
     unreadable_reports, erased_count = await _check_reports(tx, settings, usable_keys, now)
     unreadable_factors = await _check_factors(tx, settings, usable_keys)
     # The check of the audit trail reports a missing audit key itself.
-    problems = [use.fault for use in key_list if use.fault and (use.is_set or use.setting != AUDIT)]
+    problems = [use.fault for use in key_list if use.fault and (use.is_set or use.setting != AUDIT_SETTING)]
     for data_kind, unreadable in ((REPORTS, unreadable_reports), (FACTORS, unreadable_factors)):
         for key_id, count in unreadable.items():
             problems.append(
@@ -305,9 +312,9 @@ async def _check_factors(tx: Transaction, settings: Settings, usable_keys: set[t
     vault = Vault(settings.private_keys())
     unreadable = Counter[str]()
     for key_id in settings.sealing_keys:
-        if (SEALING, key_id) not in usable_keys:
+        if (SEALING_SETTING, key_id) not in usable_keys:
             continue
-        async for page in factors.with_key(tx, key_id):
+        async for page in factors.iter_by_key(tx, key_id):
             unreadable.update(key_id for factor in page if not _can_open(vault.decrypt, factor.seed))
     return unreadable
 

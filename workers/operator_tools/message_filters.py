@@ -13,7 +13,7 @@ from typing import Final
 from messages.message import kinds
 from store.contract import Store, Transaction
 from store.messaging import message_search
-from store.messaging.message_search import RECEIVED, UNKNOWN_KIND, Found, Search, WrongFilter
+from store.messaging.message_search import RECEIVED, UNKNOWN_KIND, Search, SearchPage, WrongFilter
 
 FIELDS: Final = ("kind", "sender", "state", "since", "until", "before")
 STATES: Final[Mapping[str, str]] = {
@@ -25,7 +25,7 @@ STATES: Final[Mapping[str, str]] = {
     "discarded": "discarded",
 }
 """The word that operators read and type for each state."""
-CUT_SHORT: Final = (
+INCOMPLETE_SEARCH_WARNING: Final = (
     "The search was cut short, so messages may be missing. There are too many kinds and senders to search at once. "
     "Choose a kind, and a sender if you can."
 )
@@ -36,25 +36,25 @@ _YEARS = range(1970, 9999)
 _CURSOR_DIGITS_MAX = 18  # Any such number fits into a 64-bit column.
 
 
-async def find_messages(store: Store, typed: Mapping[str, str], zone: tzinfo, *, limit: int) -> Found:
+async def find_messages(store: Store, typed: Mapping[str, str], zone: tzinfo, *, limit: int) -> SearchPage:
     """Return one page of the messages that the filters select. A time without an offset is in ``zone``.
 
     Raises:
         WrongFilter: the first filter that cannot be used.
     """
 
-    async def search_messages(tx: Transaction) -> Found:
-        search = await read_filters(tx, typed, zone)
+    async def search_messages(tx: Transaction) -> SearchPage:
+        search = await parse_filters(tx, typed, zone)
         return await message_search.find(tx, search, before=_parse_cursor(typed.get("before", "")), limit=limit)
 
     return await store.read(search_messages)
 
 
-async def read_filters(tx: Transaction, typed: Mapping[str, str], zone: tzinfo) -> Search:
+async def parse_filters(tx: Transaction, filters: Mapping[str, str], zone: tzinfo) -> Search:
     """Return the search that the filters describe. A misspelled name is an error, so it never reads as "none found"."""
-    kind = typed.get("kind", "")
-    sender = typed.get("sender", "")
-    state = typed.get("state", "")
+    kind = filters.get("kind", "")
+    sender = filters.get("sender", "")
+    state = filters.get("state", "")
     if kind not in ("", UNKNOWN_KIND) and kind not in kinds():
         raise WrongFilter("kind", "There is no such kind. `pmp kinds` lists them.")
     if sender and not await _is_sender(tx, sender):
@@ -62,8 +62,8 @@ async def read_filters(tx: Transaction, typed: Mapping[str, str], zone: tzinfo) 
     if state and state not in (*STATES, *STATES.values()):
         raise WrongFilter("state", f"Choose one of {', '.join(STATES)}.")
     # On the night that the clocks go back, an hour occurs twice. The period then includes both.
-    begins_at = _parse_time("since", typed.get("since", ""), zone, fold=0)
-    ends_at = _parse_time("until", typed.get("until", ""), zone, fold=1)
+    begins_at = _parse_time("since", filters.get("since", ""), zone, fold=0)
+    ends_at = _parse_time("until", filters.get("until", ""), zone, fold=1)
     if begins_at and ends_at and ends_at <= begins_at:
         raise WrongFilter("until", "The period must end after it begins.")
     return Search(kind, sender, STATES.get(state, state), begins_at, ends_at)

@@ -18,13 +18,13 @@ from typing import TYPE_CHECKING
 from handlers.secrets import Vault
 from handlers.secrets.stored_bodies import open_body
 from messages.errors import Permanent
-from messages.redaction import shapes_of
+from messages.redaction import describe_redacted_body
 from store.contract import Row, Store, Transaction
 from store.engines.long_reads import long_reads
 from store.messaging import dead_letters, outbox
 from store.messaging.dead_letters import Filter
-from store.messaging.deferred import envelope_of
-from store.operations.audit import Operator, record_act
+from store.messaging.deferred import read_envelope
+from store.operations.audit import Operator, record_operator_action
 from store.patients import alerts
 
 if TYPE_CHECKING:  # most commands need no sweeps
@@ -34,7 +34,7 @@ if TYPE_CHECKING:  # most commands need no sweeps
 _PAGE_SIZE = 200
 _ROWS_PER_TRANSACTION = 20  # Such a transaction takes a few milliseconds.
 
-Extra = Callable[[int], Mapping[str, datetime]]
+ExtraArguments = Callable[[int], Mapping[str, datetime]]
 """Return more arguments for the action on the first, second, … row."""
 
 
@@ -48,7 +48,7 @@ class Decision:
 
     async def record(self, tx: Transaction, act: str, about: str) -> None:
         """Record in the audit trail what the operator did (``act``), to what (``about``), and why."""
-        await record_act(tx, act, about, operator=self.operator, why=self.why, now=self.now())
+        await record_operator_action(tx, act, about, operator=self.operator, reason=self.why, now=self.now())
 
 
 @dataclass(frozen=True, slots=True)
@@ -69,7 +69,7 @@ class Action:
     read: Callable[[Transaction, int], Awaitable[Row | None]]
     write: Callable[..., Awaitable[bool]]
 
-    async def possible(self, store: Store, numbers: Sequence[int]) -> list[int]:
+    async def find_eligible(self, store: Store, numbers: Sequence[int]) -> list[int]:
         """Return the rows on which the action is possible now. Change nothing."""
 
         async def find_eligible_rows(tx: Transaction) -> list[int]:
@@ -80,7 +80,7 @@ class Action:
             return await store.read(find_eligible_rows)
 
     async def perform(
-        self, store: Store, numbers: Sequence[int], decision: Decision, extra: Extra = lambda _: {}
+        self, store: Store, numbers: Sequence[int], decision: Decision, extra: ExtraArguments = lambda _: {}
     ) -> AsyncIterator[tuple[int, bool]]:
         """Change the rows, and yield each row's number and whether it changed.
 
@@ -109,7 +109,7 @@ SEND_AGAIN = Action("release", outbox.RELEASABLE, frozenset({"held"}), outbox.ge
 NEVER_SEND = Action("discard", outbox.DISCARDABLE, frozenset({"due"}), outbox.get, outbox.discard)
 
 
-def spaced(begins_at: datetime, *, per_second: float, defer_days: int) -> Extra:
+def build_replay_schedule(begins_at: datetime, *, per_second: float, defer_days: int) -> ExtraArguments:
     """Return when each replayed message is due. The pauses leave time for new messages."""
 
     def schedule_replay(index: int) -> Mapping[str, datetime]:
@@ -119,13 +119,13 @@ def spaced(begins_at: datetime, *, per_second: float, defer_days: int) -> Extra:
     return schedule_replay
 
 
-async def matching_dead_letters(store: Store, which: Filter) -> list[Row]:
+async def find_dead_letters(store: Store, criteria: Filter) -> list[Row]:
     """Return all dead letters that match, oldest first, without their bodies."""
 
     async def read_all_pages(tx: Transaction) -> list[Row]:
         rows: list[Row] = []
         last_number = 0
-        while page := await dead_letters.listed(tx, which, most=_PAGE_SIZE, after=last_number):
+        while page := await dead_letters.list_matching(tx, criteria, limit=_PAGE_SIZE, after=last_number):
             rows += page
             last_number = rows[-1]["no"]
         return rows
@@ -134,16 +134,16 @@ async def matching_dead_letters(store: Store, which: Filter) -> list[Row]:
         return await store.read(read_all_pages)
 
 
-async def matching_outgoing(store: Store, action: Action, *, channel: str, name: str, state: str) -> list[int]:
+async def find_outgoing_numbers(store: Store, action: Action, *, channel: str, name: str, state: str) -> list[int]:
     """Return the numbers of all outgoing messages that match and on which the action is possible, oldest first."""
     states = {state} if state else action.states - action.only_if_named
     with long_reads():
-        return await store.read(lambda tx: outbox.matching(tx, states, channel=channel, name=name))
+        return await store.read(lambda tx: outbox.list_numbers(tx, states, channel=channel, name=name))
 
 
-async def hurry_mails(store: Store, decision: Decision) -> int:
+async def retry_emails_now(store: Store, decision: Decision) -> int:
     """Make all emails that are waiting for a retry due now, in short transactions. Return their number."""
-    make_due = partial(outbox.hurry_these, operator=decision.operator, why=decision.why, now=decision.now())
+    make_due = partial(outbox.make_due_now, operator=decision.operator, reason=decision.why, now=decision.now())
     with long_reads():
         numbers = await store.read(lambda tx: outbox.awaiting_attempt(tx, decision.now()))
         pages = (numbers[start : start + _PAGE_SIZE] for start in range(0, len(numbers), _PAGE_SIZE))
@@ -168,7 +168,7 @@ def open_dead_letter(row: Row, private_keys: dict[str, bytes], *, is_needed: boo
     Raises:
         Permanent: The caller needs the body (``is_needed``), but its key is not in the settings.
     """
-    envelope = envelope_of(row)
+    envelope = read_envelope(row)
     try:
         envelope = open_body(envelope, Vault(private_keys))
     except Permanent as error:
@@ -177,7 +177,7 @@ def open_dead_letter(row: Row, private_keys: dict[str, bytes], *, is_needed: boo
         return b"", {"body": f"{envelope.size} bytes. {error}"}
     is_complete = envelope.whole is None  # ``whole`` describes the original body if only its beginning was kept.
     if is_complete:
-        return envelope.body, dict(shapes_of(envelope.body))
+        return envelope.body, dict(describe_redacted_body(envelope.body))
     return envelope.body, {"body": f"{envelope.size} bytes; the first {len(envelope.body)} are kept"}
 
 
@@ -193,5 +193,5 @@ async def read_alert(store: Store, alert_id: str, decision: Decision) -> tuple[R
     """Return an alert with its text, and the patient's id. Store first that the operator sees them."""
     now = decision.now()
     return await store.write(
-        lambda tx: alerts.reveal(tx, alert_id, operator=decision.operator, why=decision.why, now=now)
+        lambda tx: alerts.reveal_alert(tx, alert_id, operator=decision.operator, reason=decision.why, now=now)
     )

@@ -16,12 +16,12 @@ from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from typing import Final
 
-from store.contract import Transaction, as_moment
+from store.contract import Transaction, parse_timestamp
 from store.messaging import dead_letters, deferred
-from store.messaging.deferred import Deferred, envelope_of
+from store.messaging.deferred import Deferred, read_envelope
 from store.operations import message_history
 from store.operations.audit import Operator
-from workers.consumer.attempt import SERVICE_AWAY, Attempt, PreparedMessage
+from workers.consumer.attempt import OUTAGE_ERRORS, Attempt, PreparedMessage
 from workers.consumer.processor import Processor
 
 _SECONDS_MAX: Final = 10.0
@@ -91,10 +91,10 @@ async def _rehearse_dead_letter(processor: Processor, number: int, rehearsal: Re
     if row is None or row["state"] != "open":
         return  # another operator has decided meanwhile
     seq = int(row["seq"])  # the sequence number of the original message
-    envelope = envelope_of(row)
+    envelope = read_envelope(row)
     message = await store.read(lambda tx: message_history.get(tx, seq))
     assert message is not None
-    received_at = as_moment(message["received_at"])
+    received_at = parse_timestamp(message["received_at"])
     gives_up_at = now + timedelta(days=processor.programme.policy.defer_days)
     deferred_message = Deferred(
         seq=seq,
@@ -113,7 +113,7 @@ async def _rehearse_dead_letter(processor: Processor, number: int, rehearsal: Re
         await store.write(lambda tx: _replay_and_roll_back(tx, processor, attempt, prepared, number))
     except _RollBack as outcome:
         rehearsal.count(outcome.state, outcome.code, outcome.mails)
-    except SERVICE_AWAY:  # An unavailable service says nothing about the message.
+    except OUTAGE_ERRORS:  # An unavailable service says nothing about the message.
         raise
     except Exception as error:  # noqa: BLE001 - this is what the operator wants to know
         rehearsal.failed[type(error).__name__] += 1
@@ -127,7 +127,9 @@ async def _replay_and_roll_back(
     assert deferred_message is not None
     now = deferred_message.deferred_at
     operator = Operator("rehearsal", processor.programme.audit_keys)
-    await dead_letters.replay(tx, number, operator=operator, why="", now=now, gives_up_at=deferred_message.gives_up_at)
+    await dead_letters.replay(
+        tx, number, operator=operator, reason="", now=now, gives_up_at=deferred_message.gives_up_at
+    )
     await processor.write_outcomes(tx, attempt, prepared, now)
     raise await _read_outcome(tx, deferred_message.seq)
 
@@ -135,7 +137,7 @@ async def _replay_and_roll_back(
 async def _read_outcome(tx: Transaction, seq: int) -> _RollBack:
     """Return what the transaction would have stored about the message."""
     message = await message_history.get(tx, seq)
-    wait_reason = await deferred.reason_to_wait(tx, seq)
+    wait_reason = await deferred.get_deferral(tx, seq)
     assert message is not None
     answer = json.loads(message["answer"] or "{}")
     code = wait_reason["code"] if message["state"] == "waiting" and wait_reason is not None else answer.get("code", "")

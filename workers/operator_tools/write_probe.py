@@ -1,6 +1,6 @@
 """Test whether the database accepts writes.
 
-Operator alerts (``Need``) are stored in the database. If it accepts no writes, no process can store an alert about
+Operator alerts (``OperatorAlert``) are stored in the database. If it accepts no writes, no process can store an alert about
 that, so
 whoever displays the alerts must try a write. A ``Snapshot`` is the site's status together with its current alerts.
 """
@@ -14,12 +14,12 @@ from datetime import datetime, timedelta
 from typing import Final
 
 from handlers.operations import operator_alerts
-from handlers.operations.operator_alerts import Need, Snapshot
+from handlers.operations.operator_alerts import OperatorAlert, Snapshot
 from messages.errors import StoreAway, StoreFull
 from store.contract import Store, Transaction
 from store.engines.sqlite import SqliteStore
 from store.operations import failures
-from workers.infrastructure.disks import why_full
+from workers.infrastructure.disks import describe_full
 
 _HEARTBEAT_TIMEOUT: Final = timedelta(seconds=70)
 """Two heartbeats, and some slack."""
@@ -41,22 +41,22 @@ class WriteProbe:
     async def why_full(self, now: datetime) -> str | None:
         """Return a sentence if the disk of the database is full."""
         if isinstance(self.store, SqliteStore):  # SQLite writes nothing before a commit, so a trial would not tell.
-            return await asyncio.to_thread(why_full, self.store.path.resolve().parent, "the database")
+            return await asyncio.to_thread(describe_full, self.store.path.resolve().parent, "the database")
         error = await self._try_write(now)
         if isinstance(error, StoreFull):
             return f"The disk of the database is full. {str(error).removesuffix('.')}"
         # PostgreSQL may still have room in the trial's table. Then the workers could store what they found.
-        return await self.store.read(lambda tx: operator_alerts.why_database_is_full(tx, now))
+        return await self.store.read(lambda tx: operator_alerts.find_disk_full_error(tx, now))
 
     async def complete(self, snapshot: Snapshot) -> Snapshot:
         """If the database accepts no writes, return the snapshot with an alert for that in place of its symptoms."""
         now = snapshot.status.seen_at
         disk_problem = await self.why_full(now)
         if disk_problem is not None:
-            alert = Need(
+            alert = OperatorAlert(
                 "disk_full", urgency="now", text=disk_problem, detail="Nothing can be stored.", command="df -h"
             )
-            return operator_alerts.explained_by(alert, snapshot)
+            return operator_alerts.put_root_cause_first(alert, snapshot)
         heartbeats = [process.seen_at for process in snapshot.status.processes if not process.is_stopped]
         if not heartbeats or now - max(heartbeats) <= _HEARTBEAT_TIMEOUT:
             return snapshot
@@ -64,8 +64,8 @@ class WriteProbe:
         if error is None:
             return snapshot
         text = f"No queue moves, because the database takes no write. {str(error).removesuffix('.')}"
-        alert = Need("queue_stalled", urgency="now", text=text, detail="Messages wait.", command="pmp status")
-        return operator_alerts.explained_by(alert, snapshot)
+        alert = OperatorAlert("queue_stalled", urgency="now", text=text, detail="Messages wait.", command="pmp status")
+        return operator_alerts.put_root_cause_first(alert, snapshot)
 
     async def _try_write(self, now: datetime) -> StoreAway | None:
         """Return the error of the latest finished trial, or None if it succeeded."""

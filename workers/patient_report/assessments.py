@@ -9,11 +9,11 @@ is only a lower bound, so only a complete assessment may say "no" or "at most" (
 from __future__ import annotations
 
 from messages.history_report import Assessment, HistoryReport, Thresholds
-from workers.patient_report.fills import is_treatment
-from workers.patient_report.wording import count, number
+from workers.patient_report.fills import is_treatment_methadone
+from workers.patient_report.wording import count, format_number
 
 
-def not_reached(report: HistoryReport) -> list[str]:
+def describe_not_reached(report: HistoryReport) -> list[str]:
     """Return a sentence for each indicator that is known not to be reached."""
     if report.thresholds is None:
         return []
@@ -24,7 +24,7 @@ def not_reached(report: HistoryReport) -> list[str]:
     ]
 
 
-def cannot_tell(report: HistoryReport) -> list[str]:
+def describe_undetermined(report: HistoryReport) -> list[str]:
     """Return a sentence for each indicator that could not be determined."""
     if report.thresholds is None:
         return []
@@ -51,10 +51,10 @@ def _describe_upper_bound(assessment: Assessment, report: HistoryReport, thresho
         return "No opioid."
     sentences = []
     if assessment.highest:
-        sentences.append(f"At most {number(assessment.highest)} MME a day (threshold {thresholds.daily_mme}).")
+        sentences.append(f"At most {format_number(assessment.highest)} MME a day (threshold {thresholds.daily_mme}).")
     # The assessment is complete, so an opioid without an MME can only be one of these two.
     drugs_without_mme = {
-        "Methadone from a treatment program" if is_treatment(fill) else "Buprenorphine"
+        "Methadone from a treatment program" if is_treatment_methadone(fill) else "Buprenorphine"
         for fill in opioids
         if not fill.mme_per_day
     }
@@ -73,7 +73,7 @@ def _describe_lower_bound(assessment: Assessment, thresholds: Thresholds) -> str
         return "An opioid with a benzodiazepine cannot be ruled out."
     peak = "The daily MME is not known"
     if assessment.highest:
-        peak = f"A peak of at least {number(assessment.highest)} MME a day"
+        peak = f"A peak of at least {format_number(assessment.highest)} MME a day"
     return f"{peak} (threshold {thresholds.daily_mme})."
 
 

@@ -11,7 +11,7 @@ from datetime import date
 
 from messages.history_report import Indicator
 from messages.values.alert_gaps import is_short_gap
-from workers.patient_report.wording import count, long, span
+from workers.patient_report.wording import count, format_long_date, format_period
 
 
 def describe_days(indicators: Iterable[Indicator], report_from_on: date, today: date) -> str:
@@ -24,13 +24,16 @@ def describe_days(indicators: Iterable[Indicator], report_from_on: date, today: 
     last_on = ordered[-1].last_day
     perhaps_before = " and perhaps before" if first_on == report_from_on else ""
     if len(ordered) == 1:
-        return span(first_on, last_on, today) + perhaps_before
+        return format_period(first_on, last_on, today) + perhaps_before
     days = sum((indicator.last_day - indicator.day).days + 1 for indicator in ordered)
-    text = f"on {count(days, 'day')} from {long(first_on, today)} to {long(last_on, today)}{perhaps_before}"
+    text = (
+        f"on {count(days, 'day')} from {format_long_date(first_on, today)} to "
+        f"{format_long_date(last_on, today)}{perhaps_before}"
+    )
     period_starts = _find_period_starts(ordered)
     if len(period_starts) == 1:
         return text
-    return f"{text}, in {count(len(period_starts), 'period')} (most recently {span(period_starts[-1], last_on, today)})"
+    return f"{text}, in {count(len(period_starts), 'period')} (most recently {format_period(period_starts[-1], last_on, today)})"
 
 
 def _find_period_starts(ordered: Iterable[Indicator]) -> list[date]:

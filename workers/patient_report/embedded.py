@@ -11,7 +11,7 @@ from markupsafe import Markup
 from messages.history_report import HistoryAnswer, HistoryReport
 from notifier.styles import theme
 from workers.patient_report.page import environment
-from workers.patient_report.view import view
+from workers.patient_report.view import build_view
 
 _SELECTORS: Final = re.compile(r"(?:^|(?<=[{}]))\s*([^{}@;]+)\{")
 _RESET: Final = ".report :where(:not(svg,svg *,button)){all:revert}"
@@ -28,7 +28,7 @@ def report_article(answer: HistoryAnswer, *, add_form: str = "") -> Markup:
     """
     report = answer.report
     assert report is not None, "the caller shows other answers itself"
-    variables = {"v": view(report, answer.persons), "r": report, "animal": answer.animal, "add_form": add_form}
+    variables = {"v": build_view(report, answer.persons), "r": report, "animal": answer.animal, "add_form": add_form}
     return _ARTICLE.format(_render("heading.html", **variables), _render("content.html", **variables))
 
 

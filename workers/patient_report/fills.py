@@ -14,8 +14,8 @@ from datetime import date, timedelta
 from typing import Final
 
 from messages.history_report import UNKNOWN_DAYS_MAX, Fill, HistoryReport
-from messages.values.sentences import joined
-from workers.patient_report.wording import count, long, number, readable, within
+from messages.values.sentences import join_with_and
+from workers.patient_report.wording import count, format_long_date, format_number, lowercase_drug_name, readable
 
 _FLAG_TEXTS: Final = {
     "late": "reported late",
@@ -62,36 +62,36 @@ def has_days(fill: Fill) -> bool:
     return fill.days_supply > 0 and "days_supply_unknown" not in fill.marks
 
 
-def has_end(fill: Fill) -> bool:
+def has_known_end(fill: Fill) -> bool:
     """Return whether ``ends_on`` is reliable. A fill with an unknown or questionable days' supply may last longer."""
-    return has_days(fill) and not is_doubted(fill)
+    return has_days(fill) and not has_questionable_days(fill)
 
 
-def may_end_on(fill: Fill) -> date:
+def latest_possible_end(fill: Fill) -> date:
     """Return the last day on which the patient may still use a fill."""
     days = fill.days_supply if has_days(fill) else UNKNOWN_DAYS_MAX
-    return fill.ends_on if has_end(fill) else fill.starts_on + timedelta(days=days - 1)
+    return fill.ends_on if has_known_end(fill) else fill.starts_on + timedelta(days=days - 1)
 
 
-def last_end(fills: Iterable[Fill]) -> date | None:
+def find_last_supply_end(fills: Iterable[Fill]) -> date | None:
     """Return the day on which the last of these supplies ends, or None if there are none or the day is unknown."""
-    last = max(fills, key=may_end_on, default=None)
-    return last.ends_on if last is not None and has_end(last) else None
+    last = max(fills, key=latest_possible_end, default=None)
+    return last.ends_on if last is not None and has_known_end(last) else None
 
 
 def has_unknown_mme(fill: Fill) -> bool:
     """Return whether the fill may add to the daily MME by an amount that the report does not give."""
-    if fill.drug_class != "opioid" or fill.mg_per_day is not None or is_treatment(fill):
+    if fill.drug_class != "opioid" or fill.mg_per_day is not None or is_treatment_methadone(fill):
         return fill.is_unknown
-    return fill.is_unknown or fill.mme_per_day is None or (fill.mme_per_day > 0 and is_doubted(fill))
+    return fill.is_unknown or fill.mme_per_day is None or (fill.mme_per_day > 0 and has_questionable_days(fill))
 
 
-def is_treatment(fill: Fill) -> bool:
+def is_treatment_methadone(fill: Fill) -> bool:
     """Return whether the fill is methadone from an opioid treatment program."""
     return "treatment_program" in fill.marks
 
 
-def is_doubted(fill: Fill) -> bool:
+def has_questionable_days(fill: Fill) -> bool:
     """Return whether the days' supply is too long to be true, so that the daily dose may be higher."""
     return "days_supply_doubted" in fill.marks
 
@@ -101,7 +101,7 @@ def is_superseded(fill: Fill) -> bool:
     return "superseded" in fill.marks
 
 
-def kind(fill: Fill) -> str:
+def describe_product_type(fill: Fill) -> str:
     """Return the type of product if its name does not make that obvious. Opioids need none, because they show an MME."""
     if fill.is_device:
         return "" if "diabetes" in fill.drug.casefold() else "diabetes supply"
@@ -110,22 +110,22 @@ def kind(fill: Fill) -> str:
     return "sedative" if fill.is_sedative else ""
 
 
-def daily_dose(fills: Sequence[Fill], *, per: str = " a day") -> str:
+def describe_daily_dose(fills: Sequence[Fill], *, per: str = " a day") -> str:
     """Return the total dose, such as "4 mg a day", of concurrent fills of one product. A mixture names its ingredients."""
     totals = _sum_daily_doses(fills)
     if not totals:  # Reports of earlier releases have only ``mg_per_day``, for buprenorphine.
         milligrams = [fill.mg_per_day for fill in fills if fill.mg_per_day is not None]
         if milligrams:
-            return f"{number(sum(milligrams), digits=2)}\u00a0mg{per}"
+            return f"{format_number(sum(milligrams), digits=2)}\u00a0mg{per}"
     is_mixture = len(totals) > 1 or any("/" in fill.drug or fill.is_compound for fill in fills)
     doses = []
     for (ingredient, unit), total in totals.items():
-        name = within(readable(ingredient)) if is_mixture else ""
+        name = lowercase_drug_name(readable(ingredient)) if is_mixture else ""
         digits = 3 if total < 1 else 2
-        doses.append(f"{name} {number(total, digits=digits)}\u00a0{unit}".lstrip())
+        doses.append(f"{name} {format_number(total, digits=digits)}\u00a0{unit}".lstrip())
     is_hourly_rate = any(unit.endswith("/h") for _, unit in totals)
     suffix = "" if is_hourly_rate or not doses else per
-    return joined(doses) + suffix
+    return join_with_and(doses) + suffix
 
 
 def _sum_daily_doses(fills: Sequence[Fill]) -> dict[tuple[str, str], float]:
@@ -137,7 +137,7 @@ def _sum_daily_doses(fills: Sequence[Fill]) -> dict[tuple[str, str], float]:
     return totals
 
 
-def earliness(fill: Fill) -> str:
+def describe_early_refill(fill: Fill) -> str:
     """Describe an early refill, such as "2 days early, 9 saved up".
 
     The second number is the surplus from all early refills so far. It is omitted if it adds nothing.
@@ -149,7 +149,7 @@ def earliness(fill: Fill) -> str:
     return f"{count(early, 'day')} early" + (f", {saved}\u00a0saved up" if saved > early else "")
 
 
-def twice(fill: Fill) -> str:
+def describe_duplicate(fill: Fill) -> str:
     """Return a remark if the fill may be a duplicate of another one (``same_as``), and otherwise an empty string."""
     if "possible_duplicate" not in fill.marks:
         return ""
@@ -157,13 +157,13 @@ def twice(fill: Fill) -> str:
     return f"{text}, quantity since revised, not counted" if is_superseded(fill) else text
 
 
-def dose(fill: Fill) -> str:
+def format_mme_cell(fill: Fill) -> str:
     """Return the text of the fill's cell in the column "MME a day"."""
-    if fill.mg_per_day is not None or is_treatment(fill):
+    if fill.mg_per_day is not None or is_treatment_methadone(fill):
         return "no MME"
     if has_unknown_mme(fill):
-        return f"at least {number(fill.mme_per_day)}" if fill.mme_per_day else "unknown"
-    return "no MME" if fill.mme_per_day == 0 else number(fill.mme_per_day)
+        return f"at least {format_number(fill.mme_per_day)}" if fill.mme_per_day else "unknown"
+    return "no MME" if fill.mme_per_day == 0 else format_number(fill.mme_per_day)
 
 
 def remarks(fill: Fill, report: HistoryReport) -> Iterator[str]:
@@ -171,11 +171,19 @@ def remarks(fill: Fill, report: HistoryReport) -> Iterator[str]:
     today = report.made_on
     if fill.is_unknown:
         yield "unknown ingredient" if fill.is_compound else "unknown drug"
-    yield from filter(None, (kind(fill), _describe_non_mme_dose(fill), twice(fill), earliness(fill)))
+    yield from filter(
+        None,
+        (
+            describe_product_type(fill),
+            _describe_non_mme_dose(fill),
+            describe_duplicate(fill),
+            describe_early_refill(fill),
+        ),
+    )
     if fill.sold_on and fill.sold_on != fill.filled_on:
-        yield f"sold {long(fill.sold_on, today)}"
+        yield f"sold {format_long_date(fill.sold_on, today)}"
     if fill.starts_on not in (fill.filled_on, fill.sold_on):
-        yield f"from {long(fill.starts_on, today)}"
+        yield f"from {format_long_date(fill.starts_on, today)}"
     if fill.filled_on < report.period.from_on:
         yield "filled before the period"
     yield from _describe_flags(fill, report)
@@ -186,7 +194,7 @@ def remarks(fill: Fill, report: HistoryReport) -> Iterator[str]:
 def _describe_flags(fill: Fill, report: HistoryReport) -> Iterator[str]:
     """Yield a text for each flag that no other remark covers."""
     omitted_flags: tuple[str, ...] = ("possible_duplicate", "repeat", "superseded")
-    if is_treatment(fill):
+    if is_treatment_methadone(fill):
         # "Exempt" is about the clinic's duty to report. Next to methadone, it would seem to describe the drug.
         omitted_flags += ("treatment_program", "exempt")
     if report.is_patients_copy:
@@ -199,9 +207,9 @@ def _describe_flags(fill: Fill, report: HistoryReport) -> Iterator[str]:
 def _describe_non_mme_dose(fill: Fill) -> str:
     """Write the daily dose of a fill, unless its MME stands for it."""
     has_only_mme = fill.mme_per_day and fill.mg_per_day is None
-    dose_text = "" if has_only_mme else daily_dose([fill])
-    if dose_text and is_doubted(fill):
+    dose_text = "" if has_only_mme else describe_daily_dose([fill])
+    if dose_text and has_questionable_days(fill):
         dose_text = f"at least {dose_text}"
-    if is_treatment(fill):
+    if is_treatment_methadone(fill):
         return ", ".join(filter(None, (dose_text, "from an opioid treatment program")))
     return dose_text if fill.mg_per_day is None else f"opioid, {dose_text}"

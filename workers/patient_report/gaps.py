@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from messages.history_report import Caution, HistoryReport, ListedPerson, Pharmacy, Similar
-from workers.patient_report.wording import inline
+from workers.patient_report.wording import format_inline_date
 
 _LATE_DAYS: Final = 3
 """A pharmacy is named once this many days are unreported. A closed weekend accounts for two."""
@@ -38,23 +38,25 @@ def late_pharmacies(report: HistoryReport) -> Iterator[LatePharmacy]:
                 yield LatePharmacy(pharmacy.model_copy(update={"reported_to": last_reported_on}), days)
 
 
-def similar_to(report: HistoryReport, listed: Sequence[ListedPerson] = ()) -> Sequence[Similar | ListedPerson]:
+def list_similar_persons(
+    report: HistoryReport, listed: Sequence[ListedPerson] = ()
+) -> Sequence[Similar | ListedPerson]:
     """Return the people who may be the same patient. A report without fills has no patient, so its reply lists them."""
     return (report.patient.similar or ()) if report.patient else listed
 
 
-def is_weak(person: Similar | ListedPerson) -> bool:
+def is_weak_match(person: Similar | ListedPerson) -> bool:
     """Return whether a similar person is probably somebody else, and so no reason for a caution (rule 85)."""
     return person.likeness == "weak"
 
 
-def included(report: HistoryReport) -> str:
+def describe_cutoff(report: HistoryReport) -> str:
     """Say up to when the report is complete. Only the caution ``records_pending`` says that this is too long ago."""
     complete_to = report.complete_to
-    return f"This report has the records received up to {inline(complete_to.date())} at\u00a0{complete_to:%H:%M}."
+    return f"This report has the records received up to {format_inline_date(complete_to.date())} at\u00a0{complete_to:%H:%M}."
 
 
-def cautions_of(report: HistoryReport, listed: Sequence[ListedPerson] = ()) -> list[Caution]:
+def list_cautions(report: HistoryReport, listed: Sequence[ListedPerson] = ()) -> list[Caution]:
     """Return the report's warnings, and those that its other fields imply.
 
     ``listed`` are the similar persons that the reply names next to the report. Reports of version 0.1.0 have no
@@ -65,7 +67,7 @@ def cautions_of(report: HistoryReport, listed: Sequence[ListedPerson] = ()) -> l
         implied["not_assessed"] = (
             "An earlier version made this report. It may lack doses, overlaps and older supplies. Ask for a new one."
         )
-    if not all(map(is_weak, similar_to(report, listed))):
+    if not all(map(is_weak_match, list_similar_persons(report, listed))):
         implied["similar_persons"] = "Fills of a similar person are not in this report."
     if _is_of_first_release(report) and report.complete_to < report.made_at:
         implied["records_pending"] = "The newest records are not in this report yet. Ask again in a few minutes."
@@ -81,7 +83,7 @@ def _is_of_first_release(report: HistoryReport) -> bool:
     return report.assessments is None and (report.thresholds is not None or "cautions" not in report.model_fields_set)
 
 
-def notices_of(report: HistoryReport) -> list[str]:
+def list_notices(report: HistoryReport) -> list[str]:
     """Return the report's standard notices, without the warnings that they repeat for older clients."""
     caution_texts = {caution.text for caution in report.cautions}
     return [text for text in report.notices if text not in caution_texts]

@@ -61,9 +61,9 @@ class Label:
         return None
 
 
-def spaced(wanted: Iterable[Label]) -> list[Label]:
+def place_labels(labels: Iterable[Label]) -> list[Label]:
     """Return the labels of one line that have room, each with the smallest width that shows it. Earlier labels win."""
-    unplaced = list(wanted)
+    unplaced = list(labels)
     placed: list[Label] = []
     for width in WIDTHS:
         for label in list(unplaced):

@@ -16,19 +16,19 @@ from handlers.patients.names import letters_of
 from messages.history import Animal, Criteria
 from messages.history_report import HistoryAnswer, HistoryReport, ListedPerson
 from messages.values.role_titles import role_title
-from messages.values.sentences import joined
+from messages.values.sentences import join_with_and
 from notifier.styles import PROGRAMME_NAME, theme
 from workers.patient_report import assessments, fills, gaps, wording
-from workers.patient_report.timeline import DAY, percent
-from workers.patient_report.view import view
+from workers.patient_report.timeline import DAY, format_percent
+from workers.patient_report.view import build_view
 
 _FILTERS: Final[dict[str, Callable[..., object]]] = {
-    "short": wording.short,
-    "inline": wording.inline,
-    "brief": wording.brief,
-    "long": wording.long,
-    "number": wording.number,
-    "within": wording.within,
+    "short": wording.format_table_date,
+    "inline": wording.format_inline_date,
+    "brief": wording.format_month_day,
+    "long": wording.format_long_date,
+    "number": wording.format_number,
+    "within": wording.lowercase_drug_name,
     "sex": wording.sex,
     "readable": wording.readable,
     "phone": wording.phone,
@@ -37,20 +37,20 @@ _FILTERS: Final[dict[str, Callable[..., object]]] = {
     "breakable": wording.breakable,
     "full_name": wording.full_name,
     "patient_name": wording.patient_name,
-    "comparison": wording.comparison,
+    "comparison": wording.describe_comparison,
     "among_listed": wording.among_listed,
     "drug": fills.drug_name,
     "amount": fills.amount,
-    "dose": fills.dose,
+    "dose": fills.format_mme_cell,
     "has_days": fills.has_days,
-    "has_end": fills.has_end,
-    "is_treatment": fills.is_treatment,
-    "is_doubted": fills.is_doubted,
-    "kind": fills.kind,
-    "daily_dose": fills.daily_dose,
-    "earliness": fills.earliness,
-    "twice": fills.twice,
-    "percent": percent,
+    "has_end": fills.has_known_end,
+    "is_treatment": fills.is_treatment_methadone,
+    "is_doubted": fills.has_questionable_days,
+    "kind": fills.describe_product_type,
+    "daily_dose": fills.describe_daily_dose,
+    "earliness": fills.describe_early_refill,
+    "twice": fills.describe_duplicate,
+    "percent": format_percent,
     "role_title": role_title,
 }
 """The template filters, by the names that the templates use."""
@@ -69,16 +69,16 @@ def environment() -> Environment:
         lstrip_blocks=True,
     )
     jinja.filters |= _FILTERS
-    jinja.tests["weak"] = gaps.is_weak
-    jinja.globals |= {"not_reached": assessments.not_reached, "cannot_tell": assessments.cannot_tell}
+    jinja.tests["weak"] = gaps.is_weak_match
+    jinja.globals |= {"not_reached": assessments.describe_not_reached, "cannot_tell": assessments.describe_undetermined}
     jinja.globals |= {
-        "notices_of": gaps.notices_of,
-        "included": gaps.included,
-        "span": wording.span,
+        "notices_of": gaps.list_notices,
+        "included": gaps.describe_cutoff,
+        "span": wording.format_period,
         "count": wording.count,
         "DAY": DAY,
         "theme": theme,
-        "differences": differences,
+        "differences": describe_differences,
     }
     return jinja
 
@@ -97,7 +97,7 @@ def report_page(
 ) -> str:
     """Return the report as an HTML page. ``listed`` (similar patients) and ``animal`` come from the reply that carried it."""
     template = environment().get_template("report.html")
-    return template.render(v=view(report, listed), r=report, animal=animal, programme_name=programme_name)
+    return template.render(v=build_view(report, listed), r=report, animal=animal, programme_name=programme_name)
 
 
 def answer_page(
@@ -111,23 +111,23 @@ def answer_page(
     return template.render(a=answer, c=criteria, account=account, title=title, programme_name=programme_name)
 
 
-def differences(one: ListedPerson, criteria: Criteria) -> str:
+def describe_differences(person: ListedPerson, criteria: Criteria) -> str:
     """Name the details in which a candidate patient differs from the search, such as "first name and birth date"."""
     labels = {"first_name": "first name", "last_name": "last name", "date_of_birth": "birth date"}
     differing = []
     for name, label in labels.items():
-        if letters_of(str(getattr(one, name))) != letters_of(str(getattr(criteria, name))):
+        if letters_of(str(getattr(person, name))) != letters_of(str(getattr(criteria, name))):
             differing.append(label)
     if differing:
-        return joined(differing)
+        return join_with_and(differing)
     # With a ``likeness``, ``differs`` compares the candidate with another candidate instead of with the search.
-    if one.differs and not one.likeness:
-        return joined(one.differs)
-    return joined(["middle name, sex or ZIP code" if one.animal_name is None else "animal or owner"])
+    if person.differs and not person.likeness:
+        return join_with_and(person.differs)
+    return join_with_and(["middle name, sex or ZIP code" if person.animal_name is None else "animal or owner"])
 
 
 def report_summary(report: HistoryReport, listed: Sequence[ListedPerson] = (), animal: Animal | None = None) -> str:
     """Return the top of the report as plain text: the patient, the active prescriptions and the warnings."""
     template = _plain_environment().get_template("summary.jinja")
-    text = template.render(v=view(report, listed), r=report, animal=animal, markup="markup.txt")
+    text = template.render(v=build_view(report, listed), r=report, animal=animal, markup="markup.txt")
     return text.replace("\u00a0", " ").strip()

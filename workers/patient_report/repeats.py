@@ -12,12 +12,12 @@ from messages.history_report import Fill
 from workers.patient_report.fills import is_superseded
 
 
-def repeats_in(fills: Sequence[Fill]) -> frozenset[int]:
+def find_repeat_numbers(fills: Sequence[Fill]) -> frozenset[int]:
     """Return the numbers of the fills that are flagged as repeats."""
     return frozenset(fill.no for fill in fills if "repeat" in fill.marks)
 
 
-def counted(in_use: Sequence[Fill], repeats: Collection[int]) -> list[Fill]:
+def select_counted_fills(in_use: Sequence[Fill], repeats: Collection[int]) -> list[Fill]:
     """Return the fills of one day that add up. A repeat counts only if nothing else of its drug does."""
     counted_fills: list[Fill] = []
     counted_drugs: set[tuple[str, str]] = set()

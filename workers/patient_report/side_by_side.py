@@ -11,12 +11,12 @@ from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from typing import Final, Literal, NamedTuple
 
 from messages.history_report import Proposal, ProposedPerson
-from workers.patient_report.wording import inline, phone, readable, sex
+from workers.patient_report.wording import format_inline_date, phone, readable, sex
 
 Verdict = Literal["same", "similar", "different", "unknown"]
 
 
-class Compared(NamedTuple):
+class ComparisonRow(NamedTuple):
     """One row of the comparison: an attribute, with a text for each person. A text is empty if the records lack it."""
 
     name: str
@@ -29,7 +29,7 @@ _ATTRIBUTES: Final[Mapping[str, Callable[[ProposedPerson], Iterable[str]]]] = {
     "last name": lambda person: [readable(person.last_name)],
     "first name": lambda person: [readable(person.first_name)],
     "middle name": lambda person: [readable(person.middle_name)],
-    "birth date": lambda person: [inline(person.date_of_birth)],
+    "birth date": lambda person: [format_inline_date(person.date_of_birth)],
     "sex": lambda person: [sex(person.gender)] if person.gender in ("F", "M") else [],
     "street": lambda person: [readable(person.street)],
     "town": lambda person: [readable(person.town)],
@@ -40,20 +40,20 @@ _ATTRIBUTES: Final[Mapping[str, Callable[[ProposedPerson], Iterable[str]]]] = {
 }
 
 
-def side_by_side(proposal: Proposal) -> list[Compared]:
+def compare_persons(proposal: Proposal) -> list[ComparisonRow]:
     """Return a row for each attribute, with the values of the newest records and whether they agree."""
     persons = proposal.persons
     rows = []
     for name, read_values in _ATTRIBUTES.items():
         values = [list(filter(None, read_values(person))) for person in persons]
         texts = [", ".join(person_values) for person_values in values]
-        rows.append(Compared(name, texts, _compare_values(name, values, proposal.evidence)))
+        rows.append(ComparisonRow(name, texts, _compare_values(name, values, proposal.evidence)))
     if verdict := _compare_identity_numbers(proposal.evidence):
-        rows.append(Compared("identity number", ["not shown"] * len(persons), verdict))
+        rows.append(ComparisonRow("identity number", ["not shown"] * len(persons), verdict))
     other_names = [_list_other_names(person) for person in persons]
     if any(other_names):
-        rows.append(Compared("also written", [names or "no other way" for names in other_names]))
-    rows.append(Compared("fills", [_describe_fills(person) for person in persons]))
+        rows.append(ComparisonRow("also written", [names or "no other way" for names in other_names]))
+    rows.append(ComparisonRow("fills", [_describe_fills(person) for person in persons]))
     return rows
 
 
@@ -83,4 +83,4 @@ def _list_other_names(person: ProposedPerson) -> str:
 
 
 def _describe_fills(person: ProposedPerson) -> str:
-    return f"{person.fills}, the last on {inline(max(identity.last_fill_on for identity in person.identities))}"
+    return f"{person.fills}, the last on {format_inline_date(max(identity.last_fill_on for identity in person.identities))}"

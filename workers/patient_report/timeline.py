@@ -14,9 +14,16 @@ from itertools import groupby
 from typing import Final, get_args
 
 from messages.history_report import Class, Fill
-from workers.patient_report.fills import has_end, has_unknown_mme, is_superseded, is_treatment, last_end, may_end_on
-from workers.patient_report.labels import Label, spaced
-from workers.patient_report.repeats import counted, repeats_in
+from workers.patient_report.fills import (
+    find_last_supply_end,
+    has_known_end,
+    has_unknown_mme,
+    is_superseded,
+    is_treatment_methadone,
+    latest_possible_end,
+)
+from workers.patient_report.labels import Label, place_labels
+from workers.patient_report.repeats import find_repeat_numbers, select_counted_fills
 
 DAY: Final = timedelta(days=1)
 CLASSES: Final[tuple[Class, ...]] = get_args(Class)
@@ -49,7 +56,7 @@ class Scale:
 
     def x(self, day: date) -> str:
         """Return where a day begins."""
-        return percent(self.at(day))
+        return format_percent(self.at(day))
 
     def at(self, day: date) -> float:
         """Return where a day begins, as a number. Days outside the chart are at its edges."""
@@ -57,7 +64,7 @@ class Scale:
 
     def width(self, first: date, last: date) -> str:
         """Return the width of these days."""
-        return percent(self.share(first, last))
+        return format_percent(self.share(first, last))
 
     def share(self, first: date, last: date) -> float:
         """Return the width as a number."""
@@ -90,16 +97,16 @@ class Scale:
         months = [Label(f"{day:%b}", self.at(day), "start", _MONTH_LABEL_Y) for day in self.months()]
         if self.first.day != 1:
             months.append(Label(f"{self.first:%b} {self.first.day}", 0, "start", _MONTH_LABEL_Y))
-        return spaced(top_line) + spaced(months)
+        return place_labels(top_line) + place_labels(months)
 
 
-def percent(value: float) -> str:
+def format_percent(value: float) -> str:
     """Format a percentage without trailing zeros."""
     return f"{value:.2f}".rstrip("0").rstrip(".") + "%"
 
 
 @dataclass(frozen=True, slots=True)
-class Run:
+class DayRange:
     """A range of consecutive days, including both ends."""
 
     first: date
@@ -107,7 +114,7 @@ class Run:
 
 
 @dataclass(frozen=True, slots=True)
-class Step(Run):
+class MmeStep(DayRange):
     """Days with the same daily amount of opioids. ``is_unknown``: a drug or its dose is unknown, so it may be more."""
 
     mme: float
@@ -153,7 +160,7 @@ class Lane:
             return "not assessed"
         if self.drug_class == "benzodiazepine" and self.name != _CLASS_NAMES[self.drug_class]:
             return "benzodiazepine"
-        if all(map(is_treatment, fills)):
+        if all(map(is_treatment_methadone, fills)):
             return "treatment program"
         return "sedative" if self.drug_class == "other" and all(fill.is_sedative for fill in fills) else ""
 
@@ -170,37 +177,37 @@ class Lane:
     @property
     def has_end(self) -> bool:
         """Return whether ``until`` is known. A fill without a days' supply may last longer."""
-        return last_end(fill for fill, _ in self.fills) is not None
+        return find_last_supply_end(fill for fill, _ in self.fills) is not None
 
 
-def both_at_once(fills: Sequence[Fill], today: date) -> list[Run]:
+def find_overlaps(fills: Sequence[Fill], today: date) -> list[DayRange]:
     """Return the days until today with an opioid and a benzodiazepine."""
     days: dict[str, set[date]] = {"opioid": set(), "benzodiazepine": set()}
     for fill in fills:
         if fill.drug_class in days and not is_superseded(fill):
             days[fill.drug_class].update(_list_days(fill.starts_on, min(fill.ends_on, today)))
-    runs: list[Run] = []
+    runs: list[DayRange] = []
     for day in sorted(days["opioid"] & days["benzodiazepine"]):
         if runs and runs[-1].last == day - DAY:
-            runs[-1] = Run(runs[-1].first, day)
+            runs[-1] = DayRange(runs[-1].first, day)
         else:
-            runs.append(Run(day, day))
+            runs.append(DayRange(day, day))
     return runs
 
 
-def daily_steps(fills: Sequence[Fill], scale: Scale) -> list[Step]:
+def build_mme_steps(fills: Sequence[Fill], scale: Scale) -> list[MmeStep]:
     """Return the daily amount of opioids as stretches of equal height."""
     fills_by_day: dict[date, list[Fill]] = {day: [] for day in _list_days(scale.first, scale.last)}
     for fill in fills:
         if fill.drug_class == "opioid" or fill.is_unknown:
-            for day in _list_days(max(fill.starts_on, scale.first), min(may_end_on(fill), scale.last)):
+            for day in _list_days(max(fill.starts_on, scale.first), min(latest_possible_end(fill), scale.last)):
                 fills_by_day[day].append(fill)
-    repeats = repeats_in(fills)
-    levels = {day: _sum_daily_mme(counted(day_fills, repeats)) for day, day_fills in fills_by_day.items()}
+    repeats = find_repeat_numbers(fills)
+    levels = {day: _sum_daily_mme(select_counted_fills(day_fills, repeats)) for day, day_fills in fills_by_day.items()}
     steps = []
     for (mme, is_unknown), stretch in groupby(levels, levels.__getitem__):
         days = list(stretch)
-        steps.append(Step(days[0], days[-1], mme, is_unknown))
+        steps.append(MmeStep(days[0], days[-1], mme, is_unknown))
     return steps
 
 
@@ -209,7 +216,7 @@ def _sum_daily_mme(fills: Sequence[Fill]) -> tuple[float, bool]:
     return round(sum(fill.mme_per_day or 0.0 for fill in fills), 1), any(map(has_unknown_mme, fills))
 
 
-def lanes_of(fills: Sequence[Fill], scale: Scale) -> list[Lane]:
+def build_lanes(fills: Sequence[Fill], scale: Scale) -> list[Lane]:
     """Return the lanes: opioids first, and in each class the drug whose supply ends last."""
     is_grouped_by_class = len({fill.drug for fill in fills}) > _DRUGS_MAX
     lanes: dict[str, Lane] = {}
@@ -247,7 +254,7 @@ def _place_bar_label(row_fills: Sequence[Fill], index: int, scale: Scale, y: int
     fill = row_fills[index]
     is_last = index == len(row_fills) - 1
     is_next_to_last = index == len(row_fills) - 2
-    text = str(fill.no) if has_end(fill) else f"{fill.no}?"
+    text = str(fill.no) if has_known_end(fill) else f"{fill.no}?"
     left = scale.at(fill.starts_on)
     right = scale.at(fill.ends_on + DAY)
 

@@ -29,31 +29,31 @@ from messages.history_report import (
 )
 from workers.patient_report.earlier import describe_days
 from workers.patient_report.fills import (
+    find_last_supply_end,
     group_by_product,
     has_days,
-    has_end,
+    has_known_end,
+    has_questionable_days,
     has_unknown_mme,
-    is_doubted,
-    is_treatment,
-    last_end,
-    may_end_on,
+    is_treatment_methadone,
+    latest_possible_end,
     remarks,
 )
-from workers.patient_report.gaps import LatePharmacy, cautions_of, has_mme, late_pharmacies, similar_to
-from workers.patient_report.labels import Label, spaced
-from workers.patient_report.repeats import counted, repeats_in
+from workers.patient_report.gaps import LatePharmacy, has_mme, late_pharmacies, list_cautions, list_similar_persons
+from workers.patient_report.labels import Label, place_labels
+from workers.patient_report.repeats import find_repeat_numbers, select_counted_fills
 from workers.patient_report.timeline import (
     CLASSES,
     DAY,
+    DayRange,
     Lane,
-    Run,
+    MmeStep,
     Scale,
-    Step,
-    both_at_once,
-    daily_steps,
-    lanes_of,
+    build_lanes,
+    build_mme_steps,
+    find_overlaps,
 )
-from workers.patient_report.wording import number
+from workers.patient_report.wording import format_number
 
 _END_UNKNOWN: Final = "End unknown"
 
@@ -121,7 +121,7 @@ class CautionProduct:
 
 
 @dataclass(frozen=True, slots=True)
-class Active:
+class ActiveDrug:
     """One product that the patient is taking today."""
 
     rows: Sequence[tuple[Row, date]]
@@ -163,7 +163,7 @@ class Active:
         fills = [row.fill for row, _ in self.rows]
         lacks_mg = self.mg > 0 and any(fill.mg_per_day is None for fill in fills)
         lacks_doses = len({bool(fill.daily_doses) for fill in fills}) > 1
-        return lacks_mg or lacks_doses or any(has_unknown_mme(fill) or is_doubted(fill) for fill in fills)
+        return lacks_mg or lacks_doses or any(has_unknown_mme(fill) or has_questionable_days(fill) for fill in fills)
 
 
 @dataclass(frozen=True, slots=True)
@@ -180,9 +180,9 @@ class View:
     """The pharmacies that are behind with their submissions."""
     scale: Scale
     """Converts dates to positions on the timeline."""
-    steps: Sequence[Step]
+    steps: Sequence[MmeStep]
     """The daily MME, as runs of days with the same value."""
-    both: Sequence[Run]
+    both: Sequence[DayRange]
     """The runs of days with both an opioid and a benzodiazepine."""
     lanes: Sequence[Lane]
     """The timeline's lanes, one for each drug or drug class."""
@@ -208,7 +208,7 @@ class View:
         return bool(self.report.summary.mme_is_complete) and self.is_current and self.report.assessments is not None
 
     @property
-    def active(self) -> list[Active]:
+    def active(self) -> list[ActiveDrug]:
         """Return the products that the patient is taking today, opioids first. Early refills extend a supply."""
         future_rows = [row for row in self._drug_rows if row.fill.starts_on > self.today]
         future_rows.sort(key=lambda row: row.fill.starts_on)
@@ -226,15 +226,17 @@ class View:
                 refills_by_product[product] += refills
 
         current_fills = [row.fill for rows in rows_by_product.values() for row, _ in rows]
-        counted_fills = counted(current_fills, repeats_in(self.report.fills))
+        counted_fills = select_counted_fills(current_fills, find_repeat_numbers(self.report.fills))
         uncounted = {fill.no for fill in current_fills} - {fill.no for fill in counted_fills}
-        drugs = [Active(rows, refills_by_product[product], uncounted) for product, rows in rows_by_product.items()]
+        drugs = [ActiveDrug(rows, refills_by_product[product], uncounted) for product, rows in rows_by_product.items()]
         return [drug for drug in drugs if drug.counted]
 
     @property
     def following(self) -> list[Row]:
         """Return the fills that wait for a supply of another strength or product to end, the next one first."""
-        excluded_numbers = {row.fill.no for drug in self.active for row in drug.refills} | repeats_in(self.report.fills)
+        excluded_numbers = {row.fill.no for drug in self.active for row in drug.refills} | find_repeat_numbers(
+            self.report.fills
+        )
         future_rows = (
             row for row in self._drug_rows if row.fill.starts_on > self.today and row.fill.no not in excluded_numbers
         )
@@ -246,7 +248,7 @@ class View:
         return [
             row
             for row in self._drug_rows
-            if self._choose_section(row.fill) == _END_UNKNOWN and may_end_on(row.fill) >= self.today
+            if self._choose_section(row.fill) == _END_UNKNOWN and latest_possible_end(row.fill) >= self.today
         ]
 
     @property
@@ -301,12 +303,14 @@ class View:
     def _choose_section(self, fill: Fill) -> str:
         if has_days(fill) and self.is_active(fill):
             return "Active today"
-        return "Ended" if has_end(fill) else _END_UNKNOWN
+        return "Ended" if has_known_end(fill) else _END_UNKNOWN
 
     @property
     def last_supply_on(self) -> date | None:
         """Return when the last supply ended, if that is known."""
-        return last_end(row.fill for row in self._drug_rows if not (has_days(row.fill) and self.is_active(row.fill)))
+        return find_last_supply_end(
+            row.fill for row in self._drug_rows if not (has_days(row.fill) and self.is_active(row.fill))
+        )
 
     @property
     def has_opioid(self) -> bool:
@@ -328,7 +332,7 @@ class View:
     def mme_labels(self) -> list[Label]:
         """Return the assessed peak, and a question mark for each time with an unknown amount."""
 
-        def label(step: Step, text: str) -> Label:
+        def label(step: MmeStep, text: str) -> Label:
             return Label(text, self.scale.middle(step.first, step.last), y=self.mme_y(step.mme) - 6).inside()
 
         labels = []
@@ -336,9 +340,9 @@ class View:
             # The steps are rounded, so they match the assessed peak only approximately.
             peak_steps = [step for step in self.steps if step.mme and abs(step.mme - assessment.highest) < 0.5]
             if peak_steps:
-                labels.append(label(peak_steps[0], self.at_least("daily_mme") + number(assessment.highest)))
+                labels.append(label(peak_steps[0], self.at_least("daily_mme") + format_number(assessment.highest)))
         labels += [label(step, "?") for step in self.steps if step.is_unknown]
-        return spaced(labels)
+        return place_labels(labels)
 
     def assessment(self, rule: str) -> Assessment | None:
         """Return what is known about an indicator."""
@@ -375,7 +379,7 @@ class View:
     # Release 0.1.0 offered these three. They count only what is known, so the page uses ``assessment`` instead.
 
     @property
-    def peak(self) -> Step:
+    def peak(self) -> MmeStep:
         """Return the highest daily amount."""
         return max(self.steps, key=lambda step: step.mme)
 
@@ -397,12 +401,12 @@ class View:
         return max_prescribers, max_pharmacies
 
 
-def view(report: HistoryReport, listed: Sequence[ListedPerson] = ()) -> View:
+def build_view(report: HistoryReport, listed: Sequence[ListedPerson] = ()) -> View:
     """Return the view model of a report. ``listed`` are the similar patients that the reply names next to the report."""
     today = report.made_on
     period = report.period
     has_overlap = any(indicator.rule == "opioid_with_benzodiazepine" for indicator in report.indicators or ())
-    overlaps = both_at_once(report.fills, today) if has_overlap else []
+    overlaps = find_overlaps(report.fills, today) if has_overlap else []
     prescribers = {prescriber.no: prescriber for prescriber in report.prescribers}
     pharmacies = {pharmacy.no: pharmacy for pharmacy in report.pharmacies}
     rows = [
@@ -419,20 +423,20 @@ def view(report: HistoryReport, listed: Sequence[ListedPerson] = ()) -> View:
         rows=rows,
         is_clinical=has_mme(report),
         findings=_build_findings(report, rows),
-        cautions=cautions_of(report, listed),
-        similar=similar_to(report, listed),
+        cautions=list_cautions(report, listed),
+        similar=list_similar_persons(report, listed),
         late=list(late_pharmacies(report)),
         scale=scale,
-        steps=daily_steps(report.fills, scale),
+        steps=build_mme_steps(report.fills, scale),
         both=overlaps,
-        lanes=lanes_of(drugs, scale),
+        lanes=build_lanes(drugs, scale),
     )
 
 
 def _product_key(fill: Fill) -> tuple[object, ...]:
     """Return a key that is equal for fills of one product. Unknown drugs and compounds differ only by their NDC."""
     ndc = fill.ndc if fill.is_unknown or fill.is_compound else ""
-    return fill.drug, fill.strength, fill.form, fill.route, ndc, is_treatment(fill)
+    return fill.drug, fill.strength, fill.form, fill.route, ndc, is_treatment_methadone(fill)
 
 
 def _take_consecutive_refills(fill: Fill, future_rows: list[Row]) -> list[Row]:
@@ -448,7 +452,7 @@ def _take_consecutive_refills(fill: Fill, future_rows: list[Row]) -> list[Row]:
     return refills
 
 
-def _build_note(fill: Fill, report: HistoryReport, overlaps: Sequence[Run]) -> str:
+def _build_note(fill: Fill, report: HistoryReport, overlaps: Sequence[DayRange]) -> str:
     """Return the remarks on a fill, including its part in a high dose or in an opioid-benzodiazepine overlap."""
     high_doses = [
         indicator.value
@@ -457,7 +461,7 @@ def _build_note(fill: Fill, report: HistoryReport, overlaps: Sequence[Run]) -> s
     ]
     notes = list(remarks(fill, report))
     if high_doses and max(high_doses) != fill.mme_per_day:
-        notes.append(f"part of {number(max(high_doses))} MME a day")
+        notes.append(f"part of {format_number(max(high_doses))} MME a day")
     can_overlap = fill.drug_class in ("opioid", "benzodiazepine")
     if can_overlap and any(fill.starts_on <= run.last and run.first <= fill.ends_on for run in overlaps):
         notes.append("overlap")

@@ -12,7 +12,7 @@ from typing import Final
 
 from markupsafe import Markup, escape
 
-from handlers.program.dates import counted
+from handlers.program.dates import format_count
 from messages.history_report import Identity, ListedPerson, ReportedPatient, Similar
 
 Named = Identity | ListedPerson | ReportedPatient | Similar
@@ -25,47 +25,47 @@ _ABBREVIATION = re.compile(
 """Words that stay in capitals: a state before a ZIP code, words without vowels such as CVS, and some others."""
 
 
-def short(day: date) -> str:
+def format_table_date(day: date) -> str:
     """Format a date as "Dec 7, 2026" for a table. A single digit is padded, so that dates line up."""
     return f"{_MONTHS[day.month - 1][:3]}\u00a0{day.day:\u2007>2},\u00a0{day.year}"
 
 
-def inline(day: date) -> str:
+def format_inline_date(day: date) -> str:
     """Format a date as "Dec 7, 2026" for a sentence."""
-    return short(day).replace("\u2007", "")
+    return format_table_date(day).replace("\u2007", "")
 
 
-def brief(day: date, *, column: bool = False) -> str:
+def format_month_day(day: date, *, column: bool = False) -> str:
     """Format a date as "Dec 7", for places where the year is obvious. ``column`` pads it for a table."""
-    with_year = short(day) if column else inline(day)
+    with_year = format_table_date(day) if column else format_inline_date(day)
     return with_year[: -len(", 2026")]
 
 
-def long(day: date, today: date) -> str:
+def format_long_date(day: date, today: date) -> str:
     """Format a date as "December 7". The year is added unless it is the current one."""
     return f"{_MONTHS[day.month - 1]}\u00a0{day.day}" + (f",\u00a0{day.year}" if day.year != today.year else "")
 
 
-def span(first: date, last: date, today: date) -> str:
+def format_period(first: date, last: date, today: date) -> str:
     """Format a period as "May 8–17" or "September 28 – October 4"."""
     if first == last:
-        return long(first, today)
+        return format_long_date(first, today)
     if (first.year, first.month) != (last.year, last.month):
-        return f"{long(first, today)} – {long(last, today)}"
-    return long(last, today).replace(str(last.day), f"{first.day}–{last.day}", 1)
+        return f"{format_long_date(first, today)} – {format_long_date(last, today)}"
+    return format_long_date(last, today).replace(str(last.day), f"{first.day}–{last.day}", 1)
 
 
-def count(number: int, one: str, many: str = "") -> str:
-    """Return "1 day" or "2 days", with a no-break space. ``one`` is the singular, and ``many`` an irregular plural."""
-    return counted(number, one, many).replace(" ", "\u00a0", 1)
+def count(number: int, singular: str, plural: str = "") -> str:
+    """Return "1 day" or "2 days", with a no-break space. ``singular`` is the singular, and ``plural`` an irregular plural."""
+    return format_count(number, singular, plural).replace(" ", "\u00a0", 1)
 
 
-def number(value: float | None, *, digits: int = 1) -> str:
+def format_number(value: float | None, *, digits: int = 1) -> str:
     """Format a number without trailing zeros, such as "45" or "22.5"."""
     return "" if value is None else f"{value:,.{digits}f}".rstrip("0").removesuffix(".")
 
 
-def comparison(person: ListedPerson | Similar) -> str:
+def describe_comparison(person: ListedPerson | Similar) -> str:
     """List the attributes in which a similar patient agrees and differs. Earlier releases did not store them."""
     sides = ("Agrees", person.agrees), ("Differs", person.differs)
     return " ".join(f"{title}: {', '.join(attributes)}." for title, attributes in sides if attributes)
@@ -77,11 +77,11 @@ def among_listed(person: ListedPerson) -> str:
     That comparison exists only if ``likeness`` is set. Otherwise, ``agrees`` and ``differs`` refer to the search
     criteria.
     """
-    text = comparison(person) if person.likeness else ""
+    text = describe_comparison(person) if person.likeness else ""
     return f"Resembles another record here. {text}" if text else ""
 
 
-def within(name: str) -> str:
+def lowercase_drug_name(name: str) -> str:
     """Lowercase a drug's name for use inside a sentence, unless it begins with an abbreviation."""
     return name[:1].lower() + name[1:] if name[1:2].islower() else name
 
@@ -103,18 +103,18 @@ def readable(text: str) -> str:
     return re.sub(r"['’]S\b", "'s", title_case)
 
 
-def full_name(one: Named) -> str:
+def full_name(person: Named) -> str:
     """Write Maria Ann Sample."""
-    return " ".join(readable(name) for name in (one.first_name, one.middle_name, one.last_name) if name)
+    return " ".join(readable(name) for name in (person.first_name, person.middle_name, person.last_name) if name)
 
 
-def patient_name(one: Named) -> str:
+def patient_name(person: Named) -> str:
     """Write Maria Ann Sample, or Rex, an animal of Toni Cedar."""
-    if one.animal_name is None:
-        return full_name(one)
-    if not one.animal_name:
-        return f"An animal of {full_name(one)}"
-    return f"{readable(one.animal_name)}, an animal of {full_name(one)}"
+    if person.animal_name is None:
+        return full_name(person)
+    if not person.animal_name:
+        return f"An animal of {full_name(person)}"
+    return f"{readable(person.animal_name)}, an animal of {full_name(person)}"
 
 
 def phone(text: str) -> str:

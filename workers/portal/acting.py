@@ -14,7 +14,7 @@ from typing import Any, Final
 from messages.message import Message
 from messages.session import SignedIn
 
-NAMED_BY_THE_FORM: Final = frozenset({
+PUBLIC_MESSAGE_KINDS: Final = frozenset({
     "account.email_change_confirmed", "account.login_attempted", "account.password_reset",
     "account.password_reset_requested", "conduct.reported", "registration.email_verified", "registration.submitted",
     "registration.form_checked",
@@ -22,7 +22,7 @@ NAMED_BY_THE_FORM: Final = frozenset({
     "ticket.opened",
 })  # fmt: skip
 """Message types that anybody may send. They carry their own credentials, or only cause an email to the person named."""
-STAFF: Final = frozenset({"administer", "support"})
+STAFF_RIGHTS: Final = frozenset({"administer", "support"})
 """The permissions of administrators and support staff."""
 
 
@@ -30,7 +30,7 @@ class NotAllowed(Exception):
     """The user of this session may not perform the action."""
 
 
-def with_acting_person(
+def add_acting_user(
     model: type[Message], fields: Mapping[str, Any], user: SignedIn | None, *, is_staff: bool, acting: str = ""
 ) -> dict[str, Any]:
     """Return the message fields with the user as the actor, replacing any value that the caller supplied.
@@ -41,7 +41,7 @@ def with_acting_person(
     Raises:
         NotAllowed: nobody is signed in, or the user does not belong to the required group.
     """
-    if model.kind in NAMED_BY_THE_FORM or not model.acted_by:
+    if model.kind in PUBLIC_MESSAGE_KINDS or not model.acted_by:
         return dict(fields)
     if user is None:
         raise NotAllowed
@@ -71,7 +71,7 @@ def _choose_preferred_group(user: SignedIn, *, is_staff: bool) -> str:
 
 def _identify_user(model: type[Message], name: str, user: SignedIn) -> str | None:
     """Return the user's email address or ID, whichever the field takes, or None if the user cannot act in this field."""
-    if model.acted_by[name] == "administrators" and STAFF.isdisjoint(user.rights):
+    if model.acted_by[name] == "administrators" and STAFF_RIGHTS.isdisjoint(user.rights):
         return None
     if _is_address(model, name):
         return user.address if user.is_verified else None

@@ -26,13 +26,13 @@ from starlette.routing import Mount, Route
 from starlette.staticfiles import StaticFiles
 
 from messages.errors import Invalid, Malformed, Misconfigured, NotAuthorised, Transient
-from workers.infrastructure.logs import places as stack_locations
+from workers.infrastructure.logs import list_frames as stack_locations
 from workers.patient_report import embedded
 from workers.portal import cached_pages, unsent_forms, wording
 from workers.portal.acting import NotAllowed
-from workers.portal.form_data import UNSHOWN, read_posted
+from workers.portal.form_data import SECRET_INPUT_PREFIX, read_form_data
 from workers.portal.forms import NOT_SENT
-from workers.portal.request_context import Visit
+from workers.portal.request_context import RequestContext
 from workers.portal.routing import Page, all_pages
 from workers.portal.sending import Refused
 from workers.portal.site import Site
@@ -72,7 +72,7 @@ def portal_app(site: Site) -> Starlette:
     ]
 
     async def no_such_page(request: Request, _: Exception) -> Response:
-        return _render_error(Visit(site, request), 404)
+        return _render_error(RequestContext(site, request), 404)
 
     routes.append(Route("/report.css", lambda _: Response(embedded.stylesheet(), media_type="text/css")))
     routes.append(stylesheet_route("workers.portal", "static/portal.css"))
@@ -89,8 +89,8 @@ def portal_app(site: Site) -> Starlette:
 
 async def _handle_request(site: Site, rate_limit: RateLimit, page: Page, request: Request) -> Response:
     """Handle a GET or POST request for a page, and turn any failure into an error page."""
-    request, page_id = cached_pages.split_id(request)
-    context = Visit(site, request, is_staff=page.is_for_staff)
+    request, page_id = cached_pages.extract_page_id(request)
+    context = RequestContext(site, request, is_staff=page.is_for_staff)
     try:
         if request.method == "POST":
             response = await _handle_post(context, page, rate_limit)
@@ -104,45 +104,45 @@ async def _handle_request(site: Site, rate_limit: RateLimit, page: Page, request
         response = _render_error(context, 404)
     except Refused as refused:  # The workers rejected a message, or could not process it.
         status = 403 if refused.answer.status == "refused" else 503
-        response = _render_error(context, status, ("This is not possible", wording.refusal(refused.answer)))
+        response = _render_error(context, status, ("This is not possible", wording.describe_refusal(refused.answer)))
     except Malformed:  # The message is larger than the workers or RabbitMQ accept.
         response = _render_error(context, 413)
     except (Transient, Misconfigured, NotAuthorised) as error:
         log.warning("workers_not_reached", error=type(error).__name__, reason=str(error))
-        title_and_text = ("Your form was not sent", wording.AWAY) if context.posted.texts else None
+        title_and_text = ("Your form was not sent", wording.UNAVAILABLE_MESSAGE) if context.posted.texts else None
         response = _render_error(context, 503, title_and_text)
     except Exception as error:  # noqa: BLE001 - the user gets a page, and the log gets no values
         log.error("request_failed", error=type(error).__name__, where=stack_locations(error))
         response = _render_error(context, 500)
     if context.next_secret != context.secret:  # The user signed in or out, so the cached pages must go.
-        await cached_pages.forget(context)
+        await cached_pages.delete_pages(context)
     if request.method == "POST":
-        response = await cached_pages.keep(context, response)
+        response = await cached_pages.cache_and_redirect(context, response)
     context.set_cookies(response)
     return response
 
 
-async def _handle_get(context: Visit, page: Page, page_id: str) -> Response:
+async def _handle_get(context: RequestContext, page: Page, page_id: str) -> Response:
     """Show the cached page with this ID, an unsent form, or else the page itself."""
-    cached_page = await cached_pages.find(context, page_id) if page_id else None
-    if cached_page is not None and cached_page.tells_of_outage(context):
+    cached_page = await cached_pages.load_page(context, page_id) if page_id else None
+    if cached_page is not None and cached_page.reports_recent_outage(context):
         return cached_page.shown(context)  # Checking the session would only time out again.
     await context.check_session()
     if (redirect := _redirect_to_prerequisite(context, page)) is not None:
         return redirect
     if not page.admits(context.visitor):
         raise NotAllowed
-    if cached_page is not None and cached_page.is_for(context.visitor):
+    if cached_page is not None and cached_page.is_permitted(context.visitor):
         return cached_page.shown(context)
     if page_id:
         return context.redirect(cached_pages.page_address(context), _PAGE_EXPIRED)
-    context.unsent = await unsent_forms.find(context)
+    context.unsent = await unsent_forms.load_form(context)
     if context.unsent.texts:
         return await _restore_unsent_form(context, page)
     return await page.handler(context)
 
 
-async def _handle_post(context: Visit, page: Page, rate_limit: RateLimit) -> Response:
+async def _handle_post(context: RequestContext, page: Page, rate_limit: RateLimit) -> Response:
     """Read the posted form and run the page function, or save the form if it must not take effect now."""
     try:
         await context.check_session()
@@ -166,7 +166,7 @@ async def _handle_post(context: Visit, page: Page, rate_limit: RateLimit) -> Res
     return await _save_unsent_form(context, page)
 
 
-def _limit_public_forms(context: Visit, page: Page, rate_limit: RateLimit) -> None:
+def _limit_public_forms(context: RequestContext, page: Page, rate_limit: RateLimit) -> None:
     """Limit public forms per IP address, because they can send email to any address."""
     if context.visitor is None or "anyone" in page.audience:
         ip_address = context.request.client.host if context.request.client else ""
@@ -175,18 +175,18 @@ def _limit_public_forms(context: Visit, page: Page, rate_limit: RateLimit) -> No
         rate_limit.count(ip_address)
 
 
-def _is_autosave(context: Visit) -> bool:
+def _is_autosave(context: RequestContext) -> bool:
     """Return whether the page's script posted the form only to save it, because the session timed out."""
     return bool(context.posted.get("_unsent"))
 
 
-async def _read_form(context: Visit, file_bytes_max: int) -> bool:
+async def _read_form(context: RequestContext, file_bytes_max: int) -> bool:
     """Read the form into the context. Return whether it was shown in this browser; otherwise it is forged."""
-    context.posted = await read_posted(context.request, file_bytes_max)
+    context.posted = await read_form_data(context.request, file_bytes_max)
     return context.is_form_current or bool(context.form_author)
 
 
-async def _save_unsent_form(context: Visit, page: Page) -> Response:
+async def _save_unsent_form(context: RequestContext, page: Page) -> Response:
     """Save a form that must not take effect now, and redirect the user toward its page."""
     notice = ""
     if context.posted.has_answers:
@@ -202,12 +202,12 @@ async def _save_unsent_form(context: Visit, page: Page) -> Response:
     return context.redirect(cached_pages.page_address(context), notice)
 
 
-async def _cache_form_input(context: Visit, page: Page) -> str:
+async def _cache_form_input(context: RequestContext, page: Page) -> str:
     """Cache what the user typed. Return a notice about that, unless the next page shows the input anyway."""
     is_public = "anyone" in page.audience and not _is_autosave(context)
     # A form that is not public may name a patient, so only its author gets it back.
     owner = context.identity if is_public else context.form_author
-    is_saved = await unsent_forms.keep(context, owner)
+    is_saved = await unsent_forms.save_form(context, owner)
     if not is_saved:
         if _is_autosave(context):
             return ""
@@ -216,12 +216,12 @@ async def _cache_form_input(context: Visit, page: Page) -> str:
     return "" if is_restored_next else _FORM_SAVED
 
 
-def _may_have_ended_session(context: Visit) -> bool:
+def _may_have_ended_session(context: RequestContext) -> bool:
     """Return whether this may be the second click on a password change, whose first click ended the session."""
-    return context.visitor is None and any(name.startswith(UNSHOWN) for name in context.posted.texts)
+    return context.visitor is None and any(name.startswith(SECRET_INPUT_PREFIX) for name in context.posted.texts)
 
 
-async def _restore_unsent_form(context: Visit, page: Page) -> Response:
+async def _restore_unsent_form(context: RequestContext, page: Page) -> Response:
     """Show the unsent input in its form. If the page lacks that form, as for a later step, show the input alone."""
     response = await page.handler(context)
     form_marker = f'name="_form" value="{context.unsent.get("_form")}"'.encode()
@@ -232,11 +232,11 @@ async def _restore_unsent_form(context: Visit, page: Page) -> Response:
         context.forms = []
         inputs = [("_token", context.form_token), *context.unsent.without_secrets()]
         response = context.render("problem.html", "Your form was not sent", text=NOT_SENT, kept=inputs)
-    await unsent_forms.forget(context)
-    return await cached_pages.keep(context, response)
+    await unsent_forms.delete_form(context)
+    return await cached_pages.cache_and_redirect(context, response)
 
 
-def _find_prerequisite(context: Visit, page: Page) -> str | None:
+def _find_prerequisite(context: RequestContext, page: Page) -> str | None:
     """Return the path of the page that the user must complete first: sign-in, MFA setup or the terms of use."""
     user = context.visitor
     if user is None:
@@ -248,7 +248,7 @@ def _find_prerequisite(context: Visit, page: Page) -> str | None:
     return None
 
 
-def _redirect_to_prerequisite(context: Visit, page: Page, notice: str = "") -> Response | None:
+def _redirect_to_prerequisite(context: RequestContext, page: Page, notice: str = "") -> Response | None:
     """Return a redirect to the page that the user must complete first, which leads back here. None if there is none."""
     if (prerequisite := _find_prerequisite(context, page)) is None:
         return None
@@ -261,7 +261,7 @@ def _redirect_to_prerequisite(context: Visit, page: Page, notice: str = "") -> R
     return context.redirect(f"{prerequisite}?{query}", notice)
 
 
-def _render_error(context: Visit, status: int, title_and_text: tuple[str, str] | None = None) -> Response:
+def _render_error(context: RequestContext, status: int, title_and_text: tuple[str, str] | None = None) -> Response:
     """Return an error page. After a temporary failure it carries the form's input, so that the user can try again."""
     title, text = title_and_text or _ERROR_TEXTS.get(status, _ERROR_TEXTS[400])
     context.status = status

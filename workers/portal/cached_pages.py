@@ -18,8 +18,8 @@ from starlette.requests import Request
 from starlette.responses import HTMLResponse, RedirectResponse, Response
 
 from messages.session import SignedIn
-from workers.portal.request_context import Visit
-from workers.portal.session_cache import Shelf
+from workers.portal.request_context import RequestContext
+from workers.portal.session_cache import SessionCache
 
 _PAGE_ID_PARAMETER: Final = "_page"
 _CSP_HEADER: Final = "content-security-policy"
@@ -41,15 +41,15 @@ class KeptPage(BaseModel):
     """The role and the rights for which it was made."""
     kept_at: float
 
-    def is_for(self, user: SignedIn | None) -> bool:
+    def is_permitted(self, user: SignedIn | None) -> bool:
         """Return whether the user still has the role and all the permissions for which the page was made."""
         return self.standing <= _standing(user)
 
-    def tells_of_outage(self, visit: Visit) -> bool:
+    def reports_recent_outage(self, visit: RequestContext) -> bool:
         """Return whether the back end has just failed to reply to the form (202: queued, 503: unavailable)."""
         return self.status in (202, 503) and visit.site.clock().timestamp() - self.kept_at < _OUTAGE_SECONDS
 
-    def shown(self, visit: Visit) -> Response:
+    def shown(self, visit: RequestContext) -> Response:
         """Return the page with new form IDs, so that going back and submitting a form does not count as a double click.
 
         The form that was posted keeps its ID: its message may have arrived, so a retry must send the same message.
@@ -60,7 +60,7 @@ class KeptPage(BaseModel):
         return HTMLResponse(html, self.status, {_CSP_HEADER: self.policy} if self.policy else None)
 
 
-def split_id(request: Request) -> tuple[Request, str]:
+def extract_page_id(request: Request) -> tuple[Request, str]:
     """Return the request without the ID of a cached page in its query, and that ID. It is empty if there is none."""
     parameters = request.scope["query_string"].split(b"&")
     query = b"&".join(
@@ -70,63 +70,63 @@ def split_id(request: Request) -> tuple[Request, str]:
     return Request({**request.scope, "query_string": query}, request.receive), page_id
 
 
-def page_address(visit: Visit) -> str:
+def page_address(context: RequestContext) -> str:
     """Return the path and query of the request."""
-    path = quote(visit.request.scope["path"])
-    query = visit.request.url.query
+    path = quote(context.request.scope["path"])
+    query = context.request.url.query
     return f"{path}?{query}" if query else path
 
 
-async def keep(visit: Visit, response: Response) -> Response:
+async def cache_and_redirect(context: RequestContext, response: Response) -> Response:
     """Cache an HTML response and return a redirect to it. A response that cannot be cached is returned unchanged."""
-    if not isinstance(response, HTMLResponse) or "content-disposition" in response.headers or not visit.has_cookie:
+    if not isinstance(response, HTMLResponse) or "content-disposition" in response.headers or not context.has_cookie:
         return response
     page = KeptPage(
-        address=page_address(visit),
+        address=page_address(context),
         status=response.status_code,
         html=bytes(response.body).decode(),
         policy=response.headers.get(_CSP_HEADER),
-        posted_id=visit.posted.get("_id"),
-        standing=_standing(visit.visitor),
-        kept_at=visit.site.clock().timestamp(),
+        posted_id=context.posted.get("_id"),
+        standing=_standing(context.visitor),
+        kept_at=context.site.clock().timestamp(),
     )
     # A sign-in or sign-out changes the secret, so use the one that the browser will send next.
-    cache = Shelf(visit.site, visit.next_secret, "pages")
+    cache = SessionCache(context.site, context.next_secret, "pages")
     page_id = secrets.token_hex(12)
-    is_signed_in = visit.visitor is not None
+    is_signed_in = context.visitor is not None
     if not await cache.put(f"page {page_id}", page.model_dump_json().encode(), is_of_user=is_signed_in):
         return response
     separator = "&" if "?" in page.address else "?"
     cached_url = f"{page.address}{separator}{_PAGE_ID_PARAMETER}={page_id}"
-    if visit.bookmark:  # The page asked for a name under which other pages can link back to it.
-        await cache.put(f"bookmark {visit.bookmark}", cached_url.encode(), is_of_user=is_signed_in)
+    if context.bookmark:  # The page asked for a name under which other pages can link back to it.
+        await cache.put(f"bookmark {context.bookmark}", cached_url.encode(), is_of_user=is_signed_in)
     redirect = RedirectResponse(cached_url, 303)
     redirect.raw_headers += [(name, value) for name, value in response.raw_headers if name == b"set-cookie"]
     return redirect
 
 
-async def find(visit: Visit, page_id: str) -> KeptPage | None:
+async def load_page(context: RequestContext, page_id: str) -> KeptPage | None:
     """Return the cached page with this ID, if it still exists and belongs to the requested URL."""
     try:
-        page = KeptPage.model_validate_json(await _open_page_cache(visit).get(f"page {page_id}") or b"")
+        page = KeptPage.model_validate_json(await _open_page_cache(context).get(f"page {page_id}") or b"")
     except ValidationError:  # The page has expired, or another release cached it.
         return None
-    return page if page.address == page_address(visit) else None
+    return page if page.address == page_address(context) else None
 
 
-async def bookmarked(visit: Visit, bookmark: str) -> str | None:
+async def find_bookmarked_url(context: RequestContext, bookmark: str) -> str | None:
     """Return the URL of the latest page that was cached under this bookmark name."""
-    address = await _open_page_cache(visit).get(f"bookmark {bookmark}")
+    address = await _open_page_cache(context).get(f"bookmark {bookmark}")
     return address.decode() if address else None
 
 
-async def forget(visit: Visit) -> None:
+async def delete_pages(context: RequestContext) -> None:
     """Delete all pages that were cached under the request's session secret."""
-    await _open_page_cache(visit).clear()
+    await _open_page_cache(context).clear()
 
 
-def _open_page_cache(context: Visit) -> Shelf:
-    return Shelf(context.site, context.secret, "pages")
+def _open_page_cache(context: RequestContext) -> SessionCache:
+    return SessionCache(context.site, context.secret, "pages")
 
 
 def _standing(user: SignedIn | None) -> frozenset[str]:

@@ -19,12 +19,12 @@ from starlette.responses import Response
 
 from workers.portal.site import PortalSettings
 
-SESSION = "pmp-portal"
+SESSION_COOKIE = "pmp-portal"
 """The cookie with the session secret, which changes at each sign-in and sign-out."""
-NOTICE = "pmp-notice"
-WANTED = "pmp-wanted"
+NOTICE_COOKIE = "pmp-notice"
+NEXT_PAGE_COOKIE = "pmp-wanted"
 """The cookie with the page to open after the user has followed a one-time link."""
-BROWSER = "pmp-browser"
+BROWSER_COOKIE = "pmp-browser"
 """The cookie with a second secret, which outlasts sessions. It proves only that a form was shown in this browser."""
 _SECRET = re.compile(r"[sv][0-9a-f]{64}")
 

@@ -9,8 +9,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
-from messages.files.syncing import write_whole
-from workers.infrastructure.disks import is_full, why_nearly_full
+from messages.files.syncing import write_atomically
+from workers.infrastructure.disks import describe_nearly_full, is_full
 
 BYTES_MAX: Final = 15 * 2**20
 """A phone's photo or a scan of a few pages is smaller, and the whole form stays within a proxy's 16 MB."""
@@ -31,26 +31,26 @@ _ADVICE: Final = {
 """How to convert a file so that every browser can show it, by its first bytes. The portal never decodes uploads."""
 
 
-def media_type_of(content: bytes) -> str | None:
+def detect_media_type(content: bytes) -> str | None:
     """Return the type that the first bytes of a file show, or None if it is not accepted."""
     return next((name for signature, name in _SIGNATURES.items() if content.startswith(signature)), None)
 
 
-def advice_on(content: bytes) -> str:
+def get_conversion_advice(content: bytes) -> str:
     """Return what to do with a file whose type is not accepted."""
     return next(advice for signature, advice in _ADVICE.items() if signature.match(content))
 
 
-def keep(folder: Path, content: bytes) -> str:
+def store_document(folder: Path, content: bytes) -> str:
     """Write a document so that it survives a power cut, and return its hash. A damaged copy is replaced."""
     sha256 = hashlib.sha256(content).hexdigest()
     folder.mkdir(mode=0o700, parents=True, exist_ok=True)
-    write_whole(folder / sha256, content, prefix=".upload-")
+    write_atomically(folder / sha256, content, prefix=".upload-")
     return sha256
 
 
 @dataclass(frozen=True, slots=True)
-class Condition:
+class FolderHealth:
     """The health of the document folder. A nearly full disk is reported, but can still store a document."""
 
     can_keep: bool
@@ -61,21 +61,21 @@ class Condition:
     """The error message if the folder cannot be used for another reason."""
 
 
-def condition_of(folder: Path) -> Condition:
+def check_folder(folder: Path) -> FolderHealth:
     """Check whether a document could be stored in the folder. This call blocks."""
     description = "the portal's documents"
     try:
         if not is_full(folder):
             folder.mkdir(mode=0o700, parents=True, exist_ok=True)
             if shutil.disk_usage(folder).free >= BYTES_MAX:
-                return Condition(can_keep=True, disk_fault=why_nearly_full(folder, description))
+                return FolderHealth(can_keep=True, disk_fault=describe_nearly_full(folder, description))
     except OSError as error:
         message = f"The folder {folder} (PMP_PORTAL_DOCUMENTS) cannot be used: {error.strerror}."
-        return Condition(can_keep=False, other_fault=message)
-    return Condition(can_keep=False, disk_fault=f"The disk of {description} is full: {folder}")
+        return FolderHealth(can_keep=False, other_fault=message)
+    return FolderHealth(can_keep=False, disk_fault=f"The disk of {description} is full: {folder}")
 
 
-def find(folder: Path, sha256: str) -> bytes | None:
+def load_document(folder: Path, sha256: str) -> bytes | None:
     """Return the document with this hash. None if it is missing or has changed."""
     try:
         content = (folder / sha256).read_bytes()

@@ -12,9 +12,9 @@ from datetime import date
 from typing import Any, ClassVar
 
 from messages.values.identifiers import FIRST_YEAR
-from workers.portal.form_data import UNSHOWN, Posted, Upload
+from workers.portal.form_data import SECRET_INPUT_PREFIX, FormData, Upload
 from workers.portal.text_input import parse_addresses, parse_date_parts
-from workers.portal.wording import ask_for, size
+from workers.portal.wording import describe_missing_value, format_size
 
 _PASSWORD_BYTES_MAX = 1024
 """An encrypted secret in a message cannot be much longer."""
@@ -53,9 +53,9 @@ class Field:
     @property
     def if_missing(self) -> str:
         """Return the error for a required field without a value."""
-        return ask_for(self.label, "Enter")
+        return describe_missing_value(self.label, "Enter")
 
-    def read(self, posted: Posted) -> Any:
+    def read(self, posted: FormData) -> Any:
         """Return the value, or None if there is none.
 
         Raises:
@@ -89,7 +89,7 @@ class Text(Field):
         advice = _IF_ONE_NAME.get(self.name.rpartition(".")[2])
         return f"{super().if_missing} {advice}" if advice else super().if_missing
 
-    def read(self, posted: Posted) -> Any:
+    def read(self, posted: FormData) -> Any:
         """Return the text. Remove the display name before an email address, and the tabs in a pasted line."""
         text = super().read(posted)
         if not text:
@@ -123,9 +123,9 @@ class Password(Field):
     @property
     def input_name(self) -> str:
         """Return a name that marks the value as secret."""
-        return UNSHOWN + self.name
+        return SECRET_INPUT_PREFIX + self.name
 
-    def read(self, posted: Posted) -> Any:
+    def read(self, posted: FormData) -> Any:
         """Return the text with its spaces."""
         text = posted.get(self.input_name)
         if len(text.encode()) > _PASSWORD_BYTES_MAX:
@@ -145,7 +145,7 @@ class LinkSecret(Field):
         """Return the error for a missing link."""
         return "Copy the whole link from the e-mail, and paste it here."
 
-    def read(self, posted: Posted) -> Any:
+    def read(self, posted: FormData) -> Any:
         """Return the secret alone."""
         secret = posted.get(self.name).strip().rpartition("#")[2]
         if secret and not re.fullmatch(r"[\w-]{1,200}", secret, re.ASCII):
@@ -165,9 +165,9 @@ class Choice(Field):
     @property
     def if_missing(self) -> str:
         """Return the error if nothing is chosen."""
-        return ask_for(self.label, "Choose")
+        return describe_missing_value(self.label, "Choose")
 
-    def read(self, posted: Posted) -> Any:
+    def read(self, posted: FormData) -> Any:
         """Return what was chosen. Anything that was not offered counts as nothing."""
         chosen = [value for value in self.options if value in posted.texts.getlist(self.name)]
         if not chosen:
@@ -191,7 +191,7 @@ class Checkbox(Field):
         """Return the error if the box is empty."""
         return f"Check the box “{self.label}” to go on."
 
-    def read(self, posted: Posted) -> Any:
+    def read(self, posted: FormData) -> Any:
         """Return True, or None."""
         return bool(posted.get(self.name)) or None
 
@@ -209,7 +209,7 @@ class Date(Field):
     is_own_birthday: bool = False
     """Whether the browser may autofill the user's own date of birth."""
 
-    def read(self, posted: Posted) -> Any:
+    def read(self, posted: FormData) -> Any:
         """Return the date."""
         box_texts = [posted.get(f"{self.name}-{part}").strip() for part in _DATE_PARTS]
         if not any(box_texts):
@@ -249,12 +249,12 @@ class File(Field):
         """Return the error if there is no file."""
         return "Choose a file."
 
-    def read(self, posted: Posted) -> Upload | None:
+    def read(self, posted: FormData) -> Upload | None:
         """Return the file."""
         upload = posted.files.get(self.name)
         if posted.is_too_large or (upload is not None and len(upload.content) > self.bytes_max):
             raise Mistake(
-                f"The file is too large. Choose one of at most {size(self.bytes_max)}. {self.if_too_large}".strip()
+                f"The file is too large. Choose one of at most {format_size(self.bytes_max)}. {self.if_too_large}".strip()
             )
         if upload is not None and not upload.content:
             raise Mistake("The file is empty. Choose another one.")

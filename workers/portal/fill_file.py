@@ -16,16 +16,16 @@ from typing import Final
 
 from messages.asap.dispensing import NDC, VOID
 from messages.asap.escapes import ESCAPE
-from messages.asap.normalization import plain_value
-from messages.asap.table import table
+from messages.asap.normalization import normalize_value
+from messages.asap.table import get_segment_fields
 from messages.asap.values import canonical_quantity
 from messages.record_layout import VERSION
-from messages.values.identifiers import ncpdp_is_valid, normalise_ndc, npi_is_valid
+from messages.values.identifiers import ncpdp_is_valid, normalize_ndc, npi_is_valid
 
 Values = Mapping[str, str | date | None]
 """Answers by the names of their ASAP fields, such as ``PAT07``."""
 
-KEY: Final = ("DSP02", "DSP05", "DSP06", "DSP09", "DSP13")
+KEY_FIELDS: Final = ("DSP02", "DSP05", "DSP06", "DSP09", "DSP13")
 """Prescription number, date filled, fill number, quantity and partial fill number.
 
 With the dispenser, they identify a record (rule 48).
@@ -42,7 +42,7 @@ _BLANKS: Final = re.compile(r"[\s\x00-\x1f\x7f]+")
 _NDC_GAP: Final = re.compile(r"[\s\u2010-\u2015\u2212-]+")
 
 
-def records_of(reported: Values, fill: Values) -> list[Values]:
+def build_records(reported: Values, fill: Values) -> list[Values]:
     """Return the records that replace the previously reported fill, whose key is ``reported``, with ``fill``.
 
     For a new fill, ``reported`` is empty. For a void, ``fill`` is empty. A correction is a revision if the key stays
@@ -51,7 +51,7 @@ def records_of(reported: Values, fill: Values) -> list[Values]:
     void = {**reported, "DSP01": VOID}
     if not fill:
         return [void]
-    record = {**fill, "DSP01": _NEW, "DSP07": NDC, "DSP08": ndc_of(_format_value(fill["DSP08"]))}
+    record = {**fill, "DSP01": _NEW, "DSP07": NDC, "DSP08": parse_typed_ndc(_format_value(fill["DSP08"]))}
     if not reported:
         return [record]
     if _normalize_key(reported) == _normalize_key(fill):
@@ -85,17 +85,19 @@ def write_file(dispenser: str, records: Sequence[Values], *, number: str, made_a
 
 def _normalize_key(values: Values) -> list[str]:
     """Return the key as the workers compare it: ``30.0`` is ``30``, and no partial fill is ``0``."""
-    number, filled_on, *amounts = (plain_value(name, _format_value(values.get(name))) for name in KEY)
+    number, filled_on, *amounts = (normalize_value(name, _format_value(values.get(name))) for name in KEY_FIELDS)
     return [number, filled_on, *(canonical_quantity(amount) or amount.strip("0") for amount in amounts)]
 
 
-def ndc_of(text: str) -> str:
+def parse_typed_ndc(text: str) -> str:
     """Return a label's NDC as 11 digits. Other text, such as ten digits without hyphens, is left for check R09 to reject."""
-    return normalise_ndc(_NDC_GAP.sub("-", text.upper().removeprefix("NDC").lstrip(" :#"))) or text
+    return normalize_ndc(_NDC_GAP.sub("-", text.upper().removeprefix("NDC").lstrip(" :#"))) or text
 
 
 def _format_segment(name: str, values: Values) -> str:
-    return _SEPARATOR.join([name, *(_escape(_format_value(values.get(field.name))) for field in table(VERSION)[name])])
+    return _SEPARATOR.join(
+        [name, *(_escape(_format_value(values.get(field.name))) for field in get_segment_fields(VERSION)[name])]
+    )
 
 
 def _format_value(value: str | date | None) -> str:

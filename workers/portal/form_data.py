@@ -13,7 +13,7 @@ from starlette.requests import ClientDisconnect, Request
 
 TEXT_BYTES_MAX = 512 * 1024
 """The longest text is that of the terms of use: 50,000 characters, of up to nine bytes each when URL-encoded."""
-UNSHOWN = "secret-"
+SECRET_INPUT_PREFIX = "secret-"  # noqa: S105 - the start of a field name
 """The name prefix of inputs, such as passwords, whose values are never sent back to the browser."""
 _BODY_SECONDS = 300.0
 """10 MB need about this long on a poor mobile connection."""
@@ -28,7 +28,7 @@ class Upload:
 
 
 @dataclass(frozen=True, slots=True)
-class Posted:
+class FormData:
     """The texts and files of a form. If a file was too large, only the texts before it are here."""
 
     texts: ImmutableMultiDict[str, str] = field(default_factory=ImmutableMultiDict)
@@ -49,7 +49,7 @@ class Posted:
         return [
             (name, value)
             for name, value in self.texts.multi_items()
-            if not name.startswith(UNSHOWN) and name not in left_out
+            if not name.startswith(SECRET_INPUT_PREFIX) and name not in left_out
         ]
 
 
@@ -57,7 +57,7 @@ class _TooLarge(MultiPartException):
     """The body is past its limit. The rest of it is not read."""
 
 
-async def read_posted(request: Request, file_bytes_max: int) -> Posted:
+async def read_form_data(request: Request, file_bytes_max: int) -> FormData:
     """Return the form in the request.
 
     Raises:
@@ -76,7 +76,7 @@ async def read_posted(request: Request, file_bytes_max: int) -> Posted:
         if not isinstance(parser, MultiPartParser):
             raise HTTPException(413) from None
         texts = [(name, value) for name, value in parser.items if isinstance(value, str)]
-        return Posted(ImmutableMultiDict(texts), is_too_large=True)
+        return FormData(ImmutableMultiDict(texts), is_too_large=True)
     except (MultiPartException, ClientDisconnect, TimeoutError, ValueError):
         raise HTTPException(400) from None
     texts = []
@@ -87,7 +87,7 @@ async def read_posted(request: Request, file_bytes_max: int) -> Posted:
         elif value.filename:
             files[name] = Upload(value.filename, await value.read())
     await form.close()
-    return Posted(ImmutableMultiDict(texts), files)
+    return FormData(ImmutableMultiDict(texts), files)
 
 
 async def _stream_body(request: Request, limit: int) -> AsyncGenerator[bytes, None]:

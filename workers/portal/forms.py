@@ -18,7 +18,7 @@ from messages.list import ListPage
 from messages.message import Message
 from workers.portal import wording
 from workers.portal.fields import Field, Group, Mistake
-from workers.portal.request_context import Visit
+from workers.portal.request_context import RequestContext
 from workers.portal.sending import Refused
 
 NOT_SENT = "Your form was not sent, because your session had ended or changed. Check it, and send it again."
@@ -38,7 +38,7 @@ class Form:
 
     def __init__(
         self,
-        visit: Visit,
+        visit: RequestContext,
         *parts: Field | Group,
         button: str = "Continue",
         name: str = "form",
@@ -128,7 +128,7 @@ class Form:
             self.is_unanswered = isinstance(error, Unanswered)
             self.id = self._context.posted.get("_id")  # The message may have arrived, so a retry must reuse its ID.
             self._context.status = 503
-            self.fail(wording.AWAY)
+            self.fail(wording.UNAVAILABLE_MESSAGE)
         return None
 
     async def check(self, model: type[Message], stand_ins: Mapping[str, Any], /, **more: Any) -> bool:
@@ -180,7 +180,7 @@ class Form:
         for fault in answer.faults:
             self._assign_error(fault.field, fault.code, fault.text)
         if not answer.faults:
-            self._assign_error(answer.field or "", answer.code or "", wording.refusal(answer))
+            self._assign_error(answer.field or "", answer.code or "", wording.describe_refusal(answer))
 
     def _read_values(self) -> None:
         for name, field in self.fields.items():
@@ -212,10 +212,10 @@ class Form:
         if code in self._messages_by_code:
             self.fail(self._messages_by_code[code], target.name if target else "")
         elif target and target.label:
-            message = target.if_missing if code == "missing" else wording.fault(target.label, code, text)
+            message = target.if_missing if code == "missing" else wording.describe_field_error(target.label, code, text)
             self.fail(message, target.name)
         elif text[:1].isupper():
-            self.fail(wording.plain(text))
+            self.fail(wording.strip_rule_numbers(text))
         else:
             self.fail("Check your answers. Something is missing or not possible.")
 

@@ -48,7 +48,7 @@ _GROUPS: Final = {
 _GROUP_OF: Final = {label: group for group, labels in _GROUPS.items() for label in labels}
 
 
-def links_of(user: SignedIn | None) -> list[tuple[str, str]]:
+def list_menu_links(user: SignedIn | None) -> list[tuple[str, str]]:
     """Return the label and path of each link in the user's menu."""
     if user is None:
         return []
@@ -65,7 +65,7 @@ def links_of(user: SignedIn | None) -> list[tuple[str, str]]:
     return links
 
 
-def grouped(links: Sequence[tuple[str, str]]) -> dict[str, list[tuple[str, str]]]:
+def group_links(links: Sequence[tuple[str, str]]) -> dict[str, list[tuple[str, str]]]:
     """Return the links under the entries of the menu's first row. A link without a group is an entry of its own."""
     entries: dict[str, list[tuple[str, str]]] = {}
     for label, path in links:
@@ -78,8 +78,8 @@ def current_link(links: Sequence[tuple[str, str]], here: str) -> str:
     return max((path for _, path in links if f"{here}/".startswith(f"{path}/")), key=len, default="")
 
 
-def home_of(user: SignedIn | None) -> str:
+def get_home_path(user: SignedIn | None) -> str:
     """Return the page on which the user starts."""
     if user is None:
         return "/sign-in"
-    return next((path for _, path in links_of(user)), "/account")
+    return next((path for _, path in list_menu_links(user)), "/account")

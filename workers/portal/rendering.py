@@ -11,7 +11,7 @@ from jinja2 import Environment, pass_context
 from jinja2.runtime import Context
 from markupsafe import Markup, escape
 
-from handlers.program.dates import counted
+from handlers.program.dates import format_count
 from messages.values.role_titles import role_title
 from workers.portal import navigation, wording
 from workers.server_common.templates import load_templates
@@ -23,14 +23,14 @@ def templates() -> Environment:
     return load_templates(
         "workers.portal",
         {
-            "counted": counted,
+            "counted": format_count,
             "day": _format_date,
             "moment": _format_timestamp,
-            "size": wording.size,
-            "plain": wording.plain,
+            "size": wording.format_size,
+            "plain": wording.strip_rule_numbers,
             "labeled": _label_cells,
             "role_title": role_title,
-            "grouped": navigation.grouped,
+            "grouped": navigation.group_links,
             "current_link": navigation.current_link,
         },
     )
@@ -38,12 +38,12 @@ def templates() -> Environment:
 
 @pass_context
 def _format_date(context: Context, value: date) -> str:
-    return wording.day(value.astimezone(context["site"].zone) if isinstance(value, datetime) else value)
+    return wording.format_date(value.astimezone(context["site"].zone) if isinstance(value, datetime) else value)
 
 
 @pass_context
 def _format_timestamp(context: Context, value: datetime) -> str:
-    return wording.moment(value, context["site"].zone)
+    return wording.format_timestamp(value, context["site"].zone)
 
 
 def _label_cells(cells: Markup, columns: Sequence[str]) -> Markup:

@@ -28,10 +28,18 @@ from messages.errors import Invalid
 from messages.list import PUBLIC_LISTS, ListPage, ListRequested
 from messages.message import Message
 from messages.session import SessionChecked, SignedIn, session_hash
-from workers.portal.acting import NotAllowed, with_acting_person
-from workers.portal.cookies import BROWSER, NOTICE, SESSION, WANTED, BrowserSecret, cookie_name, set_cookie
-from workers.portal.form_data import Posted
-from workers.portal.navigation import home_of, links_of
+from workers.portal.acting import NotAllowed, add_acting_user
+from workers.portal.cookies import (
+    BROWSER_COOKIE,
+    NEXT_PAGE_COOKIE,
+    NOTICE_COOKIE,
+    SESSION_COOKIE,
+    BrowserSecret,
+    cookie_name,
+    set_cookie,
+)
+from workers.portal.form_data import FormData
+from workers.portal.navigation import get_home_path, list_menu_links
 from workers.portal.rendering import templates
 from workers.portal.sending import Refused, Sender, new_form_id
 from workers.portal.site import Site
@@ -49,13 +57,13 @@ class HasErrors(Protocol):
     errors: dict[str, str]
 
 
-def result_of(answer: Answer, model: type[Parsed]) -> Parsed:
+def parse_result(answer: Answer, model: type[Parsed]) -> Parsed:
     """Parse the result in a reply as this model."""
     return model.model_validate_json(to_json(answer.result))
 
 
 @dataclass
-class Visit:
+class RequestContext:
     """The context of one request. Every page function receives it."""
 
     site: Site
@@ -64,21 +72,21 @@ class Visit:
     """Whether this is a page for administrators or support."""
     visitor: SignedIn | None = None
     """The signed-in user, or None."""
-    posted: Posted = field(default_factory=Posted)
+    posted: FormData = field(default_factory=FormData)
     forms: list[HasErrors] = field(default_factory=list)
     """The forms that the page has created. Each adds itself, so that the layout can list its errors."""
     status: int = 200
     """The HTTP status of the rendered page."""
-    unsent: Posted = field(default_factory=Posted)
+    unsent: FormData = field(default_factory=FormData)
     """Input that was saved because the session had ended. Its form shows it again."""
     bookmark: str = ""
     """A name under which other pages can link to the cached response to this request."""
 
     def __post_init__(self) -> None:
-        self.secret = BrowserSecret.of(self._cookie(SESSION))
-        self.browser = BrowserSecret.of(self._cookie(BROWSER))
+        self.secret = BrowserSecret.of(self._cookie(SESSION_COOKIE))
+        self.browser = BrowserSecret.of(self._cookie(BROWSER_COOKIE))
         self._next_secret = self.secret
-        self._notice = self.secret.unlock(self._cookie(NOTICE))
+        self._notice = self.secret.unlock(self._cookie(NOTICE_COOKIE))
         self._next_notice = ""
 
     # The user and the request.
@@ -109,12 +117,12 @@ class Visit:
     @property
     def remembered_page(self) -> str:
         """Return the ``next_page`` that this browser had when it asked for a one-time link, or the start page."""
-        path = self.secret.unlock(self._cookie(WANTED))
+        path = self.secret.unlock(self._cookie(NEXT_PAGE_COOKIE))
         return path if _LOCAL_PATH.fullmatch(path) else "/"
 
     def remember_next_page(self, response: Response) -> Response:
         """Keep ``next_page`` in the browser, because the link in an email cannot carry it."""
-        set_cookie(response, WANTED, self.secret.lock(self.next_page), self.site.settings)
+        set_cookie(response, NEXT_PAGE_COOKIE, self.secret.lock(self.next_page), self.site.settings)
         return response
 
     def with_next(self, path: str) -> str:
@@ -163,7 +171,7 @@ class Visit:
     @property
     def has_cookie(self) -> bool:
         """Return whether the request came with a secret. A browser that blocks cookies never has one."""
-        return self.secret.text == self._cookie(SESSION)
+        return self.secret.text == self._cookie(SESSION_COOKIE)
 
     @property
     def next_secret(self) -> BrowserSecret:
@@ -194,7 +202,7 @@ class Visit:
         if self.secret.is_session:
             try:
                 answer = await Sender(self.site, self.secret).send(SessionChecked, {"session": self.session})
-                self.visitor = result_of(answer, SignedIn)
+                self.visitor = parse_result(answer, SignedIn)
             except Refused as refused:
                 if refused.answer.code != "session_over":
                     raise
@@ -229,16 +237,16 @@ class Visit:
             Invalid, Refused, BrokerAway: see ``Sender.send``. If the page does not catch them, an error page explains
                 them.
         """
-        fields = with_acting_person(model, fields, self.visitor, is_staff=self.is_staff, acting=acting)
+        fields = add_acting_user(model, fields, self.visitor, is_staff=self.is_staff, acting=acting)
         return await self._sender.send(model, fields, fields.get("file_name", ""))
 
     async def read(self, model: type[Message], returns: type[Parsed], /, *, acting: str = "", **fields: Any) -> Parsed:
         """Send a read-only query and return its result. Unlike with ``send``, each call is a new message."""
         is_public_list = model is ListRequested and fields["list"] in PUBLIC_LISTS
         if self.is_staff or not is_public_list:
-            fields = with_acting_person(model, fields, self.visitor, is_staff=self.is_staff, acting=acting)
+            fields = add_acting_user(model, fields, self.visitor, is_staff=self.is_staff, acting=acting)
         answer = await Sender(self.site, self.secret).send(model, fields)
-        return result_of(answer, returns)
+        return parse_result(answer, returns)
 
     async def read_list(self, name: str, /, **fields: Any) -> ListPage:
         """Return a page of a list: the first, or the one that the button "Next page" asks for."""
@@ -270,8 +278,8 @@ class Visit:
             site=self.site.settings,
             title=title,
             failed=failed_forms,
-            links=links_of(self.visitor),
-            home=home_of(self.visitor),
+            links=list_menu_links(self.visitor),
+            home=get_home_path(self.visitor),
         )
         self._notice = ""
         status = 422 if failed_forms and self.status == 200 else self.status
@@ -284,13 +292,13 @@ class Visit:
 
     def set_cookies(self, response: Response) -> None:
         """Add the cookies that have changed."""
-        if self._next_secret.text != self._cookie(SESSION):
-            set_cookie(response, SESSION, self._next_secret.text, self.site.settings)
-        if self.browser.text != self._cookie(BROWSER):
-            set_cookie(response, BROWSER, self.browser.text, self.site.settings)
-        if self._next_notice or self._cookie(NOTICE):
+        if self._next_secret.text != self._cookie(SESSION_COOKIE):
+            set_cookie(response, SESSION_COOKIE, self._next_secret.text, self.site.settings)
+        if self.browser.text != self._cookie(BROWSER_COOKIE):
+            set_cookie(response, BROWSER_COOKIE, self.browser.text, self.site.settings)
+        if self._next_notice or self._cookie(NOTICE_COOKIE):
             encrypted_notice = self._next_notice and self._next_secret.lock(self._next_notice)
-            set_cookie(response, NOTICE, encrypted_notice, self.site.settings)
+            set_cookie(response, NOTICE_COOKIE, encrypted_notice, self.site.settings)
 
     @cached_property
     def _sender(self) -> Sender:

@@ -15,12 +15,12 @@ from starlette.responses import Response
 from messages.message import kinds
 from messages.session import Right, SessionLaunched, SignedIn
 from workers.portal import pages, request_context
-from workers.portal.acting import STAFF
-from workers.portal.request_context import Visit
+from workers.portal.acting import STAFF_RIGHTS
+from workers.portal.request_context import RequestContext
 from workers.portal.site import PortalSettings
 from workers.server_common import reports
 
-Handler = Callable[[Visit], Awaitable[Response]]
+Handler = Callable[[RequestContext], Awaitable[Response]]
 Audience = Right | Literal["anyone", "signed_in", "account"]
 """Who may open a page: users with a permission, anyone, anyone who is signed in, or users with an approved account."""
 
@@ -42,7 +42,7 @@ class Page:
     @property
     def is_for_staff(self) -> bool:
         """Return whether users act as administrators here."""
-        return STAFF.issuperset(self.audience)
+        return STAFF_RIGHTS.issuperset(self.audience)
 
     def admits(self, user: SignedIn | None) -> bool:
         """Return whether the user may open the page. The back end still authorizes each message."""

@@ -55,7 +55,7 @@ class _File(NamedTuple):
 
 
 @dataclass(frozen=True, slots=True)
-class Shelf:
+class SessionCache:
     """The cache of one browser secret for one topic, such as "pages". A failing disk looks like an empty cache."""
 
     site: Site

@@ -9,7 +9,7 @@ from typing import Any
 from messages.message import Message
 from workers.portal.fields import Field
 from workers.portal.forms import Form
-from workers.portal.request_context import Visit
+from workers.portal.request_context import RequestContext
 
 
 @dataclass(frozen=True, slots=True)
@@ -30,7 +30,7 @@ class Steps:
     the same reply as the first, and a user who came too late does not lose the text.
     """
 
-    def __init__(self, visit: Visit, steps: Mapping[str, Step], possible: Collection[str]) -> None:
+    def __init__(self, visit: RequestContext, steps: Mapping[str, Step], possible: Collection[str]) -> None:
         self.offered = [
             (step, Form(visit, *step.fields, button=step.button, name=name))
             for name, step in steps.items()

@@ -50,12 +50,12 @@ def build_trend(measure: ListedMeasure, quarters: Sequence[ListedQuarter]) -> Tr
         if value is not None:
             height = float(value / scale_max) * (_ZERO_Y - _TOP_Y)
             y = round(_ZERO_Y - height, 1)
-        points.append(Point(quarter.quarter, figure_text(cell, measure), x, y))
+        points.append(Point(quarter.quarter, format_measure(cell, measure), x, y))
     lines = [(start, end) for start, end in pairwise(points) if start.y is not None and end.y is not None]
-    return Trend(measure, figure_text(str(scale_max), measure), points, lines)
+    return Trend(measure, format_measure(str(scale_max), measure), points, lines)
 
 
-def figure_text(cell: str | None, measure: ListedMeasure) -> str:
+def format_measure(cell: str | None, measure: ListedMeasure) -> str:
     """Return a cell as people read it: "7,725", "87.5%", "Hidden" or "No figure"."""
     value = _parse_number(cell)
     if value is None:

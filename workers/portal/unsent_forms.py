@@ -11,30 +11,32 @@ import json
 from starlette.datastructures import ImmutableMultiDict
 
 from workers.portal.cached_pages import page_address
-from workers.portal.form_data import Posted
-from workers.portal.request_context import VISITOR, Visit
-from workers.portal.session_cache import Shelf
+from workers.portal.form_data import FormData
+from workers.portal.request_context import VISITOR, RequestContext
+from workers.portal.session_cache import SessionCache
 
 
-async def keep(visit: Visit, reader: str) -> bool:
+async def save_form(context: RequestContext, owner: str) -> bool:
     """Save the posted form without passwords and files, and return whether that worked.
 
-    ``reader`` is the identity of the user who may get the form back.
+    ``owner`` is the identity of the user who may get the form back.
     """
-    fields_json = json.dumps(visit.posted.without_secrets("_token", "_unsent")).encode()
-    return await _open_form_cache(visit, reader).put(visit.posted.get("_id"), fields_json, is_of_user=reader != VISITOR)
+    fields_json = json.dumps(context.posted.without_secrets("_token", "_unsent")).encode()
+    return await _open_form_cache(context, owner).put(
+        context.posted.get("_id"), fields_json, is_of_user=owner != VISITOR
+    )
 
 
-async def find(visit: Visit) -> Posted:
+async def load_form(context: RequestContext) -> FormData:
     """Return the saved form of this user for this URL, or an empty one."""
-    fields_json = await _open_form_cache(visit, visit.identity).oldest()
-    return Posted(ImmutableMultiDict([(name, value) for name, value in json.loads(fields_json or b"[]")]))
+    fields_json = await _open_form_cache(context, context.identity).oldest()
+    return FormData(ImmutableMultiDict([(name, value) for name, value in json.loads(fields_json or b"[]")]))
 
 
-async def forget(visit: Visit) -> None:
+async def delete_form(context: RequestContext) -> None:
     """Delete the saved form that this request has restored."""
-    await _open_form_cache(visit, visit.identity).remove(visit.unsent.get("_id"))
+    await _open_form_cache(context, context.identity).remove(context.unsent.get("_id"))
 
 
-def _open_form_cache(context: Visit, reader: str) -> Shelf:
-    return Shelf(context.site, context.browser, f"unsent {reader} {page_address(context)}")
+def _open_form_cache(context: RequestContext, reader: str) -> SessionCache:
+    return SessionCache(context.site, context.browser, f"unsent {reader} {page_address(context)}")

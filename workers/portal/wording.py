@@ -9,7 +9,9 @@ from typing import Final
 from messages.answer import Answer
 from messages.values.typed import PHONE_ADVICE
 
-AWAY: Final = "We cannot reach our system right now. Your answers are kept on this page. Try again in a few minutes."
+UNAVAILABLE_MESSAGE: Final = (
+    "We cannot reach our system right now. Your answers are kept on this page. Try again in a few minutes."
+)
 """The message for a form that could not be sent because the back end is unavailable."""
 _FAILED: Final = "Something went wrong on our side. The people who run the system can see it. Try again later."
 _REJECTION_BY_CODE: Final = {
@@ -32,37 +34,40 @@ _NEEDS_NO_ARTICLE: Final = frozenset({"a", "an", "the", "your", "their", "how", 
 _RULE_REFERENCE = re.compile(r" ?\((?:rules?|checks?) [^)]*\)")
 
 
-def day(value: date) -> str:
+def format_date(value: date) -> str:
     """Return a date as in "April 28, 1986"."""
     return f"{value:%B} {value.day}, {value.year}"
 
 
-def moment(value: datetime, zone: tzinfo) -> str:
+def format_timestamp(value: datetime, zone: tzinfo) -> str:
     """Return a time in the program's zone, as in "April 28, 2026, 3:05 PM EDT"."""
     local = value.astimezone(zone)
-    return f"{day(local)}, {local.hour % 12 or 12}:{local:%M %p %Z}"
+    return f"{format_date(local)}, {local.hour % 12 or 12}:{local:%M %p %Z}"
 
 
-def size(number: int) -> str:
+def format_size(number: int) -> str:
     """Return a number of bytes in KB or MB."""
     return f"{number / 2**20:.3g} MB" if number >= 10**6 else f"{max(1, round(number / 1024))} KB"
 
 
-def plain(text: str) -> str:
+def strip_rule_numbers(text: str) -> str:
     """Return a text from the back end without references such as "(rule 47)"."""
     return _RULE_REFERENCE.sub("", text)
 
 
-def refusal(answer: Answer) -> str:
+def describe_refusal(answer: Answer) -> str:
     """Return the sentence that explains why a message did not take effect."""
     if answer.code in _REJECTION_BY_CODE:
         return _REJECTION_BY_CODE[answer.code]
     if answer.status == "waiting":
-        return f"We have your request, but it must wait. You need not send it again. {plain(answer.text or '')}".strip()
-    return _FAILED if answer.status == "failed" or not answer.text else plain(answer.text)
+        return (
+            "We have your request, but it must wait. You need not send it again. "
+            f"{strip_rule_numbers(answer.text or '')}"
+        ).strip()
+    return _FAILED if answer.status == "failed" or not answer.text else strip_rule_numbers(answer.text)
 
 
-def ask_for(label: str, verb: str) -> str:
+def describe_missing_value(label: str, verb: str) -> str:
     """Return the error for an empty field as an instruction: "Enter the date of birth.", "Choose your role."."""
     if label.endswith("?"):
         return f"Answer the question “{label}”"
@@ -71,14 +76,14 @@ def ask_for(label: str, verb: str) -> str:
     return f"{verb} {_to_noun_phrase(label)}."
 
 
-def fault(label: str, code: str, text: str) -> str:
+def describe_field_error(label: str, code: str, text: str) -> str:
     """Return the message for a field's validation error.
 
     ``text`` comes from the validator. It is either a complete sentence or a lowercase fragment such as "is too long",
     which gets the field's label as its subject.
     """
     if text[:1].isupper():
-        return plain(text)
+        return strip_rule_numbers(text)
     for prefix, advice in _ADVICE_BY_ERROR_TEXT.items():
         if text.startswith(prefix):
             return advice
@@ -87,7 +92,7 @@ def fault(label: str, code: str, text: str) -> str:
     subject = "your answer" if label.endswith("?") else _to_noun_phrase(label)
     if code in ("wrong_type", "not_allowed") or text.startswith("must match"):  # Their texts are for programmers.
         return f"Check {subject}, and enter it again."
-    return f"{subject[0].upper()}{subject[1:]} {plain(text).rstrip('.')}."
+    return f"{subject[0].upper()}{subject[1:]} {strip_rule_numbers(text).rstrip('.')}."
 
 
 def _to_noun_phrase(label: str) -> str:

@@ -27,11 +27,11 @@ from nacl.exceptions import CryptoError
 from nacl.secret import Aead
 
 from messages.errors import BrokerAway, StoreAway, StoreUnusable, Transient
-from store.contract import Store, Transaction, as_moment, as_text
+from store.contract import Store, Transaction, format_db_timestamp, parse_timestamp
 from store.recovery import changes, coverage, journal
-from store.recovery.journal import Head
-from workers.consumer.journaling import Journal, Sealed
-from workers.infrastructure.logs import place_of
+from store.recovery.journal import JournalHead
+from workers.consumer.journaling import EncryptedChangeRecords, Journal
+from workers.infrastructure.logs import find_code_location
 
 log = structlog.get_logger("pmp.journal")
 T = TypeVar("T")
@@ -43,7 +43,7 @@ _DELETE_AT_ONCE_BYTES = 256 * 1024
 
 
 @dataclass(frozen=True, slots=True)
-class Note:
+class ChangeRecord:
     """One change record."""
 
     no: int
@@ -60,7 +60,7 @@ class Note:
 
     def sealed(self, keys: Mapping[str, bytes]) -> bytes:
         """Return the change record, encrypted with the first key."""
-        header = json.dumps([self.no, self.note_id, self.after, as_text(self.noted_at), self.is_last])
+        header = json.dumps([self.no, self.note_id, self.after, format_db_timestamp(self.noted_at), self.is_last])
         current_key = next(iter(keys.values()))
         return bytes(_derive_cipher(current_key).encrypt(header.encode() + b"\n" + self.rows))
 
@@ -73,7 +73,7 @@ class Note:
             except CryptoError:
                 continue
             number, note_id, previous_id, noted_at, is_last = json.loads(header)
-            return cls(number, note_id, previous_id, as_moment(noted_at), is_last, rows)
+            return cls(number, note_id, previous_id, parse_timestamp(noted_at), is_last, rows)
         return None
 
 
@@ -86,7 +86,7 @@ def _derive_cipher(private_key: bytes) -> Aead:
 
 
 @dataclass(slots=True)
-class NoteWriter(Journal):
+class ChangeRecordWriter(Journal):
     """Publishes the changes that any process has committed.
 
     At a site without a journal or a key, it does nothing after its first call.
@@ -134,17 +134,17 @@ class NoteWriter(Journal):
             self._calls_served = covered_requests
             self._is_behind = False
 
-    async def seal_within(self, tx: Transaction) -> Sealed | None:
+    async def seal_within(self, tx: Transaction) -> EncryptedChangeRecords | None:
         """Make the change record as the last step of a transaction, which saves a commit. Then give the result to ``publish``."""
         if not self.is_on:
             return None
         with self._as_outage():
-            head = await journal.free_head(tx)
+            head = await journal.try_lock_head(tx)
             if head is None or head.format != head.migrations:
                 return None  # Another transaction is making records, or the schema has changed. ``flush`` handles both.
             return await self._seal_changes(tx, head)
 
-    async def publish(self, sealed: Sealed | None) -> None:
+    async def publish(self, sealed: EncryptedChangeRecords | None) -> None:
         """Return when the journal has the transaction that called ``seal_within``, and all before it.
 
         Raises:
@@ -166,7 +166,11 @@ class NoteWriter(Journal):
             raise
         except Exception as error:  # whatever it is, no message caused it
             self._is_behind = True
-            reason = str(error) if isinstance(error, Transient) else f"{type(error).__name__} at {place_of(error)}."
+            reason = (
+                str(error)
+                if isinstance(error, Transient)
+                else f"{type(error).__name__} at {find_code_location(error)}."
+            )
             raise StoreAway(f"No note can be written to the journal. {reason}") from error
 
     async def catch_up(self) -> None:
@@ -204,7 +208,7 @@ class NoteWriter(Journal):
         if self.is_on:
             await self._send_all(await self.store.write(self._seal))
 
-    async def _send_all(self, sealed: Sealed) -> None:
+    async def _send_all(self, sealed: EncryptedChangeRecords) -> None:
         unconfirmed = [(number, box) for number, box in sealed if number > self._confirmed and self.is_on]
         for number, box in unconfirmed:
             if not await self.send(box):
@@ -212,21 +216,21 @@ class NoteWriter(Journal):
                 return
             self._confirmed = number
         if sum(len(box) for _, box in unconfirmed) > _DELETE_AT_ONCE_BYTES:
-            await self.store.write(lambda tx: journal.forget_notes(tx, self._confirmed))
+            await self.store.write(lambda tx: journal.delete_records(tx, self._confirmed))
 
-    async def _seal(self, tx: Transaction) -> Sealed:
+    async def _seal(self, tx: Transaction) -> EncryptedChangeRecords:
         head = await journal.head(tx, lock=True)
         if head.format != head.migrations:  # Rows of a new schema do not fit an older backup, so a new chain begins.
             await changes.start_capturing(tx)
             head = replace(head, note_id="", format=head.migrations)
         return await self._seal_changes(tx, head)
 
-    async def _seal_changes(self, tx: Transaction, head: Head) -> Sealed:
+    async def _seal_changes(self, tx: Transaction, head: JournalHead) -> EncryptedChangeRecords:
         """Turn the captured changes into records. Return the number and box of each record that is not confirmed yet."""
         confirmed = min(self._confirmed, head.note_no)  # A database failover can lose the newest records.
         self._confirmed = confirmed
-        await journal.forget_notes(tx, confirmed)
-        unconfirmed = [] if head.note_no == confirmed else await journal.notes(tx)
+        await journal.delete_records(tx, confirmed)
+        unconfirmed = [] if head.note_no == confirmed else await journal.list_records(tx)
         lines = await changes.take(tx)
         is_new_chain = not head.note_id  # A chain gets its first record even if nothing has changed.
         if not lines and not is_new_chain:
@@ -243,7 +247,7 @@ class NoteWriter(Journal):
         now = self.clock()
         for start in range(0, len(compressed), ROWS_BYTES_MAX):
             end = start + ROWS_BYTES_MAX
-            note = Note(
+            note = ChangeRecord(
                 no=head.note_no + 1,
                 note_id=secrets.token_hex(12),
                 after=head.note_id,
@@ -253,7 +257,7 @@ class NoteWriter(Journal):
             )
             box = note.sealed(self.keys)
             unconfirmed.append((note.no, box))
-            await journal.add_note(tx, note.no, box)
+            await journal.add_record(tx, note.no, box)
             head = replace(head, note_no=note.no, note_id=note.note_id, noted_at=now)
         await journal.move_head(tx, head)
         return unconfirmed
@@ -264,7 +268,7 @@ class NoteWriter(Journal):
         async def end_chain(tx: Transaction) -> None:
             head = await journal.head(tx, lock=True)
             await changes.stop_capturing(tx)
-            await journal.forget_notes(tx, head.note_no)
+            await journal.delete_records(tx, head.note_no)
             await journal.move_head(tx, replace(head, note_id="", format=0))
             await coverage.record_loss(tx, head.note_no + 1)
 
@@ -274,13 +278,13 @@ class NoteWriter(Journal):
 
 
 @dataclass(frozen=True, slots=True)
-class NotedStore:
+class JournaledStore:
     """A store for the relay that sends replies and events.
 
     A write that returns something is in the journal before the caller can send it.
     """
 
-    writer: NoteWriter
+    writer: ChangeRecordWriter
 
     async def write(self, unit: Callable[[Transaction], Awaitable[T]]) -> T:
         """Implement ``Store.write``."""

@@ -22,7 +22,7 @@ import aio_pika
 import structlog
 from aio_pika.exceptions import PublishError
 
-from handlers.operations.operator_alerts import shown_kind
+from handlers.operations.operator_alerts import sanitize_kind
 from messages.envelope import Envelope, Key
 from messages.errors import Misconfigured, Transient
 from messages.message import is_private
@@ -30,23 +30,23 @@ from store.contract import Transaction
 from store.messaging import inbox
 from store.operations import unprocessed
 from store.recovery import identity, journal
-from store.recovery.journal import Finding
-from workers.broker.connection import connected, kind_of, to_envelope
+from store.recovery.journal import RecoveryFinding
+from workers.broker.connection import connected, get_kind, to_envelope
 from workers.broker.delivery_buffer import Delivered
 from workers.broker.queue_depths import depths
-from workers.broker.topology import DEAD, JOURNAL, queue_for
+from workers.broker.topology import DEAD, JOURNAL, find_queue
 from workers.consumer.processor import Processor
 from workers.consumer.quarantine import Delivery, Quarantine
 from workers.consumer.queue_consumer import ConsumerSettings, QueueConsumer
 from workers.consumer.unrecorded import is_unrecorded
-from workers.infrastructure.service_loop import Failures
-from workers.recovery.change_records import ROWS_BYTES_MAX, Note
-from workers.recovery.journal_publisher import NOTE, JournalNotes
-from workers.recovery.recovery_chain import Chain
+from workers.infrastructure.service_loop import FailureTracker
+from workers.recovery.change_records import ROWS_BYTES_MAX, ChangeRecord
+from workers.recovery.journal_publisher import CHANGE_RECORD_TYPE, JournalPublisher
+from workers.recovery.recovery_chain import RecoveryChain
 
 log = structlog.get_logger("pmp.journal")
 
-END: Final = "journal.end"
+END_MARKER_TYPE: Final = "journal.end"
 """The type of an end marker. A stream never ends, so a reader publishes a marker and stops when it arrives."""
 _MESSAGE_AGE_MAX = timedelta(days=8)
 """The journal has no older message."""
@@ -62,11 +62,11 @@ _FINDINGS = {
 
 
 @dataclass(slots=True)
-class Survey:
+class JournalSurvey:
     """Passes the journal's change records to a chain, and finds the messages that the backup lacks. It changes nothing."""
 
     processor: Processor
-    chain: Chain
+    chain: RecoveryChain
     read: int = 0
     """How many incoming messages were read from the journal."""
     new: set[Key] = field(default_factory=set)
@@ -101,9 +101,9 @@ class Survey:
 
     async def _count_missing_by_queue(self) -> Counter[str]:
         async def count_missing(tx: Transaction) -> Counter[str]:
-            not_in_inbox = [key for key in self.new if await inbox.find_known(tx, *key) is None]
+            not_in_inbox = [key for key in self.new if await inbox.find_message(tx, *key) is None]
             missing = [key for key in not_in_inbox if not await unprocessed.is_in_backlog(tx, *key)]
-            return Counter(queue_for(self._routing_keys[key]) for key in missing)
+            return Counter(find_queue(self._routing_keys[key]) for key in missing)
 
         return await self.processor.store.read(count_missing)
 
@@ -122,7 +122,7 @@ class Survey:
 
 async def _find_new_keys(processor: Processor, envelopes: Sequence[Envelope]) -> set[Key]:
     """Return the keys of the messages that are not in the inbox."""
-    new_envelopes = await processor.store.read(lambda tx: inbox.unknown(tx, envelopes))
+    new_envelopes = await processor.store.read(lambda tx: inbox.select_new(tx, envelopes))
     return {envelope.key for envelope in new_envelopes}
 
 
@@ -168,13 +168,13 @@ class Replay:
         """
         return await _read(self.processor, self.amqp_url, self.machine, since, self._handle)
 
-    async def findings(self) -> list[Finding]:
+    async def findings(self) -> list[RecoveryFinding]:
         """Return what was decided again, what of it did not take effect, and what was left out."""
 
         async def list_unfinished_kinds(tx: Transaction) -> list[str]:
             kinds = []
             for key, kind in self._replayed.items():
-                stored = await inbox.find_known(tx, *key)
+                stored = await inbox.find_message(tx, *key)
                 if stored is None or stored.state != "done":
                     kinds.append(kind)
             return kinds
@@ -189,7 +189,7 @@ class Replay:
         for code, kinds in kinds_by_code.items():
             if kinds:
                 counts = [f"{count:,} {kind}" for kind, count in sorted(Counter(kinds).items())]
-                findings.append(Finding(code, f"{_FINDINGS[code]}: {', '.join(counts)}."))
+                findings.append(RecoveryFinding(code, f"{_FINDINGS[code]}: {', '.join(counts)}."))
         return findings
 
     async def _handle(self, batch: Sequence[Delivered]) -> None:
@@ -207,9 +207,9 @@ class Replay:
         deliveries = []
         for envelope in envelopes:
             if is_private(envelope.kind):
-                self._left_out[envelope.key] = shown_kind(envelope.kind)
+                self._left_out[envelope.key] = sanitize_kind(envelope.kind)
                 continue
-            self._replayed[envelope.key] = shown_kind(envelope.kind)
+            self._replayed[envelope.key] = sanitize_kind(envelope.kind)
             if envelope.sent_at is None:
                 self._without_time.add(envelope.key)
             deliveries.append(Delivery(envelope, self.is_careful))
@@ -234,7 +234,7 @@ async def is_ahead(processor: Processor, amqp_url: str, machine: str, keys: Mapp
 
     def inspect_note(box: bytes) -> None:
         nonlocal newest_number, is_last_unreadable
-        note = Note.opened(box, keys)
+        note = ChangeRecord.opened(box, keys)
         is_last_unreadable = note is None  # Only the last one counts: an earlier one may have a retired key.
         if note is not None:
             newest_number = max(newest_number, note.no)
@@ -258,7 +258,7 @@ async def refuse_unrecovered_backup(
     if not keys:  # then no change record can be read, and none is written
         return
     store = processor.store
-    with await Chain.after(store, keys) as chain:
+    with await RecoveryChain.after(store, keys) as chain:
         took_over_at = (await store.read(identity.get)).began_at
         last_recovery_at = await store.read(journal.last_finding_at)
         # The journal up to the latest of these times is in the database, belongs to another one, or was reported as lost.
@@ -280,7 +280,7 @@ async def refuse_unrecovered_backup(
 
 async def _has_journal(amqp_url: str) -> bool:
     """Ask without publishing, so that an alarm of the broker does not delay a site without a journal."""
-    notes = JournalNotes(amqp_url)
+    notes = JournalPublisher(amqp_url)
     try:
         return await notes.send(b"")
     finally:
@@ -301,12 +301,12 @@ async def _read_notes(
 
 
 def _is_note(delivery: Delivered) -> bool:
-    return _is_internal(delivery) and delivery.properties.get("type") == NOTE
+    return _is_internal(delivery) and delivery.properties.get("type") == CHANGE_RECORD_TYPE
 
 
 def _is_recorded(delivery: Delivered) -> bool:
     """Return whether this is a message that the inbox must have."""
-    return not _is_internal(delivery) and not is_unrecorded(kind_of(delivery.properties, delivery.routing_key))
+    return not _is_internal(delivery) and not is_unrecorded(get_kind(delivery.properties, delivery.routing_key))
 
 
 def _is_internal(delivery: Delivered) -> bool:
@@ -324,7 +324,9 @@ async def _read(
     """Pass the journal to ``handle`` in batches, up to its current end. Return False if there is no journal."""
     end_id = f"{machine} {processor.clock().isoformat()}"
     async with connected(amqp_url, 10.0) as connection, connection.channel(on_return_raises=True) as channel:
-        end_marker = aio_pika.Message(b"", type=END, message_id=end_id, delivery_mode=aio_pika.DeliveryMode.PERSISTENT)
+        end_marker = aio_pika.Message(
+            b"", type=END_MARKER_TYPE, message_id=end_id, delivery_mode=aio_pika.DeliveryMode.PERSISTENT
+        )
         try:
             await channel.default_exchange.publish(end_marker, JOURNAL)
         except PublishError:
@@ -347,9 +349,11 @@ async def _read(
         body_bytes_max=lambda properties, routing_key: (
             2 * ROWS_BYTES_MAX
             if routing_key == JOURNAL
-            else processor.limits.body_bytes_max(kind_of(properties, routing_key))
+            else processor.limits.body_bytes_max(get_kind(properties, routing_key))
         ),
     )
-    consumer = QueueConsumer(amqp_url, settings, handle_to_end, Failures(processor.store, processor.clock, machine))
+    consumer = QueueConsumer(
+        amqp_url, settings, handle_to_end, FailureTracker(processor.store, processor.clock, machine)
+    )
     await consumer.run()
     return True

@@ -23,11 +23,11 @@ from messages.errors import BrokerAway, Misconfigured
 from store.contract import Store, Transaction
 from store.operations import failures as failure_table
 from store.recovery import coverage, journal
-from store.recovery.coverage import Backup, Mark
+from store.recovery.coverage import Backup, Checkpoint
 from workers.broker.connection import connected, open_connection
-from workers.infrastructure.service_loop import Failures
-from workers.recovery.change_records import NoteWriter
-from workers.recovery.journal_checkpoints import ANSWER_SECONDS, JournalMarks, NoJournal
+from workers.infrastructure.service_loop import FailureTracker
+from workers.recovery.change_records import ChangeRecordWriter
+from workers.recovery.journal_checkpoints import ANSWER_SECONDS, JournalCheckpoints, NoJournal
 
 _UNCONFIRMED = AlertKey("journal_unconfirmed")
 _NO_REPLICA = AlertKey("replicas_missing", "journal")
@@ -39,8 +39,8 @@ class JournalCheck:
     """The regular check of a worker. Losses go into the store, where ``handlers.operations.recoverability`` finds them."""
 
     amqp_url: str = field(repr=False)
-    notes: NoteWriter
-    failures: Failures
+    notes: ChangeRecordWriter
+    failures: FailureTracker
     _connection: AbstractConnection | None = None
     _is_new_connection: bool = True
 
@@ -76,7 +76,7 @@ class JournalCheck:
             except (BrokerAway, Misconfigured):  # the intake check reports this
                 return {}
             self._is_new_connection = True
-        marks = JournalMarks(self._connection)
+        marks = JournalCheckpoints(self._connection)
         is_confirming = False
         try:
             await marks.publish()
@@ -96,7 +96,7 @@ class JournalCheck:
             return {_UNREADABLE: str(error)}
         return {}
 
-    async def _verify_journal(self, marks: JournalMarks) -> None:
+    async def _verify_journal(self, marks: JournalCheckpoints) -> None:
         """Look for lost records, move the checkpoint to the end of the journal, and store the results."""
         state = await self.notes.store.read(coverage.read)
         old_mark = state.mark
@@ -110,7 +110,7 @@ class JournalCheck:
         lost_number = 0  # the number of the newest lost record
         if old_mark is not None:
             last_to_read = new_mark.note_no if self._is_new_connection else old_mark.note_no
-            lost_number = await marks.lost_note(old_mark, last_to_read, self.notes.keys)
+            lost_number = await marks.find_newest_lost_record(old_mark, last_to_read, self.notes.keys)
         if lost_number:
             new_mark = await marks.place(self._publish_notes)
             if not self._is_new_connection:  # The records after the old checkpoint were not read, so any may be lost.
@@ -123,7 +123,7 @@ class JournalCheck:
             await self._verify_backup_is_reached(marks, state.backup)
 
     async def _store_checkpoint(
-        self, old_mark: Mark | None, new_mark: Mark, lost_number: int, *, schema_version: int
+        self, old_mark: Checkpoint | None, new_mark: Checkpoint, lost_number: int, *, schema_version: int
     ) -> None:
         """Store the new checkpoint and any loss, unless another process has moved the checkpoint meanwhile."""
 
@@ -132,11 +132,11 @@ class JournalCheck:
             if lost_number and (await coverage.read(tx)).mark == old_mark:
                 await coverage.record_loss(tx, lost_number)
                 expected_mark = None  # Recording a loss clears the stored checkpoint.
-            await coverage.move_mark(tx, expected_mark, new_mark, format_=schema_version, now=self.notes.clock())
+            await coverage.move_checkpoint(tx, expected_mark, new_mark, format_=schema_version, now=self.notes.clock())
 
         await self.notes.store.write(move_checkpoint)
 
-    async def _verify_backup_is_reached(self, marks: JournalMarks, backup: Backup) -> None:
+    async def _verify_backup_is_reached(self, marks: JournalCheckpoints, backup: Backup) -> None:
         """Store it if the journal has dropped the records that directly follow the last backup."""
         offset = backup.offset
         if offset is not None and not backup.is_outgrown and await marks.has_dropped(offset):
@@ -162,10 +162,10 @@ async def check_journal(store: Store, amqp_url: str, keys: Mapping[str, bytes]) 
         return True
     confirmed_number = await store.read(coverage.newest_confirmed)
     async with connected(amqp_url, ANSWER_SECONDS) as connection:
-        marks = JournalMarks(connection)
+        marks = JournalCheckpoints(connection)
         try:
             await marks.publish()
-            lost_number = await marks.lost_note(state.mark, confirmed_number, keys) if state.mark else 0
+            lost_number = await marks.find_newest_lost_record(state.mark, confirmed_number, keys) if state.mark else 0
         except NoJournal:
             return False
     if lost_number:

@@ -19,12 +19,12 @@ from aio_pika.abc import AbstractConnection, AbstractIncomingMessage
 from aio_pika.exceptions import AMQPError, ChannelInvalidStateError, PublishError
 
 from messages.errors import BrokerAway
-from store.recovery.coverage import Mark
-from workers.broker.connection import as_broker_away
+from store.recovery.coverage import Checkpoint
+from workers.broker.connection import translate_cancellation
 from workers.broker.topology import JOURNAL
-from workers.recovery.change_records import Note
-from workers.recovery.journal import END
-from workers.recovery.journal_publisher import NOTE
+from workers.recovery.change_records import ChangeRecord
+from workers.recovery.journal import END_MARKER_TYPE
+from workers.recovery.journal_publisher import CHANGE_RECORD_TYPE
 
 ANSWER_SECONDS: Final = 10.0
 _CONNECTION_ERRORS = (AMQPError, ChannelInvalidStateError, OSError, RuntimeError)
@@ -35,7 +35,7 @@ class NoJournal(Exception):
 
 
 @dataclass(frozen=True, slots=True)
-class JournalMarks:
+class JournalCheckpoints:
     """Works on one connection. Each method raises ``NoJournal``, or ``BrokerAway`` if RabbitMQ refuses or does not answer."""
 
     connection: AbstractConnection
@@ -43,14 +43,14 @@ class JournalMarks:
     async def publish(self) -> str:
         """Append a checkpoint, and return its ID when RabbitMQ has confirmed it."""
         mark_id = secrets.token_hex(12)
-        mark = Message(b"", type=END, message_id=mark_id, delivery_mode=DeliveryMode.PERSISTENT)
+        mark = Message(b"", type=END_MARKER_TYPE, message_id=mark_id, delivery_mode=DeliveryMode.PERSISTENT)
         async with _translate_errors(), asyncio.timeout(ANSWER_SECONDS):
             channel = await self.connection.channel(on_return_raises=True)
             await channel.default_exchange.publish(mark, JOURNAL)
             await channel.close()  # after an error this could hang, so the caller closes the connection
         return mark_id
 
-    async def place(self, publish_notes: Callable[[], Awaitable[int]]) -> Mark:
+    async def place(self, publish_notes: Callable[[], Awaitable[int]]) -> Checkpoint:
         """Publish and return a new checkpoint.
 
         ``publish_notes`` publishes all pending change records, and returns the number of the newest one once it is
@@ -61,9 +61,9 @@ class JournalMarks:
                 await publish_notes()
             )  # after the reading has begun, so all later change records follow the offset
             mark_id = await self.publish()
-            return Mark(mark_id, _read_offset(await next_message()), note_no)
+            return Checkpoint(mark_id, _read_offset(await next_message()), note_no)
 
-    async def lost_note(self, mark: Mark, note_no: int, keys: Mapping[str, bytes]) -> int:
+    async def find_newest_lost_record(self, mark: Checkpoint, note_no: int, keys: Mapping[str, bytes]) -> int:
         """Look for the checkpoint, and for the change records after it up to the number ``note_no``.
 
         Return the number of the newest lost record, or 0 if none is lost. If the checkpoint itself is missing, the
@@ -81,8 +81,8 @@ class JournalMarks:
                     return max(missing_numbers) if is_mark_found else max(note_no, mark.note_no)
                 if message.message_id == mark.message_id:
                     is_mark_found = True
-                if message.type == NOTE and missing_numbers:
-                    if note := Note.opened(message.body, keys):
+                if message.type == CHANGE_RECORD_TYPE and missing_numbers:
+                    if note := ChangeRecord.opened(message.body, keys):
                         missing_numbers.discard(note.no)
                     else:  # another machine has a newer key, which is no loss
                         missing_numbers.remove(min(missing_numbers))
@@ -126,7 +126,7 @@ def _read_offset(message: AbstractIncomingMessage) -> int:
 @asynccontextmanager
 async def _translate_errors() -> AsyncIterator[None]:
     try:
-        with as_broker_away():
+        with translate_cancellation():
             yield
     except PublishError as error:
         raise NoJournal from error

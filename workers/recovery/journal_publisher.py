@@ -14,15 +14,15 @@ from pamqp.commands import Basic
 
 from messages.errors import BrokerAway, Misconfigured
 from workers.broker.channel import PublishingChannel
-from workers.broker.connection import as_broker_away
+from workers.broker.connection import translate_cancellation
 from workers.broker.topology import JOURNAL
 
-NOTE: Final = "journal.note"
+CHANGE_RECORD_TYPE: Final = "journal.note"
 """The type of a change record. Its routing key is the journal's name, which no sender's message can have."""
 _CONFIRM_SECONDS = 10.0
 
 
-class JournalNotes:
+class JournalPublisher:
     """Publishes change records over its own connection.
 
     It uses the default exchange, as replies do, so it needs no additional permission.
@@ -39,10 +39,12 @@ class JournalNotes:
         Raises:
             BrokerAway: it is unknown whether the journal has the change record.
         """
-        properties = Basic.Properties(message_type=NOTE, delivery_mode=aio_pika.DeliveryMode.PERSISTENT.value)
+        properties = Basic.Properties(
+            message_type=CHANGE_RECORD_TYPE, delivery_mode=aio_pika.DeliveryMode.PERSISTENT.value
+        )
         try:
             channel = await self._channel.open()
-            with as_broker_away():
+            with translate_cancellation():
                 if box:
                     raw_channel = await channel.get_underlay_channel()
                     await raw_channel.basic_publish(  # type: ignore[call-arg]  # only its abstract class lacks `wait`

@@ -15,16 +15,16 @@ from datetime import datetime
 
 from messages.errors import BrokerAway, Misconfigured
 from store.contract import Store, Transaction
-from store.operations.audit import Operator, record_act
+from store.operations.audit import Operator, record_operator_action
 from store.recovery import identity
-from store.recovery.identity import Identity
-from workers.broker.database_marker import Mark, MarkRefused, new_id
+from store.recovery.identity import StoreIdentity
+from workers.broker.database_marker import DatabaseMarker, MarkRefused, new_id
 from workers.broker.findings import Finding, finding
 from workers.broker.queue_depths import depths
 
 
 @dataclass(frozen=True, slots=True)
-class Host:
+class HostState:
     """The state of a virtual host."""
 
     owner: str | None
@@ -33,26 +33,26 @@ class Host:
     """The number of messages in its queues. They are counted only if it has no owner."""
 
 
-async def look_at_host(amqp_url: str) -> Host:
+async def inspect_host(amqp_url: str) -> HostState:
     """Return the state of the virtual host. Read it before the store: whoever marks a host has stored the ID first."""
-    async with aclosing(Mark(amqp_url)) as mark:
+    async with aclosing(DatabaseMarker(amqp_url)) as mark:
         owner = await mark.read()
     if owner is not None:
-        return Host(owner)
-    return Host(None, sum(queue.depth or 0 for queue in await depths(amqp_url, None)))
+        return HostState(owner)
+    return HostState(None, sum(queue.depth or 0 for queue in await depths(amqp_url, None)))
 
 
-def mismatch(ours: Identity, host: Host) -> Finding | None:
+def find_mismatch(database: StoreIdentity, host: HostState) -> Finding | None:
     """Return why this store must not work on this host, or None if it may."""
     if host.owner is None:
-        if ours.is_created and host.waiting:  # The messages may be meant for a database that was not found.
+        if database.is_created and host.waiting:  # The messages may be meant for a database that was not found.
             return finding("database.waiting", "database", count=host.waiting)
         return None
-    if ours.store_id:
-        if ours.store_id == host.owner:
+    if database.store_id:
+        if database.store_id == host.owner:
             return None
-        return finding("database.other", "database", owner=host.owner, ours=ours.store_id)
-    can_adopt = ours.is_used and not ours.is_created  # such as a backup from before databases had IDs
+        return finding("database.other", "database", owner=host.owner, ours=database.store_id)
+    can_adopt = database.is_used and not database.is_created  # such as a backup from before databases had IDs
     return None if can_adopt else finding("database.missing", "database", owner=host.owner)
 
 
@@ -62,7 +62,7 @@ class Ownership:
     def __init__(self, store: Store, amqp_url: str) -> None:
         self._store = store
         self._url = amqp_url
-        self._mark = Mark(amqp_url)
+        self._mark = DatabaseMarker(amqp_url)
         self._store_id = ""
 
     async def claim(self) -> None:
@@ -77,7 +77,7 @@ class Ownership:
             stored = await self._store.read(identity.get)
             self._store_id = stored.store_id or await self._assign_first_id()
         owner = await self._mark.claim(self._store_id)
-        _refuse_mismatch(Identity(self._store_id, is_created=False), Host(owner))
+        _refuse_mismatch(StoreIdentity(self._store_id, is_created=False), HostState(owner))
 
     async def claim_at_start(self) -> None:
         """Like ``claim``, but only a store that was just created needs an answer. ``run_once`` checks the others later."""
@@ -104,7 +104,7 @@ class Ownership:
         await self._mark.aclose()
 
     async def _assign_first_id(self) -> str:
-        host = await look_at_host(self._url)
+        host = await inspect_host(self._url)
         _refuse_mismatch(await self._store.read(identity.get), host)
         return await self._store.write(lambda tx: identity.propose(tx, host.owner or new_id()))
 
@@ -117,24 +117,24 @@ async def refuse_other_host(store: Store, amqp_url: str) -> None:
     """
     ours = await store.read(identity.get)
     if ours.store_id:
-        _refuse_mismatch(ours, await look_at_host(amqp_url))
+        _refuse_mismatch(ours, await inspect_host(amqp_url))
 
 
-async def note_creation_if_in_use(store: Store, amqp_url: str) -> Finding | None:
+async def flag_new_database_if_host_in_use(store: Store, amqp_url: str) -> Finding | None:
     """Flag a database that a command has just created as possibly the wrong one, unless the virtual host is unused.
 
     Return the reason why no process will start with this database, if it is known.
     """
     host = None
     with suppress(BrokerAway, Misconfigured):
-        host = await look_at_host(amqp_url)
-    problem = None if host is None else mismatch(Identity(), host)
+        host = await inspect_host(amqp_url)
+    problem = None if host is None else find_mismatch(StoreIdentity(), host)
     if host is None or problem is not None:
-        await store.write(identity.note_creation)
+        await store.write(identity.flag_as_created)
     return problem
 
 
-async def move_host(store: Store, amqp_url: str, *, operator: Operator, why: str, now: datetime) -> str:
+async def move_host(store: Store, amqp_url: str, *, operator: Operator, reason: str, now: datetime) -> str:
     """Give the host to this store, whoever had it. Return the ID of the store.
 
     Raises:
@@ -145,17 +145,19 @@ async def move_host(store: Store, amqp_url: str, *, operator: Operator, why: str
         store_id = await identity.propose(tx, new_id())
         if not (await identity.get(tx)).is_used:
             await identity.begin(tx, now)
-        await record_act(tx, "host claimed", f"database {store_id}", operator=operator, why=why, now=now)
+        await record_operator_action(
+            tx, "host claimed", f"database {store_id}", operator=operator, reason=reason, now=now
+        )
         return store_id
 
     store_id = await store.write(record_claim)  # first, so that no move lacks its audit entry
-    async with aclosing(Mark(amqp_url)) as mark:
+    async with aclosing(DatabaseMarker(amqp_url)) as mark:
         await mark.remove()
         if await mark.claim(store_id) != store_id:
             raise MarkRefused("A process of another database still runs on this virtual host. Stop it, and try again.")
     return store_id
 
 
-def _refuse_mismatch(ours: Identity, host: Host) -> None:
-    if problem := mismatch(ours, host):
+def _refuse_mismatch(ours: StoreIdentity, host: HostState) -> None:
+    if problem := find_mismatch(ours, host):
         raise MarkRefused(problem.sentence)

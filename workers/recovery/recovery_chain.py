@@ -21,8 +21,8 @@ from typing import IO, NamedTuple, Self
 
 from store.contract import Store, Transaction
 from store.recovery import changes, coverage, journal
-from store.recovery.journal import Finding, Head
-from workers.recovery.change_records import Note
+from store.recovery.journal import JournalHead, RecoveryFinding
+from workers.recovery.change_records import ChangeRecord
 
 _DUPLICATE_WINDOW = 10_000
 """How many records back a duplicate can be. Only records that were just unconfirmed are published again."""
@@ -31,13 +31,13 @@ _DUPLICATE_WINDOW = 10_000
 class _SpooledNote(NamedTuple):
     """A change record without its rows, and where its box is in the temporary file."""
 
-    note: Note
+    note: ChangeRecord
     offset: int
     size: int
 
 
 @dataclass(slots=True)
-class Chain:
+class RecoveryChain:
     """The change records that follow a backup.
 
     Add the journal's records in their order, and then restore them. Meanwhile they wait in a temporary file, still
@@ -46,7 +46,7 @@ class Chain:
 
     store: Store
     keys: Mapping[str, bytes] = field(repr=False)
-    backup: Head
+    backup: JournalHead
     """The head of the restored backup: the newest record that it already contains."""
     _file: IO[bytes]
     restored: int = 0
@@ -93,7 +93,7 @@ class Chain:
         """Take the next change record of the journal. A change record may come more than once."""
         if not box:
             return
-        note = Note.opened(box, self.keys)
+        note = ChangeRecord.opened(box, self.keys)
         if note is None:
             self._unreadable += 1
         elif note.note_id in self._following:
@@ -110,11 +110,11 @@ class Chain:
         elif note.after in self._foreign or note.note_id not in self._earlier:
             self._foreign[note.note_id] = note.noted_at
 
-    def _descends_from_backup(self, note: Note) -> bool:
+    def _descends_from_backup(self, note: ChangeRecord) -> bool:
         follows_backup = bool(note.after) and note.after == self.backup.note_id
         return follows_backup or note.after in self._following
 
-    def _spool(self, note: Note, box: bytes) -> None:
+    def _spool(self, note: ChangeRecord, box: bytes) -> None:
         offset = self._file.tell()
         size = self._file.write(box)
         self._following[note.note_id] = _SpooledNote(replace(note, rows=b""), offset, size)
@@ -127,9 +127,9 @@ class Chain:
             self._unreadable = 0
             self._strays.clear()
 
-    async def restore(self) -> list[Finding]:
+    async def restore(self) -> list[RecoveryFinding]:
         """Write the rows of the change records into the store, and return what is missing. All are written, or none."""
-        path: list[Note] = []
+        path: list[ChangeRecord] = []
         note_id = self._tip
         while note_id in self._following:  # Walk back from the tip to the backup.
             note = self._following[note_id].note
@@ -144,20 +144,20 @@ class Chain:
         self.restored = len(path)
         if unrecorded_changes:
             text = "The backup was changed before the recovery. Restore it again, and run `pmp recover` before any other command."
-            findings.append(Finding("backup_changed", text))
+            findings.append(RecoveryFinding("backup_changed", text))
         return findings
 
-    async def _apply(self, tx: Transaction, tables: Mapping[str, changes.Table], path: Sequence[Note]) -> int:
+    async def _apply(self, tx: Transaction, tables: Mapping[str, changes.Table], path: Sequence[ChangeRecord]) -> int:
         """Write the rows that the backup does not have yet. Return how many of the backup's own changes are in no record.
 
         A backup can contain captured changes that were put into a record only after it was made. Any others were made
         after the restore, which the caller reports.
         """
         # A backup is recorded in the database only after it is complete, so the restored copy lacks that entry.
-        backup_coverage = await coverage.read_if_kept(tx) if self.backup.noted_at else None
+        backup_coverage = await coverage.read_if_present(tx) if self.backup.noted_at else None
         if self.backup.noted_at and backup_coverage:
             await coverage.record_backup(tx, backup_coverage, self.backup.noted_at)
-            await coverage.forget_mark(tx)
+            await coverage.clear_checkpoint(tx)
         in_backup: set[str] = set()
         while lines := await changes.take(tx):
             in_backup.update(lines)
@@ -169,18 +169,18 @@ class Chain:
         await changes.advance_sequences(tx, tables)
         await changes.start_capturing(tx)
         last = path[-1]
-        await journal.forget_notes(tx, last.no)
+        await journal.delete_records(tx, last.no)
         await journal.move_head(tx, replace(self.backup, note_no=last.no, note_id=last.note_id, noted_at=last.noted_at))
         return len(in_backup)
 
-    def _read_lines(self, path: Sequence[Note]) -> Iterator[list[str]]:
+    def _read_lines(self, path: Sequence[ChangeRecord]) -> Iterator[list[str]]:
         """Yield the complete lines of each record. A line can continue in the next record."""
         decompressor = zlib.decompressobj()
         partial_line = b""
         for header in path:
             spooled = self._following[header.note_id]
             self._file.seek(spooled.offset)
-            note = Note.opened(self._file.read(spooled.size), self.keys)
+            note = ChangeRecord.opened(self._file.read(spooled.size), self.keys)
             assert note is not None
             text = partial_line + decompressor.decompress(note.rows)
             *lines, partial_line = text.split(b"\n")
@@ -188,27 +188,29 @@ class Chain:
             if note.is_last:
                 decompressor = zlib.decompressobj()
 
-    def _describe_losses(self, path: Sequence[Note]) -> list[Finding]:
+    def _describe_losses(self, path: Sequence[ChangeRecord]) -> list[RecoveryFinding]:
         """Return a finding for each reason why the records in ``path`` do not restore everything."""
         findings = []
         since = _format_time(path[-1].noted_at if path else self.backup.noted_at)
         if not self.backup.note_id:
             text = "The backup was made before the journal had notes, so nothing after it can be restored exactly."
-            findings.append(Finding("no_notes", text))
+            findings.append(RecoveryFinding("no_notes", text))
         elif self._strays:
             until = _format_time(min(self._strays.values()))
             text = (
                 f"The notes from {since} to {until} are missing, or the database was upgraded then. "
                 f"So nothing after {since} can be restored exactly."
             )
-            findings.append(Finding("gap", text))
+            findings.append(RecoveryFinding("gap", text))
         elif not self.reaches_backup:
             findings.append(
-                Finding("gap", f"The journal does not reach back to the backup. What came after {since} is unknown.")
+                RecoveryFinding(
+                    "gap", f"The journal does not reach back to the backup. What came after {since} is unknown."
+                )
             )
         if self._unreadable:
             text = f"Notes that no key in PMP_SEALING_KEYS opens: {self._unreadable:,}. Add the key and restore again."
-            findings.append(Finding("unreadable_notes", text))
+            findings.append(RecoveryFinding("unreadable_notes", text))
         restored_ids = {note.note_id for note in path}
         skipped = [spooled.note for spooled in self._following.values() if spooled.note.note_id not in restored_ids]
         other_branch_times = [note.noted_at for note in skipped if note.is_last]
@@ -217,13 +219,13 @@ class Chain:
                 "Two databases have continued this backup. The one that wrote last was restored. "
                 f"The other one's work {_format_period(other_branch_times)} was not."
             )
-            findings.append(Finding("other_branch", text))
+            findings.append(RecoveryFinding("other_branch", text))
         if foreign_times := self._foreign.values():
             text = (
                 f"Another database worked on this virtual host {_format_period(foreign_times)}. "
                 "Its changes were not restored."
             )
-            findings.append(Finding("other_database", text))
+            findings.append(RecoveryFinding("other_database", text))
         return findings
 
 

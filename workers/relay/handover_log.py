@@ -18,7 +18,7 @@ from messages.errors import PmpError, Transient
 from store.contract import Store, Transaction
 from store.messaging import outbox
 from store.messaging.outbox import SendingOutcome
-from workers.infrastructure.metrics import count_left
+from workers.infrastructure.metrics import count_outgoing
 
 log = structlog.get_logger("pmp.sending")
 
@@ -106,7 +106,7 @@ class HandoverLog:
             if error is not None:
                 raise error
 
-    async def renewing(self) -> None:
+    async def keep_renewing_leases(self) -> None:
         """Renew the leases until canceled. So no other process sends the same emails while the mail server is slow."""
         while True:
             await asyncio.sleep(self._lease.total_seconds() / 3)
@@ -149,7 +149,7 @@ class HandoverLog:
 
         async def write_group(tx: Transaction) -> set[int]:
             await outbox.settle_all(tx, group.outcomes, self._leased_by, now)
-            await outbox.acquit_all(tx, group.corrections)
+            await outbox.undo_attempts(tx, group.corrections)
             await outbox.release_all(tx, group.released, self._leased_by)
             return await outbox.hand_over_all(tx, tuple(group.marks), self._leased_by, until)
 
@@ -161,7 +161,7 @@ class HandoverLog:
                     marked.set_exception(error)
             return error
         else:
-            count_left("mail", (outcome.state for outcome in group.outcomes))
+            count_outgoing("mail", (outcome.state for outcome in group.outcomes))
             for number, marked in group.marks.items():
                 if not marked.done():
                     marked.set_result(until if number in still_leased else None)

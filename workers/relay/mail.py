@@ -24,17 +24,17 @@ from messages import errors
 from messages.errors import Invalid, MailerMisconfigured, RecipientRefused, Transient, UnknownKind
 from notifier.catalog import Template
 from notifier.render import Mail, Notice, Renderer
-from notifier.transport import Accepted, Refused, Sent, ServerMisconfigured, Temporary, Transport, Unknown
+from notifier.transport import Accepted, Refused, SendResult, ServerMisconfigured, Temporary, Transport, Unknown
 from store.contract import Store
 from store.messaging import outbox
 from store.messaging.outbox import LeasedMessage, SendingOutcome, State
 from store.messaging.recipients import RecipientRules, lease_mails
-from workers.infrastructure.logs import places
+from workers.infrastructure.logs import list_frames
 from workers.relay.handover_log import HandoverLog, LeaseLost
 from workers.relay.link_expiry import has_expired_link
 from workers.relay.refusals import Refusals
 from workers.relay.reminders import check_reminders, is_reminder
-from workers.relay.throttling import Pace, jittered
+from workers.relay.throttling import Throttle, add_jitter
 
 log = structlog.get_logger("pmp.sending")
 
@@ -93,7 +93,7 @@ class _Batch:
         while self.waiting and self.next_template in templates:
             self.skipped.append(self.waiting.popleft())
 
-    def record_result(self, sent: Sent) -> None:
+    def record_result(self, sent: SendResult) -> None:
         """Track whether the mail server works."""
         is_unreachable = isinstance(sent, Temporary) and sent.code is None
         self.connection_failures = self.connection_failures + 1 if is_unreachable else 0
@@ -120,7 +120,7 @@ class MailSender:
     """Says how long links work, and which reminders are still true."""
     handovers: HandoverLog = field(init=False)
     """Writes handover marks and results to the outbox, with group commit."""
-    _pace: Pace = field(init=False)
+    _pace: Throttle = field(init=False)
     """Adapts the concurrency and the backoff to the mail server."""
     _refusals: Refusals = field(init=False, default_factory=Refusals)
     _priority_templates: frozenset[str] = field(init=False)
@@ -128,7 +128,7 @@ class MailSender:
     def __post_init__(self) -> None:
         lease = timedelta(seconds=self.lease_seconds)
         self.handovers = HandoverLog(self.store, self.leased_by, lease, self.clock)
-        self._pace = Pace(min(self.connections, _IN_WORK_MAX))
+        self._pace = Throttle(min(self.connections, _IN_WORK_MAX))
         self._priority_templates = self.renderer.urgent | self.rules.urgent | _AWAITED_TEMPLATES
 
     async def run_once(self) -> int:
@@ -139,7 +139,7 @@ class MailSender:
             MailerMisconfigured: login, TLS or sender address is wrong. No email has lost an attempt.
         """
         await self.handovers.written()  # Store any results left over from the last call before their leases expire.
-        backoff_seconds = self._pace.rest_seconds(self.clock())
+        backoff_seconds = self._pace.get_backoff_seconds(self.clock())
         if backoff_seconds > _SLEEP_MAX_SECONDS:
             return 0
         await asyncio.sleep(backoff_seconds)
@@ -147,7 +147,7 @@ class MailSender:
         now = self.clock()
         await self.store.write(lambda tx: outbox.expire_leases(tx, now))
         await self._resend_or_hold(now)
-        lease_limit = _LEASED_THROTTLED_MAX if self._pace.has_rested_lately(now) else _LEASED_MAX
+        lease_limit = _LEASED_THROTTLED_MAX if self._pace.has_backed_off_recently(now) else _LEASED_MAX
         leased = await self.store.write(
             lambda tx: lease_mails(
                 tx,
@@ -155,7 +155,7 @@ class MailSender:
                 now=now,
                 leased_until=now + timedelta(seconds=self.lease_seconds),
                 leased_by=self.leased_by,
-                most=lease_limit,
+                limit=lease_limit,
                 first=self._priority_templates,
             )
         )
@@ -167,7 +167,7 @@ class MailSender:
         """Send each email or release its lease. A failure is raised only after the other running sends have ended."""
         self.handovers.hold(notice.no for notice in leased)
         batch = self._build_batch(leased)
-        renewing = asyncio.create_task(self.handovers.renewing())
+        renewing = asyncio.create_task(self.handovers.keep_renewing_leases())
         try:
             concurrency = min(self._pace.most, len(batch.waiting))
             senders = (self._run_sender(batch) for _ in range(concurrency))
@@ -273,7 +273,7 @@ class MailSender:
                 lambda tx: check_reminders(tx, notices, self.policy, self.clock(), leased_by=self.leased_by)
             )
             for reminder in checked.changed:
-                await self.store.write(partial(outbox.replace_facts, leased=reminder, leased_by=self.leased_by))
+                await self.store.write(partial(outbox.replace_payload, leased=reminder, leased_by=self.leased_by))
         except Transient:
             self.handovers.release(notice.no for notice in notices)
             raise
@@ -288,12 +288,14 @@ class MailSender:
 
         If the template allows it, such an email is sent once more with the same Message-ID. Otherwise it is held for an operator.
         """
-        rows = await self.store.read(lambda tx: outbox.unknown(tx, most=_LEASED_MAX))
+        rows = await self.store.read(lambda tx: outbox.list_in_doubt(tx, limit=_LEASED_MAX))
         for row in rows:
             template = self._find_template(row["name"])
             is_first_time = row["unknowns"] == 0
             should_resend = template is not None and template.on_unknown == "resend" and is_first_time
-            set_state = partial(outbox.judge, no=row["no"], state="due" if should_resend else "held", now=now)
+            set_state = partial(
+                outbox.resolve_in_doubt, row_number=row["no"], state="due" if should_resend else "held", now=now
+            )
             await self.store.write(set_state)
 
     def _find_template(self, name: str) -> Template | None:
@@ -326,7 +328,7 @@ class MailSender:
             # No ``await`` in between: the result must be stored with the connection's next mark, or before it.
             self._record_result(notices, sent, batch)
 
-    async def _transmit(self, mail: Mail, notices: Sequence[LeasedMessage]) -> Sent:
+    async def _transmit(self, mail: Mail, notices: Sequence[LeasedMessage]) -> SendResult:
         self._pace.in_work += 1
         try:
             return await self.transport.send(mail, partial(self._mark_handed_over, notices))
@@ -346,7 +348,7 @@ class MailSender:
             self._settle_unexpected_error(leased, "held", error)
 
     def _settle_unexpected_error(self, leased: LeasedMessage, state: State, error: Exception) -> None:
-        log.error("mail_failed", outbox=leased.no, error=type(error).__name__, where=places(error))
+        log.error("mail_failed", outbox=leased.no, error=type(error).__name__, where=list_frames(error))
         reason = f"not sent: {type(error).__name__}, see the log"
         self.handovers.settle(SendingOutcome(leased.no, state, leased.attempts, self.clock(), reason))
 
@@ -366,7 +368,7 @@ class MailSender:
         today = self.policy.local_date(self.clock())
         return max(leased.created_at, self.policy.day_begins(today))
 
-    def _record_result(self, notices: Sequence[LeasedMessage], sent: Sent, batch: _Batch) -> None:
+    def _record_result(self, notices: Sequence[LeasedMessage], sent: SendResult, batch: _Batch) -> None:
         """Store the result of an email, and adapt the sending rate to it."""
         batch.record_result(sent)
         jitter_seed = notices[0].no  # The notices of one email share it, so that they are due again together.
@@ -374,7 +376,7 @@ class MailSender:
             self._pace.accepted()
             self._refusals.accepted(notices)
         elif isinstance(sent, Temporary) and sent.code is None:  # The server did not respond.
-            self._pace.turned_away(self.clock())
+            self._pace.record_refusal(self.clock())
         elif isinstance(sent, Temporary | Refused):
             site_refusal = self._refusals.judge(notices, sent)
             if site_refusal is not None:  # The server refuses all our mail, so this email is not at fault.
@@ -389,7 +391,7 @@ class MailSender:
 
     def _slow_down(self, refused: LeasedMessage, batch: _Batch) -> None:
         """Lower the concurrency after a site-wide refusal. If no other send is running, back off."""
-        self._pace.turned_away(self.clock())
+        self._pace.record_refusal(self.clock())
         if self._pace.in_work:
             return
         self._pace.rest(self.clock())
@@ -406,15 +408,15 @@ class MailSender:
         reply = f"{sent.code} {sent.reply}"
         if isinstance(sent, Refused):
             delay = timedelta(minutes=1)
-            reply += outbox.FOR_THE_SITE
+            reply += outbox.ALL_RECIPIENTS_SUFFIX
         else:
             delay = timedelta(seconds=0 if leased.name in self._priority_templates else 1)
         if leased.is_released:  # The stored reply records that an operator released it.
             reply = leased.reply
-        due_at = self.clock() + jittered(delay, jitter_seed)
+        due_at = self.clock() + add_jitter(delay, jitter_seed)
         return SendingOutcome(leased.no, "due", leased.attempts, due_at, reply)
 
-    def _build_outcome(self, leased: LeasedMessage, sent: Sent, jitter_seed: int) -> SendingOutcome:
+    def _build_outcome(self, leased: LeasedMessage, sent: SendResult, jitter_seed: int) -> SendingOutcome:
         """Convert the transport's result into the notice's new state, attempt count, due time and stored reply."""
         now = self.clock()
         attempts = leased.attempts + 1
@@ -426,14 +428,14 @@ class MailSender:
             case Unknown(reason):
                 return SendingOutcome(leased.no, "unknown", leased.attempts, now, reason)
             case ServerMisconfigured(reason):
-                due_at = now + jittered(timedelta(minutes=1), jitter_seed)
+                due_at = now + add_jitter(timedelta(minutes=1), jitter_seed)
                 return SendingOutcome(leased.no, "due", leased.attempts, due_at, f"misconfigured: {reason}")
             case Temporary(code, reply):
                 if code is None:  # The server did not respond, which does not count as an attempt.
-                    delay = jittered(timedelta(seconds=10), jitter_seed)
+                    delay = add_jitter(timedelta(seconds=10), jitter_seed)
                     return self._retry_or_give_up(leased, leased.attempts, reply, now, delay)
                 step = min(attempts, len(_RETRY_DELAYS_MINUTES)) - 1
-                delay = jittered(timedelta(minutes=_RETRY_DELAYS_MINUTES[step]), jitter_seed)
+                delay = add_jitter(timedelta(minutes=_RETRY_DELAYS_MINUTES[step]), jitter_seed)
                 return self._retry_or_give_up(leased, attempts, f"{code} {reply}", now, delay)
             case _:
                 assert_never(sent)

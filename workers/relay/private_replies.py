@@ -11,8 +11,8 @@ import structlog
 from messages.answer import ANSWER_KIND
 from messages.envelope import JSON, Envelope
 from workers.broker.channel import PublishingChannel
-from workers.broker.connection import as_broker_away
-from workers.relay.publish import why_refused
+from workers.broker.connection import translate_cancellation
+from workers.relay.publish import check_reply_queue
 
 log = structlog.get_logger("pmp.sending")
 
@@ -39,7 +39,7 @@ class PrivateAnswers:
             PermissionError: ``reply_to`` names the queue of another user.
         """
         is_legacy = envelope.sender in self._legacy
-        if refusal := why_refused(envelope.reply_to, envelope.sender, is_legacy=is_legacy):
+        if refusal := check_reply_queue(envelope.reply_to, envelope.sender, is_legacy=is_legacy):
             log.warning("not_published", kind=envelope.kind, reason=refusal)
             raise PermissionError(refusal)
         message = aio_pika.Message(
@@ -53,7 +53,7 @@ class PrivateAnswers:
             delivery_mode=aio_pika.DeliveryMode.NOT_PERSISTENT,
         )
         channel = await self._channel.open()
-        with as_broker_away():
+        with translate_cancellation():
             await channel.default_exchange.publish(
                 message, envelope.reply_to, mandatory=False, timeout=_PUBLISH_SECONDS
             )

@@ -26,10 +26,10 @@ from store.contract import Store
 from store.messaging import inbox, outbox
 from store.messaging.outbox import Channel, LeasedMessage, SendingOutcome
 from workers.broker.channel import PublishingChannel
-from workers.broker.connection import as_broker_away
+from workers.broker.connection import translate_cancellation
 from workers.broker.topology import EVENTS
-from workers.infrastructure.logs import places
-from workers.infrastructure.metrics import count_left
+from workers.infrastructure.logs import list_frames
+from workers.infrastructure.metrics import count_outgoing
 
 log = structlog.get_logger("pmp.sending")
 
@@ -111,7 +111,7 @@ class OutboxPublisher:
             exchange = await amqp_channel.get_exchange(EVENTS, ensure=False)
         outcomes = await asyncio.gather(*(self._publish(message, exchange) for message in leased))
         await self._settle(outcomes)
-        count_left(channel, (outcome.state for outcome in outcomes))  # This updates the metrics.
+        count_outgoing(channel, (outcome.state for outcome in outcomes))  # This updates the metrics.
         self._pause_full_queues(leased, outcomes)
         unconfirmed = [outcome for outcome in outcomes if _is_unconfirmed(outcome)]
         if any(outcome.reply == _CHANNEL_CLOSED for outcome in outcomes):
@@ -137,8 +137,8 @@ class OutboxPublisher:
                 now=now,
                 leased_until=now + self._lease,
                 leased_by=self._leased_by,
-                most=1 if self._single_sends_left else _LEASED_MAX,
-                resting=paused_destinations,
+                limit=1 if self._single_sends_left else _LEASED_MAX,
+                skipped_destinations=paused_destinations,
             )
         )
 
@@ -166,14 +166,14 @@ class OutboxPublisher:
     async def _publish(self, leased: LeasedMessage, exchange: AbstractExchange) -> SendingOutcome:
         is_answer = leased.channel == "answer"
         if is_answer:
-            refusal = why_refused(leased.destination, leased.sender, is_legacy=self._is_legacy(leased))
+            refusal = check_reply_queue(leased.destination, leased.sender, is_legacy=self._is_legacy(leased))
             if refusal is not None:
                 return self._give_up(leased, refusal)
         message = _message(leased)
         # A direct reply-to is not a queue. RabbitMQ would return a mandatory message although it has delivered it.
         is_mandatory = is_answer and not leased.destination.startswith(_DIRECT_REPLY)
         try:
-            with as_broker_away():
+            with translate_cancellation():
                 await exchange.publish(message, leased.destination, mandatory=is_mandatory, timeout=_CONFIRM_SECONDS)
         except Exception as error:  # noqa: BLE001 - one message must not stop the others
             return self._handle_publish_error(leased, error)
@@ -191,7 +191,7 @@ class OutboxPublisher:
             return self._handle_full_queue(leased)
         if isinstance(error, AMQPError | BrokerAway | OSError | TimeoutError | RuntimeError):
             return self._retry(leased, type(error).__name__)
-        log.error("publishing_failed", outbox=leased.no, error=type(error).__name__, where=places(error))
+        log.error("publishing_failed", outbox=leased.no, error=type(error).__name__, where=list_frames(error))
         return self._give_up(leased, f"it cannot be published: {type(error).__name__}")
 
     def _handle_full_queue(self, leased: LeasedMessage) -> SendingOutcome:
@@ -240,7 +240,7 @@ def _message(leased: LeasedMessage) -> aio_pika.Message:
     )
 
 
-def why_refused(reply_to: str, sender: str, *, is_legacy: bool = False) -> str | None:
+def check_reply_queue(reply_to: str, sender: str, *, is_legacy: bool = False) -> str | None:
     """Return why a reply may not go to this queue, or None if it may. A sender may not direct replies to another user's queue.
 
     The name of a server-named queue does not show who owns it, so only a legacy publisher may use one.

@@ -19,7 +19,7 @@ from typing import TypeAlias
 
 from messages.mail import is_mailbox_gone
 from notifier.transport import Refused, Temporary
-from store.messaging.outbox import FOR_THE_SITE, LeasedMessage
+from store.messaging.outbox import ALL_RECIPIENTS_SUFFIX, LeasedMessage
 
 _STREAK_RECIPIENTS = 3
 _ENHANCED_STATUS = re.compile(r"[45]\.(\d{1,3}\.\d{1,3})\b")
@@ -33,7 +33,7 @@ _Codes: TypeAlias = tuple[int | None, str]
 
 
 @dataclass(frozen=True, slots=True)
-class AboutSite:
+class SiteWideRefusal:
     """The conclusion that a refusal is site-wide."""
 
     charged: Sequence[LeasedMessage] = ()
@@ -61,10 +61,10 @@ class Refusals:
         for notice in notices:
             self._spared.pop(notice.no, None)
 
-    def judge(self, notices: Sequence[LeasedMessage], refusal: Temporary | Refused) -> AboutSite | None:
+    def judge(self, notices: Sequence[LeasedMessage], refusal: Temporary | Refused) -> SiteWideRefusal | None:
         """Classify the refusal of an email. Return None if it concerns this email alone."""
         if isinstance(refusal, Temporary) and refusal.is_about_site:
-            return AboutSite()
+            return SiteWideRefusal()
         first_notice = notices[0]
         status_match = _ENHANCED_STATUS.match(refusal.reply)
         status = status_match[1] if status_match else ""
@@ -83,7 +83,7 @@ class Refusals:
         wrongly_blamed = self._rows.pop(codes, [])
         for notice in (*wrongly_blamed, first_notice):
             self._spared[notice.no] = (self._accepted, self._count_recurrences(notice.no))
-        return AboutSite(wrongly_blamed)
+        return SiteWideRefusal(wrongly_blamed)
 
     def _keeps_recurring(self, notice: LeasedMessage, refusal: Temporary | Refused, status: str) -> bool:
         """Return whether this email was refused so often, while others were accepted, that it must be the cause."""
@@ -107,4 +107,4 @@ def _was_site_wide_before(notice: LeasedMessage, refusal: Temporary | Refused, s
     """Return whether the stored reply shows that another relay, or this one before a restart, found the refusal site-wide."""
     if not isinstance(refusal, Refused) or _may_concern_address(refusal, status):
         return False
-    return notice.reply.endswith(FOR_THE_SITE)
+    return notice.reply.endswith(ALL_RECIPIENTS_SUFFIX)

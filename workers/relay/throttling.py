@@ -20,14 +20,14 @@ _ROUNDS_BEFORE_ONE_MORE = 3
 _GOLDEN_RATIO_FRACTION = 0.6180339887498949
 
 
-def jittered(pause: timedelta, no: int) -> timedelta:
-    """Lengthen a delay by up to 50%, depending on the seed ``no``. The golden ratio spreads consecutive seeds evenly."""
-    fraction = (no - 1) * _GOLDEN_RATIO_FRACTION % 1
-    return pause * (1 + fraction / 2)
+def add_jitter(delay: timedelta, seed: int) -> timedelta:
+    """Lengthen a delay by up to 50%, depending on the seed ``seed``. The golden ratio spreads consecutive seeds evenly."""
+    fraction = (seed - 1) * _GOLDEN_RATIO_FRACTION % 1
+    return delay * (1 + fraction / 2)
 
 
 @dataclass(slots=True)
-class Pace:
+class Throttle:
     """The limit on concurrent sends, and the backoff.
 
     If the server refuses an email while it is working on others, their number is its limit, and one more is tried now and then.
@@ -58,11 +58,11 @@ class Pace:
         """Return whether the next email must wait until another has ended."""
         return self.in_work + self.in_preparation >= int(self._window)
 
-    def has_rested_lately(self, now: datetime) -> bool:
+    def has_backed_off_recently(self, now: datetime) -> bool:
         """Return whether the server made us wait in the last minutes."""
         return self._rested_at is not None and now - self._rested_at < _HISTORY_DURATION
 
-    def rest_seconds(self, now: datetime) -> float:
+    def get_backoff_seconds(self, now: datetime) -> float:
         """Return how long sending still rests. A clock that was set back ends the rest."""
         seconds = 0.0 if self.rests_until is None else (self.rests_until - now).total_seconds()
         return seconds if 0 < seconds <= _REST_MAX_SECONDS else 0.0
@@ -78,10 +78,10 @@ class Pace:
         self._waited_seconds = 0.0
         self.rests_until = None
 
-    def turned_away(self, now: datetime) -> None:
+    def record_refusal(self, now: datetime) -> None:
         """Shrink the window after a refusal that concerns all emails. The refused email no longer counts in ``in_work``."""
         self._window = max(1, self.in_work)
-        is_rate_limit = not self.in_work or self.has_rested_lately(now)
+        is_rate_limit = not self.in_work or self.has_backed_off_recently(now)
         self._fast_growth_limit = self.most if is_rate_limit else self.in_work
 
     def rest(self, now: datetime) -> None:
@@ -90,7 +90,7 @@ class Pace:
             return
         if self._waited_seconds:
             seconds = self._waited_seconds * _REST_SHARE
-        elif self.has_rested_lately(now):
+        elif self.has_backed_off_recently(now):
             seconds = self._last_wait_seconds * _FIRST_REST_SHARE
         else:
             seconds = 0.0

@@ -37,7 +37,7 @@ COMMAND: Final = (
 
 
 @dataclass(slots=True)
-class NightlyProof:
+class NightlyIntegrityCheck:
     """Runs the integrity check in a child process, because it needs minutes of CPU time and much memory."""
 
     store: Store

@@ -105,7 +105,7 @@ class TreatmentsProjection:
 
     async def begin_again(self) -> None:
         """Start a rebuild. Existing results stay until their patients are recomputed."""
-        await self.store.write(projection_progress.begin_again)
+        await self.store.write(projection_progress.start_rebuild)
 
     async def is_done(self) -> bool:
         """Return whether everything that is committed so far has been read and computed."""
@@ -193,7 +193,7 @@ class TreatmentsProjection:
         """
 
         async def write_if_current(tx: Transaction) -> None:
-            if not await projection_progress.take_turn(tx, self._turn):
+            if not await projection_progress.claim_write(tx, self._turn):
                 raise Conflict("Another process updates the treatments.")
             await write_results(tx)
 
@@ -208,16 +208,16 @@ class TreatmentsProjection:
         was_interrupted = progress.begun_seq > cursor
         backlog = await self._read_backlog(cursor, self._safe_seq)
         if backlog:  # This has its own transaction, so that the next attempt sees it after any failure.
-            await self._write(partial(projection_progress.begin_to, upto=backlog.upto))
+            await self._write(partial(projection_progress.mark_begun, upto=backlog.upto))
         await self._apply_backlog(backlog, is_rebuilding=is_rebuilding, may_exist=was_interrupted)
         await self._delete_unprojected_rows(cursor, backlog)
-        await self._write(partial(projection_progress.pass_to, upto=backlog.upto, late=backlog.late))
+        await self._write(partial(projection_progress.mark_read, upto=backlog.upto, late=backlog.late))
 
     async def _project_late_message(self, seq: int) -> None:
         backlog = await self._read_backlog(seq - 1, seq)
         await self._apply_backlog(backlog, is_rebuilding=False, may_exist=True)
         await self._delete_unprojected_rows(seq - 1, backlog)
-        await self._write(lambda tx: projection_progress.forget_late(tx, seq))
+        await self._write(lambda tx: projection_progress.delete_late(tx, seq))
 
     async def _read_backlog(self, after_seq: int, last_seq: int) -> Backlog:
         """Read the records and reviews of whole messages. A span is one page of them, and may end inside a large file."""
@@ -225,7 +225,7 @@ class TreatmentsProjection:
         position = Position(after_seq + 1)
         while backlog.upto < last_seq:
             span = await self.store.read(partial(spans.next_span, start=position, upto=last_seq, limit=_PAGE_RECORDS))
-            backlog.add(await self.store.read(partial(projection_progress.page_of, span=span)))
+            backlog.add(await self.store.read(partial(projection_progress.load_page, span=span)))
             position = span.end
             if len(backlog) >= _BACKLOG_MAX:  # Only finish the message that is begun.
                 is_between_messages = position == Position(position.seq)
@@ -240,7 +240,9 @@ class TreatmentsProjection:
         page_size = _UNPROJECTED_ROWS_AT_ONCE
         if len(backlog) <= page_size:
             return
-        all_rows = await self.store.read(partial(unprojected_patients.inner_rows, after=after_seq, upto=backlog.upto))
+        all_rows = await self.store.read(
+            partial(unprojected_patients.load_deletable_rows, after=after_seq, upto=backlog.upto)
+        )
         late_seqs = set(backlog.late)  # These may have taken effect since they were read.
         rows = [(seq, name_sound) for seq, name_sound in all_rows if seq not in late_seqs]
         for start in range(page_size, len(rows), page_size):
@@ -253,7 +255,7 @@ class TreatmentsProjection:
         """
         await self._add_number_pairs(backlog)
         for name_variants in backlog.identities():
-            await self._write(partial(identities.add, found=name_variants))
+            await self._write(partial(identities.add_identities, rows=name_variants))
         for records, reviews in backlog.new():
             if is_rebuilding:
                 await self._write(partial(treatments.add_records, records=records))
@@ -307,14 +309,16 @@ class TreatmentsProjection:
         """Flag all patients as stale. The policy's fingerprint is stored last, so that the work restarts after a crash."""
         page_size = _PATIENTS_FLAGGED_AT_ONCE
         after = ""
-        while keys := await self.store.read(partial(treatments.next_patients, month=None, after=after, most=page_size)):
-            await self._write(partial(treatments.mark, patient_keys=keys))
+        while keys := await self.store.read(
+            partial(treatments.load_next_patients, month=None, after=after, limit=page_size)
+        ):
+            await self._write(partial(treatments.mark_for_recount, patient_keys=keys))
             after = keys[-1]
         # The loop above found only the patients who have treatments.
         async for _month, has_treatments_by_patient in self._list_patients_by_month(page_size):
             keys = [key for key, has_treatments in has_treatments_by_patient.items() if not has_treatments]
             if keys:
-                await self._write(partial(treatments.mark, patient_keys=keys))
+                await self._write(partial(treatments.mark_for_recount, patient_keys=keys))
         policy_fingerprint = build_policy_fingerprint(self.programme.policy)
         await self._write(partial(_finish_flagging, policy_fingerprint=policy_fingerprint))
 
@@ -342,13 +346,13 @@ class TreatmentsProjection:
 
     async def _recompute_stale_patients(self) -> int:
         """Recompute some stale patients, and return how many."""
-        flags = await self.store.read(partial(treatments.stale, most=_PATIENTS_RECOMPUTED_AT_ONCE))
+        flags = await self.store.read(partial(treatments.load_recount_marks, limit=_PATIENTS_RECOMPUTED_AT_ONCE))
         if not flags:
             return 0
         results = await self.store.read(lambda tx: recount_marked_patients(tx, flags, self.programme.policy))
 
         async def write_results(tx: Transaction) -> None:
-            await treatments.unmark(tx, flags)
+            await treatments.clear_recount_marks(tx, flags)
             await write(tx, results, today=self._today())
 
         await self._write(write_results)
@@ -357,14 +361,14 @@ class TreatmentsProjection:
 
 async def _finish_flagging(tx: Transaction, policy_fingerprint: str) -> None:
     await projection_progress.finish_rebuild(tx)
-    await treatments.count_by(tx, policy_fingerprint)
+    await treatments.save_policy_fingerprint(tx, policy_fingerprint)
 
 
 async def _read_state(tx: Transaction) -> _State:
     return _State(
         progress=await projection_progress.progress(tx),
         horizon=await projection_progress.horizon(tx),
-        late_seqs=await projection_progress.late(tx, most=_LATE_MESSAGES_AT_ONCE),
+        late_seqs=await projection_progress.load_settled_late(tx, limit=_LATE_MESSAGES_AT_ONCE),
         has_stale_patients=await treatments.is_any_stale(tx),
-        rekeyed_seq=await rekeying.passed(tx),
+        rekeyed_seq=await rekeying.load_progress(tx),
     )

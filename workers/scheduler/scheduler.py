@@ -22,16 +22,16 @@ from typing import assert_never
 import structlog
 
 from handlers.context import Context, Programme
-from handlers.sweeps import AnySweep, Chore, ChoreSweep, IntervalSweep, Sweep, pages_of, sweeps
+from handlers.sweeps import AnySweep, Chore, ChoreSweep, IntervalSweep, Sweep, run_in_pages, sweeps
 from messages.errors import Misconfigured, StoreTooSlow, Transient
-from store.contract import Store, Transaction, as_text
+from store.contract import Store, Transaction, format_db_timestamp
 from store.engines.long_reads import long_reads
 from store.messaging import outbox
 from store.operations import audit, failures, sweep_runs, unprocessed
-from store.operations.audit import Entry
+from store.operations.audit import AuditEntry
 from store.operations.recording import Recording, email_changes
-from workers.infrastructure.service_loop import Failures, run_until_stopped
-from workers.scheduler.steps import Step, steps_of
+from workers.infrastructure.service_loop import FailureTracker, run_until_stopped
+from workers.scheduler.steps import Step, plan_steps
 
 log = structlog.get_logger("pmp.scheduler")
 
@@ -62,12 +62,12 @@ class Scheduler:
     """Returns the names of the components that an operator has paused."""
     is_clock_wrong: Callable[[], Awaitable[bool]] | None = None
     """While this is true, ``run`` starts no sweep, because nothing undoes one that ran too early."""
-    _failures: Failures = field(init=False)
+    _failures: FailureTracker = field(init=False)
     _unfinished: dict[str, date] = field(default_factory=dict)
     """The cleanup sweeps that this process has begun but not finished, with the date of each run."""
 
     def __post_init__(self) -> None:
-        self._failures = Failures(self.store, self.clock, self.machine)
+        self._failures = FailureTracker(self.store, self.clock, self.machine)
 
     async def run(self, stopping: asyncio.Event) -> None:
         """Run due sweeps until the process stops."""
@@ -134,7 +134,7 @@ class Scheduler:
 
         async def count_and_roll_back(tx: Transaction, step: Step) -> None:
             context = Context(tx=tx, programme=self.programme, now=step.now)
-            async for notifications in pages_of(replace(sweep, notices=step.apply), context):
+            async for notifications in run_in_pages(replace(sweep, notices=step.apply), context):
                 counts.update(notification.name for notification in notifications)
             raise _DryRunEnded
 
@@ -150,7 +150,7 @@ class Scheduler:
         if not (isinstance(sweep, Sweep) and sweep.waits_for_reports):
             return False
         due_at = datetime.combine(local_now.date(), sweep.at, tzinfo=local_now.tzinfo)
-        return not await self.store.read(lambda tx: unprocessed.is_processed_to(tx, due_at, self.clock()))
+        return not await self.store.read(lambda tx: unprocessed.is_caught_up(tx, due_at, self.clock()))
 
     async def _run_interval_sweeps(self) -> list[str]:
         """Run every interval sweep that has not run in the current interval. Return their names."""
@@ -182,7 +182,7 @@ class Scheduler:
     def _plan_steps(self, sweep: Sweep | IntervalSweep, on: date, due_by: datetime) -> AsyncIterator[Step]:
         """Return the steps of a sweep. A daily sweep sees the beginning of its day as the current time, also if it runs later."""
         now = due_by if isinstance(sweep, IntervalSweep) else self.programme.policy.day_begins(on)
-        return steps_of(sweep, self.store, self.programme, now)
+        return plan_steps(sweep, self.store, self.programme, now)
 
     async def _run_daily_sweep(self, sweep: Sweep, on: date, stopping: asyncio.Event) -> int | None:
         if await self.store.read(lambda tx: sweep_runs.has_run(tx, sweep.name, on)):
@@ -190,7 +190,7 @@ class Scheduler:
         if (
             sweep.catches_up
         ):  # It counts missed days from its last complete run, so interrupted runs are finished first.
-            interrupted_days = await self.store.read(lambda tx: sweep_runs.cut_off_before(tx, sweep.name, on))
+            interrupted_days = await self.store.read(lambda tx: sweep_runs.list_interrupted_dates(tx, sweep.name, on))
             for day in interrupted_days:
                 await self._run_for_day(sweep, day, stopping)
                 if stopping.is_set():
@@ -229,14 +229,14 @@ class Scheduler:
         """Run an interval sweep once for each interval, whose start is called its slot. Return None if it has already run."""
         now = self.clock()
         today = self.programme.policy.local_date(now)
-        slot = as_text(sweep.slot(now))
-        latest_plausible_time = as_text(now + _CLOCK_SKEW_MAX)
+        slot = format_db_timestamp(sweep.slot(now))
+        latest_plausible_time = format_db_timestamp(now + _CLOCK_SKEW_MAX)
         run_parameters = {"sweep": sweep.name, "slot": slot, "unbelievable": latest_plausible_time}
 
         async def write_interval_step(tx: Transaction, step: Step, earlier_count: int) -> int:
             if step.is_last:
                 is_claimed = await tx.run(
-                    "sweeps.claim_slot", **run_parameters, ran_at=as_text(now), ran_by=self.machine
+                    "sweeps.claim_slot", **run_parameters, ran_at=format_db_timestamp(now), ran_by=self.machine
                 )
                 if not is_claimed:
                     raise _CompletedElsewhere
@@ -323,7 +323,7 @@ class Scheduler:
         context = Context(tx=recording_tx, programme=self.programme, now=step.now)
         count = 0
         # The step takes the place of the sweep's own function, so that the sweep's rules for sending still apply.
-        async for notifications in pages_of(replace(sweep, notices=step.apply), context):
+        async for notifications in run_in_pages(replace(sweep, notices=step.apply), context):
             count += await outbox.stage_all(tx, notifications, now)
             recording_tx.changes += email_changes((notification.key for notification in notifications), audit_key)
             await self._audit_changes(recording_tx, sweep, on)
@@ -335,7 +335,7 @@ class Scheduler:
         if not changes:
             return
         recording_tx.changes = []
-        entry = Entry(
+        entry = AuditEntry(
             actor=f"sweep:{sweep.name}",
             act=f"sweep.{sweep.name}",
             outcome="done",

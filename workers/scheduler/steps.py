@@ -8,9 +8,9 @@ from datetime import datetime
 from typing import Final
 
 from handlers.context import Context, Programme
-from handlers.sweeps import Change, IntervalSweep, ReadingContext, Sweep, pages_of
+from handlers.sweeps import Change, IntervalSweep, ReadingContext, Sweep, run_in_pages
 from store.contract import Store
-from store.engines.reading import NeedsWriter, Reading
+from store.engines.reading import NeedsWriter, SnapshotPerQuery
 from store.messaging.outbox import OutgoingMessage
 
 _MESSAGES_MAX: Final = 200
@@ -37,18 +37,18 @@ class Step:
         yield
 
 
-async def steps_of(
+async def plan_steps(
     sweep: Sweep | IntervalSweep, store: Store, programme: Programme, now: datetime
 ) -> AsyncIterator[Step]:
     """Run a sweep and yield its steps. It continues after each step is written, so that its memory use stays bounded.
 
     Another run may repeat any step but the last. So a message without a deduplication key waits for the last step.
     """
-    context = ReadingContext(tx=Reading(store), programme=programme, now=now)
+    context = ReadingContext(tx=SnapshotPerQuery(store), programme=programme, now=now)
     keyed: list[OutgoingMessage] = []
     unkeyed: list[OutgoingMessage] = []
     try:
-        async for page in pages_of(sweep, context):
+        async for page in run_in_pages(sweep, context):
             keyed += [message for message in page if message.key is not None]
             unkeyed += [message for message in page if message.key is None]
             while len(keyed) > _MESSAGES_MAX:
@@ -67,7 +67,7 @@ def _wrap_as_single_change(sweep: Sweep | IntervalSweep) -> Change:
     """Return a sweep that writes to ``context.tx`` as one change. Programs written for earlier releases have such sweeps."""
 
     async def run(context: Context) -> None:
-        async for page in pages_of(sweep, replace(context, outgoing=[])):
+        async for page in run_in_pages(sweep, replace(context, outgoing=[])):
             context.outgoing += page
 
     return run

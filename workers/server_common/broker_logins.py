@@ -72,7 +72,7 @@ class RateLimit:
             self._free_at = {other_key: full_at for other_key, full_at in self._free_at.items() if full_at > now}
         self._free_at[key] = max(now, self._free_at.get(key, 0.0)) + 1 / self.per_second
 
-    def take_back(self, key: str) -> None:
+    def refund(self, key: str) -> None:
         """Forget one event that was counted."""
         self._free_at[key] = self._free_at.get(key, 0.0) - 1 / self.per_second
 
@@ -178,9 +178,9 @@ class BrokerLogins:
         try:
             await self._reconnect(login)
         except BrokerAway:
-            self._failed_login_limit.take_back(network)
+            self._failed_login_limit.refund(network)
             raise
-        self._failed_login_limit.take_back(network)
+        self._failed_login_limit.refund(network)
 
     async def _reconnect(self, login: tuple[str, str]) -> None:
         """Open a new connection. This skips the limit on failed logins, because a login that worked before is not a guess."""

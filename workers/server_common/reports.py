@@ -32,7 +32,7 @@ _MISSING_PERMISSION_TEXT: Final = (
 )
 
 
-class Reports:
+class HealthReporter:
     """Publishes the state of one server when it changes, and again while something is wrong. The log repeats it, too.
 
     Args:
@@ -109,7 +109,7 @@ def _log_problems(state: DispensationUploadsDelayed) -> None:
         log.warning("uploads_wait", waiting=late_uploads, reason="`pmp sftp --waiting` lists them.")
 
 
-async def warn_of_missing_right(amqp_url: str) -> None:
+async def warn_of_missing_permission(amqp_url: str) -> None:
     """Tell the operator at the start if RabbitMQ would refuse this server's reports."""
     if await is_kind_refused(amqp_url, DispensationUploadsDelayed.kind):
         log.warning("checks_not_reported", reason=_MISSING_PERMISSION_TEXT)

@@ -16,8 +16,8 @@ import uvicorn
 from starlette.applications import Starlette
 from uvicorn.protocols.http.h11_impl import H11Protocol, RequestResponseCycle
 
-from workers.infrastructure.logs import places
-from workers.infrastructure.systemd import notify, show_life
+from workers.infrastructure.logs import list_frames
+from workers.infrastructure.systemd import notify, send_keepalives
 from workers.server_common.watching import until_stopped_or_closed
 
 log = structlog.get_logger("pmp.web")
@@ -66,7 +66,7 @@ class _Protocol(H11Protocol):
 def _log_without_values(record: logging.LogRecord) -> bool:
     """Log only the type and stack frames of an unexpected error, because its text may contain patient data."""
     if record.exc_info and (error := record.exc_info[1]) is not None:
-        log.error("request_failed", error=type(error).__name__, where=places(error))
+        log.error("request_failed", error=type(error).__name__, where=list_frames(error))
         return False
     return True
 
@@ -81,7 +81,7 @@ def _listen(address: str) -> socket.socket:
 
 
 @contextmanager
-def reserved(address: str) -> Iterator[str]:
+def reserve_address(address: str) -> Iterator[str]:
     """Reserve a ``host:port`` until a server takes its socket or the block ends. Yield the address that was reserved.
 
     If the port is in use, a free port of the same host is reserved instead. If the host is not ours, nothing is reserved, and the
@@ -105,7 +105,7 @@ def reserved(address: str) -> Iterator[str]:
             listening.close()
 
 
-def bound(address: str, what: str) -> socket.socket | None:
+def open_listener(address: str, server_name: str) -> socket.socket | None:
     """Return a listening socket for ``host:port``, or None if the address is empty or in use. Message processing must go on."""
     if not address:
         return None
@@ -113,7 +113,7 @@ def bound(address: str, what: str) -> socket.socket | None:
         return _reserved.pop(address, None) or _listen(address)
     except OSError as error:
         log.warning(
-            "address_not_opened", role=what, error=type(error).__name__, reason=f"{address} is taken or not ours"
+            "address_not_opened", role=server_name, error=type(error).__name__, reason=f"{address} is taken or not ours"
         )
         return None
 
@@ -163,4 +163,4 @@ async def stay_ready(stopping: asyncio.Event, on_ready: Callable[[], None]) -> N
     """Tell systemd and the caller that a server is ready. Then send watchdog heartbeats until the process stops."""
     notify("READY=1")
     on_ready()
-    await show_life(stopping)
+    await send_keepalives(stopping)

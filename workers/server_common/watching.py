@@ -16,7 +16,7 @@ import structlog
 
 from messages.errors import PmpError, Transient
 from workers.broker.intake import CHECK_SECONDS
-from workers.infrastructure.logs import place_of
+from workers.infrastructure.logs import find_code_location
 from workers.infrastructure.service_loop import wait_for_any
 
 log = structlog.get_logger("pmp.web")
@@ -61,7 +61,7 @@ async def run_until(stopping: asyncio.Event, work: Work) -> None:
         task.result()
 
 
-async def watched(what: str, work: Work, stopping: asyncio.Event, report_end: ReportEnd) -> None:
+async def supervise(name: str, work: Work, stopping: asyncio.Event, report_end: ReportEnd) -> None:
     """Run a coroutine that must last until the process stops. If it ends earlier, log and report the cause, and raise it.
 
     The first argument names the server for operators. ``report_end`` gets the sentence that explains why it ended.
@@ -75,8 +75,8 @@ async def watched(what: str, work: Work, stopping: asyncio.Event, report_end: Re
     error = None if task.cancelled() else task.exception()
     if not stopping.is_set():
         error = error or Transient("Its task ended without an error.")
-        cause = str(error) if isinstance(error, PmpError) else f"{type(error).__name__} at {place_of(error)}"
-        text = f"{what} has ended: {cause.removesuffix('.')}"
+        cause = str(error) if isinstance(error, PmpError) else f"{type(error).__name__} at {find_code_location(error)}"
+        text = f"{name} has ended: {cause.removesuffix('.')}"
         log.critical("server_ended", reason=text)
         with suppress(PmpError, TimeoutError):
             await asyncio.wait_for(report_end(text), _REPORT_SECONDS)
@@ -85,7 +85,9 @@ async def watched(what: str, work: Work, stopping: asyncio.Event, report_end: Re
 
 
 @asynccontextmanager
-async def watching(works: Mapping[str, Work], stopping: asyncio.Event, report_end: ReportEnd) -> AsyncIterator[None]:
+async def supervise_all(
+    coroutines: Mapping[str, Work], stopping: asyncio.Event, report_end: ReportEnd
+) -> AsyncIterator[None]:
     """Run named coroutines while the block runs, and then set ``stopping``.
 
     If one ends earlier, the process shuts down as on SIGTERM, so that its other roles finish their messages. The block then
@@ -97,7 +99,7 @@ async def watching(works: Mapping[str, Work], stopping: asyncio.Event, report_en
             stopping.set()
             signal.raise_signal(signal.SIGTERM)
 
-    tasks = [asyncio.create_task(watched(name, work, stopping, report_end)) for name, work in works.items()]
+    tasks = [asyncio.create_task(supervise(name, work, stopping, report_end)) for name, work in coroutines.items()]
     for task in tasks:
         task.add_done_callback(stop_process)
     try:

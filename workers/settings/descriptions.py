@@ -13,7 +13,7 @@ from pydantic_core import to_jsonable_python
 
 from handlers.program.policy import Policy
 from workers.settings.model import Settings
-from workers.settings.sources import Origin, origin, read_file, settings_file
+from workers.settings.sources import Origin, find_origin, read_file, settings_file
 from workers.settings.web import WebSettings
 
 _URLS = ("amqp_url", "management_url", "store")
@@ -32,7 +32,7 @@ _SECRETS = (
 
 
 @dataclass(frozen=True, slots=True)
-class Described:
+class SettingDescription:
     """One setting as it is displayed. A secret shows only that it is set."""
 
     name: str
@@ -48,22 +48,28 @@ def fields() -> Mapping[str, FieldInfo]:
     return {name: all_fields[name] for name in names}
 
 
-def described(settings: Settings) -> Sequence[Described]:
+def describe_settings(settings: Settings) -> Sequence[SettingDescription]:
     """Return all settings. The setting ``programme``, which has the program's policy, is expanded into its fields."""
     file_values = read_file(settings_file())
     rows = []
     for name, info in fields().items():
         if name != "programme":
-            value = shown(name, getattr(settings, name))
-            rows.append(Described(f"PMP_{name.upper()}", value, origin((name,), file_values), info.description or ""))
+            value = format_value(name, getattr(settings, name))
+            rows.append(
+                SettingDescription(
+                    f"PMP_{name.upper()}", value, find_origin((name,), file_values), info.description or ""
+                )
+            )
     for name, info in Policy.model_fields.items():
         variable = f"PMP_PROGRAMME__{name.upper()}"
-        value = shown(name, getattr(settings.programme, name))
-        rows.append(Described(variable, value, origin(("programme", name), file_values), info.description or ""))
+        value = format_value(name, getattr(settings.programme, name))
+        rows.append(
+            SettingDescription(variable, value, find_origin(("programme", name), file_values), info.description or "")
+        )
     return rows
 
 
-def shown(name: str, value: object) -> str:
+def format_value(name: str, value: object) -> str:
     """Format a value as it would be written in an environment variable: lists and tables are JSON. Secrets are hidden."""
     if name in _SECRETS:
         return _describe_secret(name, value.get_secret_value() if isinstance(value, SecretStr) else value)
@@ -79,10 +85,10 @@ def _describe_secret(name: str, secret: object) -> str:
         return "not set"
     if isinstance(secret, dict):
         return f"set, not shown: {', '.join(secret)}"
-    return masked(str(secret)) if name in _URLS else "set, not shown"
+    return mask_url(str(secret)) if name in _URLS else "set, not shown"
 
 
-def masked(url: str) -> str:
+def mask_url(url: str) -> str:
     """Return the address without its password and its query."""
     parts = urlsplit(url)
     if parts.query:

@@ -26,8 +26,8 @@ from messages.errors import Misconfigured
 from messages.message import Group
 from notifier.styles import PROGRAMME_NAME
 from store.contract import is_postgres
-from store.operations.audit import Keys
-from workers.settings.sources import Variables, fault_text, read_file, settings_file
+from store.operations.audit import AuditKeys
+from workers.settings.sources import Variables, describe_error, read_file, settings_file
 from workers.settings.verified_tls import refuse_unverified, refuse_unverified_address
 from workers.settings.web import WebSettings
 
@@ -376,14 +376,14 @@ class Settings(WebSettings):
         """The name of this process in leases and job runs."""
         return f"{socket.gethostname()}:{os.getpid()}"
 
-    def keys_of_audit(self) -> Keys:
+    def keys_of_audit(self) -> AuditKeys:
         """Return the keys of the audit trail, the current one first. PMP_AUDIT_KEY has the empty ID."""
         keys = {**self.audit_keys, "": self.audit_key}
         keys_by_id = {key_id: key.get_secret_value().encode()[:_BLAKE2B_KEY_BYTES_MAX] for key_id, key in keys.items()}
         lost_ids = {name.removeprefix("audit:") for name in self.lost_keys if name.startswith("audit:")}
         current_id = next(iter(keys))
         lost_ids.discard(current_id)  # New entries are always verified.
-        return Keys(keys_by_id, frozenset(lost_ids))
+        return AuditKeys(keys_by_id, frozenset(lost_ids))
 
     def private_keys(self) -> dict[str, bytes]:
         """Return the sealing keys as bytes."""
@@ -424,7 +424,7 @@ def load_settings(**given: Any) -> Settings:
     try:
         return Settings(**given)
     except ValidationError as error:
-        messages = [fault_text(detail) for detail in error.errors(include_input=False, include_url=False)]
+        messages = [describe_error(detail) for detail in error.errors(include_input=False, include_url=False)]
         raise Misconfigured("These settings are wrong:\n  " + "\n  ".join(messages)) from None
     except ValueError as error:
         raise Misconfigured(f"The settings cannot be read: {type(error).__name__}.") from None

@@ -12,7 +12,7 @@ from pydantic.fields import FieldInfo
 from pydantic_settings import EnvSettingsSource
 
 from messages.errors import Malformed, Misconfigured
-from messages.files.documents import toml_of
+from messages.files.documents import parse_toml
 
 if TYPE_CHECKING:
     from pydantic_core import ErrorDetails
@@ -21,7 +21,7 @@ Origin = Literal["environment", "file", "default"]
 
 PREFIX = "PMP_"
 DEFAULT_FILE = "pmp.toml"
-OF_OTHERS = frozenset({"PMP_SETTINGS_FILE", "PMP_TEST_POSTGRES_URL", "PMP_PRIVATE_RABBITMQ"})
+NON_SETTING_VARIABLES = frozenset({"PMP_SETTINGS_FILE", "PMP_TEST_POSTGRES_URL", "PMP_PRIVATE_RABBITMQ"})
 """Variables that are not settings, but that this module, the tests or deploy/private-rabbitmq read."""
 
 
@@ -57,14 +57,14 @@ def read_file(file: Path) -> Mapping[str, Any]:
         Misconfigured: the file cannot be read or is not TOML. The error says where the mistake is.
     """
     try:
-        return toml_of(file.read_bytes()) if file.is_file() else {}
+        return parse_toml(file.read_bytes()) if file.is_file() else {}
     except OSError as error:
         raise Misconfigured(f"The settings file {file} cannot be read: {error.strerror}.") from None
     except Malformed as error:
         raise Misconfigured(f"The settings file {file} cannot be read. {error.text}") from None
 
 
-def origin(path: tuple[str, ...], file: Mapping[str, Any]) -> Origin:
+def find_origin(path: tuple[str, ...], file: Mapping[str, Any]) -> Origin:
     """Return where a setting comes from. A path is, for example, ``("programme", "password_days")``."""
     variables = {name.upper() for name in os.environ}
     variable = PREFIX + "__".join(path).upper()
@@ -81,9 +81,9 @@ def origin(path: tuple[str, ...], file: Mapping[str, Any]) -> Origin:
     return "file"
 
 
-def strange(known: Iterable[str]) -> list[str]:
+def warn_of_unknown_variables(setting_names: Iterable[str]) -> list[str]:
     """Return a warning for each ``PMP_`` variable that is not among the given names. It may be mistyped."""
-    names = set(known) | OF_OTHERS
+    names = set(setting_names) | NON_SETTING_VARIABLES
     warnings = []
     for variable in sorted(name for name in os.environ if name.upper().startswith(PREFIX)):
         upper = variable.upper()
@@ -94,10 +94,10 @@ def strange(known: Iterable[str]) -> list[str]:
     return warnings
 
 
-def fault_text(fault: ErrorDetails) -> str:
+def describe_error(error: ErrorDetails) -> str:
     """Return what is wrong with a setting, without its value."""
-    name = "PMP_" + "__".join(str(key) for key in fault["loc"]).upper()
-    match fault["type"]:
+    name = "PMP_" + "__".join(str(key) for key in error["loc"]).upper()
+    match error["type"]:
         case "extra_forbidden":
             return f"{name}: is not a setting"
         case "tuple_type" | "list_type" | "frozen_set_type":
@@ -105,4 +105,4 @@ def fault_text(fault: ErrorDetails) -> str:
         case "dict_type" | "model_type":
             return f'{name}: must be a table; in a variable as JSON, {{"name": "value"}}'
         case _:
-            return f"{name}: {fault['msg'].removeprefix('Value error, ').replace('Input should', 'must')}"
+            return f"{name}: {error['msg'].removeprefix('Value error, ').replace('Input should', 'must')}"

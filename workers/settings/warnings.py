@@ -12,7 +12,7 @@ _EXAMPLE_DOMAINS = ("example.org", "example.com", "example.net")  # RFC 2606: ad
 IF_KEY_LOST = 'If there is no copy, see "A key is lost for good" in docs/operations/keys.md.'
 
 
-def cautions(settings: Settings) -> list[str]:
+def list_warnings(settings: Settings) -> list[str]:
     """Return a sentence for each warning. It names the setting and no secret."""
     return [*_audit_warnings(settings), *_address_warnings(settings), *_inbox_warnings(settings)]
 

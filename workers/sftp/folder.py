@@ -1,8 +1,8 @@
 """Show an SFTP client one virtual folder, named after the US state, into which it can only upload.
 
 Uploads go to the spool, a directory in which they wait until the spool publisher (``courier``) has sent them to RabbitMQ. An
-``Upload`` is still being written, and an ``Entry`` has been closed. An entry with a temporary name, such as ``a.dat.part``, is
-not complete until the client renames it.
+``Upload`` is still being written, and an ``SpoolEntry`` has been closed. An entry with a temporary name, such as ``a.dat.part``,
+is not complete until the client renames it.
 
 No path from a client reaches the disk. Some clients report success even though ``close`` failed, so everything that can be
 rejected is rejected at ``open`` or ``write``.
@@ -24,8 +24,8 @@ from asyncssh import SFTPAttrs, SFTPFailure, SFTPName, SFTPNoSuchFile, SFTPPermi
 from messages.codec import Limits
 from messages.errors import PmpError, Transient
 from messages.files.archives import is_archive
-from workers.sftp.spool import Entry, Owner, Spool, Upload
-from workers.sftp.spool_publisher import Courier
+from workers.sftp.spool import Owner, Spool, SpoolEntry, Upload
+from workers.sftp.spool_publisher import SpoolPublisher
 
 log = structlog.get_logger("pmp.sftp")
 
@@ -36,14 +36,14 @@ _NAMES_MAX: Final = 5000
 
 
 @dataclass(frozen=True, slots=True)
-class Intake:
+class UploadServices:
     """What the folders of all clients share."""
 
     state: str
     """The abbreviation of the US state, which is the name of the folder."""
     limits: Limits
     spool: Spool
-    courier: Courier
+    courier: SpoolPublisher
     """The spool publisher."""
     now: Callable[[], datetime]
 
@@ -59,7 +59,11 @@ class UploadFolder(asyncssh.SFTPServer):
     """
 
     def __init__(
-        self, channel: asyncssh.SSHServerChannel[bytes], intake: Intake, owner: Owner, submitted: dict[str, Entry]
+        self,
+        channel: asyncssh.SSHServerChannel[bytes],
+        intake: UploadServices,
+        owner: Owner,
+        submitted: dict[str, SpoolEntry],
     ) -> None:
         super().__init__(channel)
         self._intake = intake
@@ -208,7 +212,7 @@ class UploadFolder(asyncssh.SFTPServer):
     # The base class works on the real disk. It maps every path first, so an operation that asyncssh adds is refused too.
     map_path = open56 = read = rmdir = readlink = symlink = link = lock = unlock = statvfs = fstatvfs = _refuse
 
-    def _accept(self, entry: Entry) -> None:
+    def _accept(self, entry: SpoolEntry) -> None:
         """Submit a stored file. If it still has a temporary name, reserve it for this session instead."""
         if not entry.is_complete:
             self._reserve(entry)
@@ -221,11 +225,11 @@ class UploadFolder(asyncssh.SFTPServer):
             del self._submitted[oldest_name]
         self._intake.courier.wake(entry.owner.user)
 
-    def _reserve(self, entry: Entry) -> None:
+    def _reserve(self, entry: SpoolEntry) -> None:
         self._reserved_ids.add(entry.id)
         self._spool.held.add(entry.id)
 
-    def _temporary_files(self) -> dict[str, Entry]:
+    def _temporary_files(self) -> dict[str, SpoolEntry]:
         """Return the owner's temporary files, except those of other live sessions. Of two with one name, this session's wins."""
         reserved_by_others = self._spool.held - self._reserved_ids
         entries = [
@@ -235,7 +239,7 @@ class UploadFolder(asyncssh.SFTPServer):
         ]
         return {entry.name: entry for entry in sorted(entries, key=lambda entry: entry.id in self._reserved_ids)}
 
-    def _visible_files(self) -> dict[str, Entry | Upload]:
+    def _visible_files(self) -> dict[str, SpoolEntry | Upload]:
         return {**self._submitted, **self._temporary_files(), **{upload.name: upload for upload in self._size_limits}}
 
     def _file_name(self, path: bytes) -> str:
@@ -257,8 +261,8 @@ class UploadFolder(asyncssh.SFTPServer):
         seconds = int(self._intake.now().timestamp())
         return SFTPAttrs(size=0, permissions=stat.S_IFDIR | 0o700, atime=seconds, mtime=seconds)
 
-    def _attributes(self, file: Entry | Upload) -> SFTPAttrs:
-        seconds = int((file.stored_at if isinstance(file, Entry) else self._intake.now()).timestamp())
+    def _attributes(self, file: SpoolEntry | Upload) -> SFTPAttrs:
+        seconds = int((file.stored_at if isinstance(file, SpoolEntry) else self._intake.now()).timestamp())
         return SFTPAttrs(size=file.size_bytes, permissions=stat.S_IFREG | 0o600, atime=seconds, mtime=seconds)
 
 

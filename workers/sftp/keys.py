@@ -11,7 +11,7 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 
 from messages.errors import Misconfigured
-from messages.files.syncing import write_whole
+from messages.files.syncing import write_atomically
 
 _ECDSA = "ecdsa-sha2-nistp256"
 """The only safe host key type that the Java client JSch 0.1 supports. It checks RSA signatures only with SHA-1."""
@@ -53,7 +53,7 @@ def _make_host_keys(file: Path) -> None:
         asyncssh.generate_private_key(_ECDSA),
     ]
     file.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
-    write_whole(file, b"".join(key.export_private_key() for key in keys), prefix=f"{file.name}.", suffix=".new")
+    write_atomically(file, b"".join(key.export_private_key() for key in keys), prefix=f"{file.name}.", suffix=".new")
 
 
 def public_key(text: str, login: str) -> asyncssh.SSHKey:

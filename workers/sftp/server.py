@@ -20,9 +20,9 @@ import structlog
 
 from messages.errors import PmpError, Transient
 from workers.server_common.broker_logins import TooMany
-from workers.sftp.folder import Intake, UploadFolder
+from workers.sftp.folder import UploadFolder, UploadServices
 from workers.sftp.session import SftpSession
-from workers.sftp.spool import Entry, Owner
+from workers.sftp.spool import Owner, SpoolEntry
 
 log = structlog.get_logger("pmp.sftp")
 
@@ -44,7 +44,7 @@ class KeyClient:
     keys: Sequence[asyncssh.SSHKey]
 
 
-def login_of(user_name: str) -> str:
+def strip_login_suffix(user_name: str) -> str:
     """Return a user name without the Clearinghouse suffix, which means nothing here."""
     return user_name[: -len(_LOGIN_SUFFIX)] if user_name.lower().endswith(_LOGIN_SUFFIX) else user_name
 
@@ -60,12 +60,12 @@ class _Connections:
 class _Client(asyncssh.SSHServer):
     """One connection. The base class refuses every kind of forwarding."""
 
-    def __init__(self, intake: Intake, clients: Mapping[str, KeyClient], connections: _Connections) -> None:
+    def __init__(self, intake: UploadServices, clients: Mapping[str, KeyClient], connections: _Connections) -> None:
         self._intake = intake
         self._clients = clients
         self._connections = connections
         self._address = ""
-        self._submitted: dict[str, Entry] = {}
+        self._submitted: dict[str, SpoolEntry] = {}
         """The files that this connection has submitted, by name. All its sessions share them."""
         self._password_logins: set[str] = set()
 
@@ -96,7 +96,7 @@ class _Client(asyncssh.SSHServer):
 
     async def validate_password(self, username: str, password: str) -> bool:
         try:
-            await self._intake.courier.log_in(login_of(username), password, self._address)
+            await self._intake.courier.log_in(strip_login_suffix(username), password, self._address)
         except (Transient, TooMany) as error:
             # "Wrong password" would make a pharmacy change a password that is right.
             cause = str(error) if isinstance(error, TooMany) else "The server cannot take files now."
@@ -105,18 +105,18 @@ class _Client(asyncssh.SSHServer):
         except PmpError:
             log.info("sftp_login_refused", where=self._address)
             return False
-        self._password_logins.add(login_of(username))
+        self._password_logins.add(strip_login_suffix(username))
         return True
 
     def validate_public_key(self, username: str, key: asyncssh.SSHKey) -> bool:
-        client = self._clients.get(login_of(username))
+        client = self._clients.get(strip_login_suffix(username))
         return client is not None and any(
             key.public_data == authorized_key.public_data for authorized_key in client.keys
         )
 
     def session_requested(self) -> tuple[asyncssh.SSHServerChannel[bytes], SftpSession]:
         # Use the name of the completed login. Before that, a client may offer other people's names and public keys.
-        login = login_of(self._connection.get_extra_info("username"))
+        login = strip_login_suffix(self._connection.get_extra_info("username"))
         broker_user = login if login in self._password_logins else self._clients[login].user
         owner = Owner(login, broker_user)
         channel = self._connection.create_server_channel(encoding=None)
@@ -125,7 +125,10 @@ class _Client(asyncssh.SSHServer):
 
 @asynccontextmanager
 async def listening_for_uploads(
-    listening: socket.socket, intake: Intake, host_keys: Sequence[asyncssh.SSHKey], clients: Mapping[str, KeyClient]
+    listening: socket.socket,
+    intake: UploadServices,
+    host_keys: Sequence[asyncssh.SSHKey],
+    clients: Mapping[str, KeyClient],
 ) -> AsyncIterator[None]:
     """Serve SFTP on a socket while the block runs. When it ends, uploads in progress are aborted."""
     logging.getLogger("asyncssh").setLevel(logging.CRITICAL)  # Its lines have the names of files.

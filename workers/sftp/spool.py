@@ -25,9 +25,9 @@ from typing import Final
 from pydantic import TypeAdapter, ValidationError
 
 from messages.errors import Misconfigured
-from messages.files.syncing import sync, write_whole
+from messages.files.syncing import sync, write_atomically
 from messages.files.uploads import is_unfinished
-from workers.infrastructure.disks import lack_of_space
+from workers.infrastructure.disks import describe_low_space
 
 _COMPLETE_LATE_AFTER: Final = timedelta(minutes=15)
 _UNFINISHED_LATE_AFTER: Final = timedelta(days=1)
@@ -52,7 +52,7 @@ class Owner:
 
 
 @dataclass(frozen=True, slots=True)
-class Entry:
+class SpoolEntry:
     """An upload that its client has closed. ``name`` is the client's, and may have patient data."""
 
     id: str
@@ -73,7 +73,7 @@ class Entry:
         return now - self.stored_at >= (_COMPLETE_LATE_AFTER if self.is_complete else _UNFINISHED_LATE_AFTER)
 
 
-_RECORD: Final = TypeAdapter(Entry)
+_RECORD: Final = TypeAdapter(SpoolEntry)
 
 
 @dataclass(slots=True, eq=False)
@@ -94,7 +94,7 @@ class Upload:
         """Whether every write succeeded, and left no gap."""
         return not self.has_failed and self.pieces in ([], [(0, self.size_bytes)])
 
-    def note_written(self, start: int, end: int) -> None:
+    def record_range(self, start: int, end: int) -> None:
         """Add a byte range to those that were written, and merge it with the ranges that it touches."""
         separate = []
         merged_start = start
@@ -108,7 +108,7 @@ class Upload:
         self.pieces = sorted([(merged_start, merged_end), *separate])
 
 
-def entries_in(folder: Path) -> list[Entry]:
+def list_entries(folder: Path) -> list[SpoolEntry]:
     """Return the uploads in a spool, the oldest first. A server may be using it.
 
     Raises:
@@ -127,7 +127,7 @@ def entries_in(folder: Path) -> list[Entry]:
 
 
 @contextmanager
-def opened_spool(folder: Path, bytes_max: int, now: Callable[[], datetime]) -> Iterator[Spool]:
+def open_spool(folder: Path, bytes_max: int, now: Callable[[], datetime]) -> Iterator[Spool]:
     """Lock the spool for this process, delete the remains of broken uploads, and yield it.
 
     Raises:
@@ -161,7 +161,7 @@ class Spool:
         self._folder = folder
         self._bytes_max = bytes_max
         self._now = now
-        self._entries = {entry.id: entry for entry in entries_in(folder)}
+        self._entries = {entry.id: entry for entry in list_entries(folder)}
         self._open_uploads: set[Upload] = set()
         self._used_bytes = Counter[str]()
         for entry in self._entries.values():
@@ -171,7 +171,7 @@ class Spool:
         self.held: set[str] = set()
         """The ids of temporary files whose client is still connected. Only that client may rename or replace them."""
 
-    def entries(self) -> list[Entry]:
+    def entries(self) -> list[SpoolEntry]:
         """Return the uploads that were closed and not yet sent, the oldest first."""
         return sorted(self._entries.values(), key=lambda entry: entry.stored_at)
 
@@ -208,11 +208,11 @@ class Spool:
         self._used_bytes[upload.owner.user] += added_bytes
         if os.pwrite(upload.descriptor, data, offset) < len(data):
             raise _no_space_error()
-        upload.note_written(offset, offset + len(data))
+        upload.record_range(offset, offset + len(data))
 
-    async def commit(self, upload: Upload) -> Entry:
+    async def commit(self, upload: Upload) -> SpoolEntry:
         """Make an upload survive a power failure, and close it."""
-        entry = Entry(upload.id, upload.owner, upload.name, upload.size_bytes, self._now(), f"upload-{upload.id}")
+        entry = SpoolEntry(upload.id, upload.owner, upload.name, upload.size_bytes, self._now(), f"upload-{upload.id}")
         await asyncio.to_thread(os.fsync, upload.descriptor)
         await self._store(entry)
         self._open_uploads.remove(upload)
@@ -226,13 +226,13 @@ class Spool:
             os.close(upload.descriptor)
             self._delete(upload)
 
-    async def rename(self, entry: Entry, name: str) -> Entry:
+    async def rename(self, entry: SpoolEntry, name: str) -> SpoolEntry:
         """Give an upload another name, which survives a power failure."""
         renamed = replace(entry, name=name, stored_at=self._now())
         await self._store(renamed)
         return renamed
 
-    def read(self, entry: Entry) -> bytes:
+    def read(self, entry: SpoolEntry) -> bytes:
         """Return the bytes of an upload.
 
         Raises:
@@ -243,31 +243,31 @@ class Spool:
             raise OSError(errno.EIO, "The file in the spool has changed its size.")
         return content
 
-    def remove(self, entry: Entry) -> None:
+    def remove(self, entry: SpoolEntry) -> None:
         """Delete an upload. If a crash brings it back, it is sent again with the same message id."""
         if self._entries.pop(entry.id, None) is not None:
             self._delete(entry)
 
-    def forget_removed(self) -> None:
+    def drop_deleted_entries(self) -> None:
         """Drop the uploads whose record an operator has deleted from the directory."""
         for entry in self.entries():
             if not self._record_path(entry.id).exists():
                 self.remove(entry)
 
-    def why_unusable(self) -> str | None:
+    def check_folder(self) -> str | None:
         """Return a sentence if the folder is gone or cannot be written."""
         if os.access(self._folder, os.W_OK | os.X_OK):
             return None
         return f"The folder {self._folder} (PMP_SFTP_SPOOL) is gone, or cannot be written"
 
-    async def lack_of_room(self) -> str | None:
+    async def check_space(self) -> str | None:
         """Return an alert text if the disk is nearly full, or if an upload that was rejected would still not fit."""
         reasons_by_user = {}
         for user, size_bytes in self._refused_bytes.items():
             if reason := self._explain_lack_of_space(user, size_bytes):
                 reasons_by_user[user] = reason
         self._refused_bytes = {user: self._refused_bytes[user] for user in reasons_by_user}
-        disk_warning = await asyncio.to_thread(lack_of_space, self._folder, "the SFTP spool")
+        disk_warning = await asyncio.to_thread(describe_low_space, self._folder, "the SFTP spool")
         return disk_warning or next(iter(reasons_by_user.values()), None)
 
     @property
@@ -282,12 +282,14 @@ class Spool:
         else:
             (self._folder / "reported").unlink(missing_ok=True)
 
-    async def _store(self, entry: Entry) -> None:
+    async def _store(self, entry: SpoolEntry) -> None:
         record = _RECORD.dump_json(entry)
-        await asyncio.to_thread(write_whole, self._record_path(entry.id), record, prefix=f"{entry.id}.", suffix=".new")
+        await asyncio.to_thread(
+            write_atomically, self._record_path(entry.id), record, prefix=f"{entry.id}.", suffix=".new"
+        )
         self._entries[entry.id] = entry
 
-    def _delete(self, file: Entry | Upload) -> None:
+    def _delete(self, file: SpoolEntry | Upload) -> None:
         self._used_bytes[file.owner.user] -= file.size_bytes
         self._record_path(file.id).unlink(missing_ok=True)
         self._data_path(file.id).unlink(missing_ok=True)

@@ -1,6 +1,6 @@
 """Publish the spool's complete files, each with its sender's RabbitMQ user, and report those that wait too long.
 
-The spool is the directory in which SFTP uploads wait, and an ``Entry`` is one of them. An entry is complete unless it has a
+The spool is the directory in which SFTP uploads wait, and an ``SpoolEntry`` is one of them. An entry is complete unless it has a
 temporary name that the client is going to change. The files have dispensation records in the ASAP format.
 """
 
@@ -17,13 +17,13 @@ import structlog
 from messages.dispensation import DispensationFileSubmitted
 from messages.envelope import ASAP
 from messages.errors import Malformed, PmpError
-from messages.files.packing import wire_form
-from messages.files.uploads import message_id_of
+from messages.files.packing import compress_for_sending
+from messages.files.uploads import derive_message_id
 from workers.client import Publisher
-from workers.infrastructure.logs import places
+from workers.infrastructure.logs import list_frames
 from workers.server_common.broker_logins import BrokerLogins
-from workers.server_common.reports import Reports
-from workers.sftp.spool import Entry, Spool
+from workers.server_common.reports import HealthReporter
+from workers.sftp.spool import Spool, SpoolEntry
 
 log = structlog.get_logger("pmp.sftp")
 
@@ -34,7 +34,7 @@ _SENDING_MAX: Final = 4
 """Files that are in memory at the same time, each with up to 96 MiB."""
 
 
-class Courier:
+class SpoolPublisher:
     """The spool publisher. It sends each user's files in the order of their completion. One user's failure blocks no other.
 
     Args:
@@ -56,7 +56,9 @@ class Courier:
         self._spool = spool
         self._logins = logins
         self._passwords = dict(passwords)
-        self._health_reporter = Reports(reporter, now, is_reported=spool.is_reported, note_reported=spool.note_reported)
+        self._health_reporter = HealthReporter(
+            reporter, now, is_reported=spool.is_reported, note_reported=spool.note_reported
+        )
         self._now = now
         self._tasks: dict[str, asyncio.Task[None]] = {}
         self._send_slots = asyncio.Semaphore(_SENDING_MAX)
@@ -85,7 +87,7 @@ class Courier:
                 try:
                     await self.look()
                 except Exception as error:  # noqa: BLE001 - a failing disk must not end the retries for good
-                    log.error("spool_not_checked", error=type(error).__name__, where=places(error))
+                    log.error("spool_not_checked", error=type(error).__name__, where=list_frames(error))
                 await pause(_POLL_SECONDS)
         finally:
             for task in self._tasks.values():
@@ -99,10 +101,10 @@ class Courier:
 
     async def look(self) -> None:
         """Start sending the waiting files, and report late files and a lack of space."""
-        if folder_failure := self._spool.why_unusable():
+        if folder_failure := self._spool.check_folder():
             await self._health_reporter.note(server_fault=folder_failure)
             return
-        self._spool.forget_removed()
+        self._spool.drop_deleted_entries()
         entries = self._spool.entries()
         now = self._now()
         self._unsendable_until = {entry_id: until for entry_id, until in self._unsendable_until.items() if until > now}
@@ -110,7 +112,7 @@ class Courier:
             self.wake(user)
         late_complete = [entry for entry in entries if entry.is_late(now) and entry.is_complete]
         late_unfinished = [entry for entry in entries if entry.is_late(now) and not entry.is_complete]
-        disk_failure = await self._spool.lack_of_room()
+        disk_failure = await self._spool.check_space()
         await self._health_reporter.note(
             complete_files=len(late_complete),
             unfinished_files=len(late_unfinished),
@@ -129,16 +131,16 @@ class Courier:
         except PmpError as error:
             log.warning("upload_not_sent", where=user, reason=str(error))
         except Exception as error:  # noqa: BLE001 - the files stay, and other users' files must go on
-            log.error("upload_not_sent", error=type(error).__name__, where=places(error))
+            log.error("upload_not_sent", error=type(error).__name__, where=list_frames(error))
 
-    def _find_next_entry(self, user: str) -> Entry | None:
+    def _find_next_entry(self, user: str) -> SpoolEntry | None:
         """Return the user's oldest file that can be sent now."""
         for entry in self._spool.entries():
             if entry.owner.user == user and entry.is_complete and entry.id not in self._unsendable_until:
                 return entry
         return None
 
-    async def _send(self, entry: Entry, publisher: Publisher) -> None:
+    async def _send(self, entry: SpoolEntry, publisher: Publisher) -> None:
         try:
             async with self._send_slots:
                 body, encoding, message_id = await asyncio.to_thread(self._encode_upload, entry)
@@ -157,7 +159,7 @@ class Courier:
             self._spool.remove(entry)
             log.info("upload_sent", message_id=message_id)
 
-    def _encode_upload(self, entry: Entry) -> tuple[bytes, str | None, str]:
+    def _encode_upload(self, entry: SpoolEntry) -> tuple[bytes, str | None, str]:
         """Return the body, content encoding and message ID. Entries of release 0.4.0 have no ID, and get a content hash."""
-        body, encoding = wire_form(self._spool.read(entry))
-        return body, encoding, entry.message_id or message_id_of(entry.name, body)
+        body, encoding = compress_for_sending(self._spool.read(entry))
+        return body, encoding, entry.message_id or derive_message_id(entry.name, body)

@@ -54,7 +54,7 @@ def main() -> int:
             report(error)
         except Exception as error:  # noqa: BLE001 - Python's traceback could show the values of a message
             reason = str(error) if isinstance(error, Transient) else ""
-            log.error("bulk_process_failed", error=type(error).__name__, where=logs.places(error), reason=reason)
+            log.error("bulk_process_failed", error=type(error).__name__, where=logs.list_frames(error), reason=reason)
         else:
             return 0
     return EXIT_CODE  # The code of a process that must be restarted.

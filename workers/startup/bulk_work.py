@@ -17,10 +17,10 @@ from store.engines.long_reads import long_reads
 from workers.backlog.backlog_worker import BacklogWorker
 from workers.consumer.queue_consumer import Consumer, until_consuming
 from workers.infrastructure.clock_check import ClockCheck
-from workers.scheduler.nightly_integrity_check import NightlyProof
+from workers.scheduler.nightly_integrity_check import NightlyIntegrityCheck
 from workers.scheduler.projection import TreatmentsProjection
 from workers.scheduler.scheduler import Scheduler
-from workers.startup.consumers import BULK_QUEUES, RECORDS, Consumers
+from workers.startup.consumers import BULK_QUEUES, RECORDS_QUEUE, ConsumerBuilder
 from workers.startup.process import THREADS, Process
 
 _T = TypeVar("_T")
@@ -46,14 +46,14 @@ class BulkWork:
     def _build_consumers(self) -> None:
         process = self._process
         threads = process.stack.enter_context(ThreadPoolExecutor(THREADS, thread_name_prefix="prepare-bulk"))
-        builder = Consumers(
+        builder = ConsumerBuilder(
             process.settings,
             replace(process.processor, threads=threads),
             process.watchdog,
             large_job=self._large_job_lock,
             machine=process.failures.machine,
         )
-        backlog_worker = BacklogWorker(builder.turns(RECORDS), process.failures)
+        backlog_worker = BacklogWorker(builder.turns(RECORDS_QUEUE), process.failures)
         self.consumers = [*builder.bulk(), backlog_worker]
         self.wake_backlog = backlog_worker.has_work.send
 
@@ -76,7 +76,7 @@ class BulkWork:
             is_clock_wrong=ClockCheck(process.failures).is_wrong,
         )
         projection = TreatmentsProjection(_LockedStore(store, self._large_job_lock), programme, clock, machine)
-        integrity_check = NightlyProof(store, programme.policy, clock, machine, process.stopping)
+        integrity_check = NightlyIntegrityCheck(store, programme.policy, clock, machine, process.stopping)
         with long_reads():  # Tasks that start in this block inherit the longer time limit for queries.
             process.start(scheduler.run(process.stopping))
             process.serve("treatments", projection.run_once, on_new_work=True)

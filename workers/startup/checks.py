@@ -8,7 +8,7 @@ from functools import partial
 
 from workers.broker.intake import CHECK_SECONDS, IntakeCheck
 from workers.broker.replicas import check_nodes, check_replicas
-from workers.factory import management_of
+from workers.factory import build_management_client
 from workers.infrastructure.clock_check import ClockCheck
 from workers.infrastructure.service_loop import run_until_stopped, wait_for_any
 from workers.operator_tools.key_check import KeyCheck
@@ -33,7 +33,7 @@ def start_checks(process: Process, roles: Collection[str]) -> None:
     process.serve("clock", ClockCheck(failures, lease).run_once, poll_seconds=CHECK_SECONDS)
 
 
-async def keep_host(process: Process, *, is_worker: bool) -> None:
+async def monitor_host_ownership(process: Process, *, is_worker: bool) -> None:
     """Check periodically that RabbitMQ's virtual host belongs to this database, which a worker first claims.
 
     The check at startup is not enough, because the broker may have been unavailable then.
@@ -52,7 +52,7 @@ async def _check_intake(process: Process) -> None:
     stopping = process.stopping
     failures = process.failures
     await wait_for_any(stopping, seconds=CHECK_SECONDS)  # The broker was just checked at startup.
-    check = IntakeCheck(settings.amqp_url.get_secret_value(), management_of(settings), failures)
+    check = IntakeCheck(settings.amqp_url.get_secret_value(), build_management_client(settings), failures)
     try:
         await run_until_stopped(
             "intake", check.run_once, stopping=stopping, failures=failures, poll_seconds=CHECK_SECONDS
@@ -68,6 +68,6 @@ def _check_recoverability(process: Process) -> None:
     process.stack.push_async_callback(check.close)
     if journal_writer.is_on is not False:  # None means that it is not known yet whether the broker has a journal.
         process.serve("journal check", check.run_once, poll_seconds=CHECK_SECONDS)
-    if management := management_of(process.settings):
+    if management := build_management_client(process.settings):
         process.serve("nodes", partial(check_nodes, management, process.failures), poll_seconds=CHECK_SECONDS)
         process.serve("replicas", partial(check_replicas, management, process.failures), poll_seconds=CHECK_SECONDS)

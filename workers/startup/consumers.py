@@ -13,21 +13,21 @@ from typing import Any
 
 from messages.message import families
 from store.messaging.dead_letters import Reason
-from workers.backlog.intake import Reception
+from workers.backlog.intake import Intake
 from workers.backlog.report_consumer import ReportConsumer
-from workers.backlog.sender_batches import LEASE_SECONDS, Turns
-from workers.broker.connection import kind_of, to_envelope
+from workers.backlog.sender_batches import LEASE_SECONDS, SenderBatches
+from workers.broker.connection import get_kind, to_envelope
 from workers.broker.delivery_buffer import Delivered
-from workers.broker.topology import DEAD, FILES, LOGINS, UNROUTED, queues_of
+from workers.broker.topology import DEAD, FILES, LOGINS, UNROUTED, map_family_queues
 from workers.consumer.attempt import Attempt, Dead
 from workers.consumer.processor import Processor
-from workers.consumer.quarantine import Quarantine, deliveries_of
+from workers.consumer.quarantine import Quarantine, to_deliveries
 from workers.consumer.queue_consumer import ConsumerSettings, QueueConsumer
 from workers.infrastructure.process import Watchdog
-from workers.infrastructure.service_loop import Failures
+from workers.infrastructure.service_loop import FailureTracker
 from workers.settings import Settings
 
-RECORDS = "pmp.dispensation"
+RECORDS_QUEUE = "pmp.dispensation"
 """The queue of dispensation messages, as opposed to whole files."""
 _IMPORTS = "pmp.import"
 BULK_QUEUES = (FILES, _IMPORTS)
@@ -42,7 +42,7 @@ _SLOW_BYTES = 8 * 1024 * 1024
 
 
 @dataclass(slots=True)
-class Consumers:
+class ConsumerBuilder:
     """Builds consumers that share a processor."""
 
     settings: Settings
@@ -54,22 +54,24 @@ class Consumers:
     """The name under which failures are stored, if it is not this process's own."""
     _quarantine: Quarantine = field(init=False)
     """Wraps the processor, and isolates a message that may have crashed a worker."""
-    _failures: Failures = field(init=False)
+    _failures: FailureTracker = field(init=False)
 
     def __post_init__(self) -> None:
         self._quarantine = Quarantine(self.processor, limit=self.watchdog.limit)
-        self._failures = Failures(self.processor.store, self.processor.clock, self.machine or self.settings.machine)
+        self._failures = FailureTracker(
+            self.processor.store, self.processor.clock, self.machine or self.settings.machine
+        )
 
     def interactive(self, wake_backlog: Callable[[], None]) -> list[QueueConsumer]:
         """Return the consumers of all queues except the bulk queues, including those for dead letters and unrouted messages."""
-        all_queues = {queue for family in families() for queue in queues_of(family)}
-        queues = all_queues - {RECORDS, *BULK_QUEUES}
+        all_queues = {queue for family in families() for queue in map_family_queues(family)}
+        queues = all_queues - {RECORDS_QUEUE, *BULK_QUEUES}
         delivery_limit_reason = Reason("delivery_limit", "The worker stopped too often while it handled this message.")
         text = "No queue accepts messages of this kind (property type, routing key)."
         unrouted = Reason("unknown_kind", text, "type", is_senders_mistake=True)
         return [
             *(self._build_consumer(self._build_settings(queue), self._process) for queue in sorted(queues)),
-            self.of_reports(RECORDS, turns=None, wake_backlog=wake_backlog),
+            self.build_submission_consumer(RECORDS_QUEUE, turns=None, wake_backlog=wake_backlog),
             self._build_dead_letter_consumer(DEAD, Dead(delivery_limit_reason, origin="broker")),
             self._build_dead_letter_consumer(UNROUTED, Dead(unrouted, origin="unrouted")),
         ]
@@ -82,19 +84,19 @@ class Consumers:
                 await self._process(batch)
 
         return [
-            self.of_reports(FILES, self.turns(FILES)),
+            self.build_submission_consumer(FILES, self.turns(FILES)),
             self._build_consumer(self._build_settings(_IMPORTS), process_import),
         ]
 
-    def turns(self, queue: str) -> Turns:
+    def turns(self, queue: str) -> SenderBatches:
         """Return the object that processes a queue's backlog, one sender's batch at a time."""
         lease_seconds = min(self.settings.lease_seconds, LEASE_SECONDS)
-        return Turns(
+        return SenderBatches(
             self._quarantine, queue, self._build_settings(queue).batch_max, lease_seconds, large_job=self.large_job
         )
 
-    def of_reports(
-        self, queue: str, turns: Turns | None, wake_backlog: Callable[[], None] = lambda: None
+    def build_submission_consumer(
+        self, queue: str, turns: SenderBatches | None, wake_backlog: Callable[[], None] = lambda: None
     ) -> ReportConsumer:
         """Return the consumer of a queue of pharmacy submissions.
 
@@ -105,7 +107,7 @@ class Consumers:
         return ReportConsumer(
             self.settings.amqp_url.get_secret_value(),
             replace(limits, batch_bytes=_STORED_AT_ONCE_BYTES) if is_files else limits,
-            Reception(self.processor, queue, self._quarantine.process, wake_backlog),
+            Intake(self.processor, queue, self._quarantine.process, wake_backlog),
             turns,
             self._failures,
             reads_alone=is_files,
@@ -121,7 +123,7 @@ class Consumers:
         return self._build_consumer(replace(self._build_settings(queue), prefetch=50), store)
 
     def _process(self, batch: Sequence[Delivered]) -> Awaitable[None]:
-        return self._quarantine.process(deliveries_of(batch))
+        return self._quarantine.process(to_deliveries(batch))
 
     def _build_consumer(
         self, limits: ConsumerSettings, handle: Callable[[Sequence[Delivered]], Awaitable[None]]
@@ -139,4 +141,4 @@ class Consumers:
         return limits
 
     def _find_body_limit(self, properties: Mapping[str, Any], routing_key: str) -> int:
-        return self.processor.limits.body_bytes_max(kind_of(properties, routing_key))
+        return self.processor.limits.body_bytes_max(get_kind(properties, routing_key))

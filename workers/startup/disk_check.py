@@ -10,12 +10,12 @@ from pathlib import Path
 
 from handlers.operations.alert_keys import AlertKey
 from store.contract import is_postgres
-from workers.infrastructure.disks import lack_of_space
-from workers.infrastructure.service_loop import Failures
+from workers.infrastructure.disks import describe_low_space
+from workers.infrastructure.service_loop import FailureTracker
 from workers.settings import Settings
 
 
-async def check_disks(settings: Settings, roles: Collection[str], failures: Failures) -> int:
+async def check_disks(settings: Settings, roles: Collection[str], failures: FailureTracker) -> int:
     """Report each folder that lacks space. Return 0, because there is never more to do."""
     problems = await asyncio.to_thread(_check_folders, settings, roles)
     for name, problem in problems.items():
@@ -28,11 +28,11 @@ def _check_folders(settings: Settings, roles: Collection[str]) -> dict[str, str 
     problems = {}
     database_location = settings.store.get_secret_value()
     if not is_postgres(database_location):
-        problems["sqlite"] = lack_of_space(Path(database_location).resolve().parent, "the database")
+        problems["sqlite"] = describe_low_space(Path(database_location).resolve().parent, "the database")
     if "relay" in roles and settings.transport == "folder":
-        problems["mail"] = lack_of_space(settings.mail_folder.absolute(), "the mail folder")
+        problems["mail"] = describe_low_space(settings.mail_folder.absolute(), "the mail folder")
     if "worker" in roles:
-        problems["temporary"] = lack_of_space(_temporary_folder(), "temporary files")
+        problems["temporary"] = describe_low_space(_temporary_folder(), "temporary files")
     return problems
 
 

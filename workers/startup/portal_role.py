@@ -27,11 +27,11 @@ from workers.portal import documents, session_cache
 from workers.portal.app import portal_app
 from workers.portal.site import Ehr, PortalSettings, Site
 from workers.server_common.certificates import Certificate, load_certificate
-from workers.server_common.exposure import why_unencrypted
+from workers.server_common.exposure import explain_missing_tls
 from workers.server_common.guard import is_loopback
-from workers.server_common.reports import Reports, warn_of_missing_right
-from workers.server_common.serve import bound, serve, stay_ready
-from workers.server_common.watching import run_until, watching
+from workers.server_common.reports import HealthReporter, warn_of_missing_permission
+from workers.server_common.serve import open_listener, serve, stay_ready
+from workers.server_common.watching import run_until, supervise_all
 from workers.settings import Settings
 
 _PUBLISH_ATTEMPTS = 2
@@ -47,24 +47,24 @@ async def run_portal(settings: Settings, on_ready: Callable[[], None]) -> None:
     with stop_signals(asyncio.Event()) as stopping:
         async with serving_portal(settings):
             await refuse_wrong_login(settings.amqp_url.get_secret_value())
-            await warn_of_missing_right(settings.amqp_url.get_secret_value())
+            await warn_of_missing_permission(settings.amqp_url.get_secret_value())
             await stay_ready(stopping, on_ready)
 
 
 @asynccontextmanager
 async def serving_portal(settings: Settings) -> AsyncIterator[None]:
     """Serve the portal while the block runs. If the server ends, the process stops. Raises as ``run_portal``."""
-    refuse_open_portal(settings)
+    refuse_unsafe_portal(settings)
     own_settings = portal_settings(settings)
     url = settings.amqp_url.get_secret_value()
     certificate = load_certificate(settings.portal_certificate, "PMP_PORTAL_CERTIFICATE", now)
     # A full disk only raises an alert. Any other problem with the folder for uploaded documents prevents the start.
-    folder_problem = documents.condition_of(own_settings.documents).other_fault
+    folder_problem = documents.check_folder(own_settings.documents).other_fault
     if folder_problem:
         raise Misconfigured(folder_problem)
     publisher = Publisher(url, app_id="portal", attempts_max=_PUBLISH_ATTEMPTS, sealing_key=own_settings.sealing_key)
     app = portal_app(Site(own_settings, publisher, now))
-    listening_socket = bound(settings.portal_listen, "portal")
+    listening_socket = open_listener(settings.portal_listen, "portal")
     if listening_socket is None:
         raise Misconfigured(f"The portal cannot open {settings.portal_listen} (PMP_PORTAL_LISTEN).")
     # RabbitMQ closes the channel if it refuses a health report, so the pages must not share that connection.
@@ -82,11 +82,11 @@ async def serving_portal(settings: Settings) -> AsyncIterator[None]:
                 stopping, _monitor_health(own_settings.documents, certificate, reports, stopping)
             ),
         }
-        async with watching(tasks, stopping, lambda cause: reports.note(end_cause=cause)):
+        async with supervise_all(tasks, stopping, lambda cause: reports.note(end_cause=cause)):
             yield
 
 
-def _build_health_reports(reporter: Publisher, folder: Path, *, port: int) -> Reports:
+def _build_health_reports(reporter: Publisher, folder: Path, *, port: int) -> HealthReporter:
     """Return the sender of health reports. A marker file remembers an open alert, so that it is resolved after a restart."""
     suffix = f"-portal-{port}"
     marker = folder / f".reported-{socket.gethostname()}{suffix}"
@@ -97,16 +97,16 @@ def _build_health_reports(reporter: Publisher, folder: Path, *, port: int) -> Re
         else:
             marker.unlink(missing_ok=True)
 
-    return Reports(reporter, now, suffix=suffix, is_reported=marker.exists(), note_reported=note_reported)
+    return HealthReporter(reporter, now, suffix=suffix, is_reported=marker.exists(), note_reported=note_reported)
 
 
 async def _monitor_health(
-    folder: Path, certificate: Certificate | None, reports: Reports, stopping: asyncio.Event
+    folder: Path, certificate: Certificate | None, reports: HealthReporter, stopping: asyncio.Event
 ) -> None:
     """Periodically delete expired session files, and report problems with the disk, the folder and the TLS certificate."""
     while not stopping.is_set():
         await asyncio.to_thread(session_cache.sweep, folder, now())
-        condition = await asyncio.to_thread(documents.condition_of, folder)
+        condition = await asyncio.to_thread(documents.check_folder, folder)
         certificate_problem = certificate.check() if certificate else None
         server_problems = " ".join(filter(None, (condition.other_fault, certificate_problem)))
         await reports.note(disk_fault=condition.disk_fault, server_fault=server_problems or None)
@@ -145,7 +145,7 @@ def portal_settings(settings: Settings) -> PortalSettings:
     )
 
 
-def refuse_open_portal(settings: Settings) -> None:
+def refuse_unsafe_portal(settings: Settings) -> None:
     """Refuse unsafe settings, such as a portal that other machines can reach without TLS and multi-factor authentication.
 
     Raises:
@@ -165,7 +165,7 @@ def _find_settings_problem(settings: Settings) -> str | None:
         return "Set PMP_PORTAL_URL to its address in browsers."
     if url.path.strip("/"):
         return "PMP_PORTAL_URL must have no path. The portal needs a host name of its own."
-    encryption_problem = why_unencrypted(
+    encryption_problem = explain_missing_tls(
         "portal", settings.portal_listen, settings.portal_certificate, url.geturl(), settings.unverified_hosts
     )
     if encryption_problem:

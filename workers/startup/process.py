@@ -22,16 +22,16 @@ from messages.errors import Transient
 from store.contract import Store
 from store.operations import audit
 from workers.broker.intake import CHECK_SECONDS
-from workers.consumer.pauses import LOOK_SECONDS, Pauses
+from workers.consumer.pauses import POLL_SECONDS, Pauses
 from workers.consumer.processor import Processor
 from workers.consumer.queue_consumer import Consumer
 from workers.consumer.stalls import StallCheck
-from workers.factory import management_of, now, open_store, programme_of, use_patient_secret
-from workers.infrastructure.process import Watchdog, migrated
-from workers.infrastructure.service_loop import Failures, WakeSignal, run_until_stopped
+from workers.factory import build_management_client, build_programme, now, open_store, use_patient_secret
+from workers.infrastructure.process import Watchdog, open_migrated_store
+from workers.infrastructure.service_loop import FailureTracker, WakeSignal, run_until_stopped
 from workers.infrastructure.signals import stop_signals
-from workers.recovery.change_records import NoteWriter
-from workers.recovery.journal_publisher import JournalNotes
+from workers.recovery.change_records import ChangeRecordWriter
+from workers.recovery.journal_publisher import JournalPublisher
 from workers.recovery.ownership import Ownership
 from workers.relay.private_replies import PrivateAnswers
 from workers.settings import Settings
@@ -48,11 +48,11 @@ class Process:
 
     settings: Settings
     processor: Processor
-    notes: NoteWriter
+    notes: ChangeRecordWriter
     """Publishes change records to the journal."""
     watchdog: Watchdog
     """Ends the process if a message takes too long."""
-    failures: Failures
+    failures: FailureTracker
     """Stores the failures of components, which become operator alerts."""
     pauses: Pauses
     """Follows which components an operator has paused."""
@@ -104,9 +104,9 @@ class Process:
         await self.pauses.run_once()
         for consumer in self.consumers:
             self.start(consumer.run())
-        self.serve("pauses", self.pauses.run_once, poll_seconds=LOOK_SECONDS)
+        self.serve("pauses", self.pauses.run_once, poll_seconds=POLL_SECONDS)
         if self.consumers:
-            stalls = StallCheck(self.consumers, self.failures, management=management_of(self.settings))
+            stalls = StallCheck(self.consumers, self.failures, management=build_management_client(self.settings))
             self.serve("stalls", stalls.run_once, poll_seconds=CHECK_SECONDS)
         if self.notes.is_on is not False:  # None means that it is not known yet whether the broker has a journal.
             self.serve("journal", self.notes.run_once)
@@ -149,20 +149,20 @@ async def open_process(settings: Settings, *, machine: str | None = None) -> Asy
     connect = partial(open_store, settings)
     prepare = partial(_prepare_store, settings)
     async with AsyncExitStack() as stack:
-        store = await stack.enter_async_context(migrated(connect, settings.store_patience_seconds, prepare))
+        store = await stack.enter_async_context(open_migrated_store(connect, settings.store_patience_seconds, prepare))
         threads = stack.enter_context(ThreadPoolExecutor(THREADS, thread_name_prefix="prepare"))
         # Replies that hold patient data are published directly, and never stored in the outbox.
         private_replies = PrivateAnswers(settings.amqp_url.get_secret_value(), legacy=settings.legacy_publishers)
         stack.push_async_callback(private_replies.close)
         journal_writer = await stack.enter_async_context(_open_journal_writer(settings, store))
         new_work = WakeSignal()
-        processor = processor_of(settings, store, threads)
+        processor = build_processor(settings, store, threads)
         yield Process(
             settings=settings,
             processor=replace(processor, wake=new_work.send, send_privately=private_replies.send, notes=journal_writer),
             notes=journal_writer,
             watchdog=stack.enter_context(Watchdog(settings.handler_seconds)),
-            failures=Failures(store, now, machine or settings.machine),
+            failures=FailureTracker(store, now, machine or settings.machine),
             pauses=Pauses(store, ()),
             new_work=new_work,
             stopping=stack.enter_context(stop_signals(asyncio.Event())),
@@ -170,11 +170,11 @@ async def open_process(settings: Settings, *, machine: str | None = None) -> Asy
         )
 
 
-def processor_of(settings: Settings, store: Store, threads: ThreadPoolExecutor) -> Processor:
+def build_processor(settings: Settings, store: Store, threads: ThreadPoolExecutor) -> Processor:
     """Return the processor of messages."""
     return Processor(
         store=store,
-        programme=programme_of(settings),
+        programme=build_programme(settings),
         clock=now,
         threads=threads,
         limits=Limits(json_bytes_max=settings.json_bytes_max, file_bytes_max=settings.file_bytes_max),
@@ -196,11 +196,11 @@ async def _load_secrets(settings: Settings, store: Store) -> None:
 
 
 @asynccontextmanager
-async def _open_journal_writer(settings: Settings, store: Store) -> AsyncIterator[NoteWriter]:
+async def _open_journal_writer(settings: Settings, store: Store) -> AsyncIterator[ChangeRecordWriter]:
     url = settings.amqp_url.get_secret_value()
-    journal = JournalNotes(url)
+    journal = JournalPublisher(url)
     try:
-        writer = NoteWriter(store, settings.private_keys(), now, journal.send, is_on=None if url else False)
+        writer = ChangeRecordWriter(store, settings.private_keys(), now, journal.send, is_on=None if url else False)
         yield writer
         with suppress(Transient):  # If this fails, the next process publishes the remaining records.
             if writer.is_on:

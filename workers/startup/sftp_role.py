@@ -18,15 +18,15 @@ from workers.client import Publisher
 from workers.infrastructure.service_loop import wait_for_any
 from workers.infrastructure.signals import stop_signals
 from workers.server_common.broker_logins import BrokerLogins
-from workers.server_common.reports import warn_of_missing_right
-from workers.server_common.serve import bound, stay_ready
-from workers.server_common.watching import run_until, until_stopped_or_closed, watching
+from workers.server_common.reports import warn_of_missing_permission
+from workers.server_common.serve import open_listener, stay_ready
+from workers.server_common.watching import run_until, supervise_all, until_stopped_or_closed
 from workers.settings import Settings
-from workers.sftp.folder import Intake
+from workers.sftp.folder import UploadServices
 from workers.sftp.keys import host_keys, public_key
-from workers.sftp.server import KeyClient, listening_for_uploads, login_of
-from workers.sftp.spool import opened_spool
-from workers.sftp.spool_publisher import Courier
+from workers.sftp.server import KeyClient, listening_for_uploads, strip_login_suffix
+from workers.sftp.spool import open_spool
+from workers.sftp.spool_publisher import SpoolPublisher
 
 _FINISH_SECONDS = 10.0
 """Enough for RabbitMQ to confirm the largest file, and well within the time that systemd gives for stopping."""
@@ -40,7 +40,7 @@ async def run_sftp(settings: Settings, on_ready: Callable[[Sequence[str]], None]
     """
     with stop_signals(asyncio.Event()) as stopping:
         await refuse_wrong_login(settings.amqp_url.get_secret_value())
-        await warn_of_missing_right(settings.amqp_url.get_secret_value())
+        await warn_of_missing_permission(settings.amqp_url.get_secret_value())
         async with serving_sftp(settings) as fingerprints:
             await stay_ready(stopping, lambda: on_ready(fingerprints))
 
@@ -54,8 +54,8 @@ async def serving_sftp(settings: Settings, now: Callable[[], datetime] = factory
     key_clients = _load_key_clients(settings)
     broker_passwords = {client.user: client.password.get_secret_value() for client in settings.sftp_clients.values()}
     async with AsyncExitStack() as stack:
-        spool = stack.enter_context(opened_spool(settings.sftp_spool, settings.sftp_spool_bytes_max, now))
-        listening_socket = bound(settings.sftp_listen, "sftp")
+        spool = stack.enter_context(open_spool(settings.sftp_spool, settings.sftp_spool_bytes_max, now))
+        listening_socket = open_listener(settings.sftp_listen, "sftp")
         if listening_socket is None:
             raise Misconfigured(f"The SFTP server cannot open {settings.sftp_listen} (PMP_SFTP_LISTEN).")
         stack.enter_context(listening_socket)
@@ -66,19 +66,19 @@ async def serving_sftp(settings: Settings, now: Callable[[], datetime] = factory
         health_reporter = Publisher(amqp_url, app_id="pmp-sftp", attempts_max=2)
         stack.push_async_callback(logins.close)
         stack.push_async_callback(health_reporter.close)
-        spool_publisher = Courier(spool, logins, broker_passwords, health_reporter, now)
+        spool_publisher = SpoolPublisher(spool, logins, broker_passwords, health_reporter, now)
         publisher_stopping = asyncio.Event()
         publishing = spool_publisher.run(lambda seconds: wait_for_any(publisher_stopping, seconds=seconds))
         publisher_tasks = {"The SFTP server's courier": run_until(publisher_stopping, publishing)}
-        await stack.enter_async_context(watching(publisher_tasks, publisher_stopping, spool_publisher.report_end))
+        await stack.enter_async_context(supervise_all(publisher_tasks, publisher_stopping, spool_publisher.report_end))
         stack.push_async_callback(spool_publisher.finish, _FINISH_SECONDS)
 
         limits = Limits(file_bytes_max=settings.file_bytes_max)
-        intake = Intake(settings.programme.state.upper(), limits, spool, spool_publisher, now)
+        intake = UploadServices(settings.programme.state.upper(), limits, spool, spool_publisher, now)
         await stack.enter_async_context(listening_for_uploads(listening_socket, intake, keys, key_clients))
         server_stopping = asyncio.Event()
         server_tasks = {"The SFTP server": until_stopped_or_closed(listening_socket, server_stopping)}
-        await stack.enter_async_context(watching(server_tasks, server_stopping, spool_publisher.report_end))
+        await stack.enter_async_context(supervise_all(server_tasks, server_stopping, spool_publisher.report_end))
         yield [f"{key.get_algorithm()} {key.get_fingerprint()}" for key in keys]
 
 
@@ -87,5 +87,5 @@ def _load_key_clients(settings: Settings) -> dict[str, KeyClient]:
     key_clients = {}
     for login, client in settings.sftp_clients.items():
         public_keys = [public_key(key_text, login) for key_text in client.keys]
-        key_clients[login_of(login)] = KeyClient(client.user, public_keys)
+        key_clients[strip_login_suffix(login)] = KeyClient(client.user, public_keys)
     return key_clients

@@ -19,17 +19,17 @@ from starlette.requests import Request
 from starlette.responses import JSONResponse, Response
 from starlette.routing import Mount, Route
 
-from handlers.accounts.practitioners import Found, account_of
+from handlers.accounts.practitioners import AccountMatch, find_practitioner_account
 from handlers.program.policy import Policy
 from messages.errors import Malformed, PmpError
-from messages.files.archives import ArchiveLimits, only_file_of
-from messages.files.documents import plain_json
+from messages.files.archives import ArchiveLimits, unpack_single_file
+from messages.files.documents import convert_json_to_utf8
 from store.contract import Store, Transaction
 from workers.fhir.bundle import Json
-from workers.fhir.question import read_question
+from workers.fhir.question import parse_request
 from workers.fhir.response import as_parameters, outcome_only
 from workers.history_client import HistoryClient, NotAnswered
-from workers.web.http_api import Entrance, on_error, on_http_error, read_body
+from workers.web.http_api import HttpApi, on_error, on_http_error, read_body
 
 _BODY_BYTES_MAX: Final = 256 * 1024
 """A request has only a few resources, but some clients add an HTML narrative to each."""
@@ -52,32 +52,34 @@ _ISSUE_TYPES: Final = {
 """The FHIR issue type for each HTTP status. All other statuses have the type ``invalid``."""
 
 
-def fhir(
-    entrance: Entrance, store: Store, page: Callable[..., str] | None = None, policy: Policy | None = None
+def mount_fhir_routes(
+    api: HttpApi, store: Store, page_url: Callable[..., str] | None = None, policy: Policy | None = None
 ) -> Mount:
     """Return the routes under ``/fhir``.
 
-    The operation has two paths, because its formal definition and the text of the HL7 guide disagree. ``page`` builds the URL of
-    a portal page, and is None if the site has no portal.
+    The operation has two paths, because its formal definition and the text of the HL7 guide disagree. ``page_url`` builds the URL
+    of a portal page, and is None if the site has no portal.
     """
-    endpoint = partial(_answer_history_request, entrance, store, page, policy)
+    endpoint = partial(_answer_history_request, api, store, page_url, policy)
     routes = [
         Route("/metadata", _describe_server),
         Route("/Patient/$pdmp-history", endpoint, methods=["POST"]),
         Route("/$pdmp-history", endpoint, methods=["POST"]),
     ]
-    return Mount("/fhir", Starlette(routes=routes, exception_handlers={PmpError: failed, HTTPException: failed}))
+    return Mount(
+        "/fhir", Starlette(routes=routes, exception_handlers={PmpError: on_fhir_error, HTTPException: on_fhir_error})
+    )
 
 
 async def _answer_history_request(
-    api: Entrance, store: Store, page_url: Callable[..., str] | None, policy: Policy | None, request: Request
+    api: HttpApi, store: Store, page_url: Callable[..., str] | None, policy: Policy | None, request: Request
 ) -> Response:
     """Request a patient report from the workers, and return their reply as FHIR."""
     await api.login(request)
-    query = read_question(await _read_json_body(request), policy)
+    query = parse_request(await _read_json_body(request), policy)
 
-    async def find_accounts(tx: Transaction) -> list[Found]:
-        return [await account_of(tx, user) for user in query.users]
+    async def find_accounts(tx: Transaction) -> list[AccountMatch]:
+        return [await find_practitioner_account(tx, user) for user in query.users]
 
     # The practitioner comes first. If a delegate follows, the delegate is the one who makes the request.
     accounts = await store.read(find_accounts)
@@ -97,7 +99,7 @@ async def _answer_history_request(
     except TimeoutError:
         return _fhir_response(outcome_only("timeout", "The answer did not come in time. Ask again."))
     except NotAnswered as rejection:
-        outcome = refusal(rejection)
+        outcome = explain_rejection(rejection)
         for account in accounts:
             if account.doubt:  # The reason why the user's identifiers do not match exactly one account.
                 return _fhir_response(outcome_only("disallowed", account.doubt))
@@ -112,26 +114,26 @@ async def _read_json_body(request: Request) -> bytes:
         text = "The content encoding is neither empty nor gzip."
         raise Malformed(text, field="content_encoding", code="wrong_content_encoding")
     raw_body = await read_body(request, _BODY_BYTES_MAX)
-    uncompressed = await asyncio.to_thread(only_file_of, raw_body, ArchiveLimits(_BODY_BYTES_MAX))
-    body = plain_json(uncompressed)
+    uncompressed = await asyncio.to_thread(unpack_single_file, raw_body, ArchiveLimits(_BODY_BYTES_MAX))
+    body = convert_json_to_utf8(uncompressed)
     if body.lstrip().startswith(b"<"):
         text = "XML is not supported. Send application/fhir+json."
         raise Malformed(text, field="content_type", code="wrong_content_type")
     return body
 
 
-def refusal(refused: NotAnswered) -> Json:
+def explain_rejection(rejection: NotAnswered) -> Json:
     """Return the FHIR response that explains why the workers sent no patient report.
 
     Raises:
         NotAnswered: the request itself is invalid, or the client is not authorized. This becomes an HTTP error.
     """
-    outcome = (refused.answer.result or {}).get("outcome")
-    if refused.answer.status == "failed" and refused.code != "not_authorised":
+    outcome = (rejection.answer.result or {}).get("outcome")
+    if rejection.answer.status == "failed" and rejection.code != "not_authorised":
         return outcome_only("error", "The question could not be answered. Ask the program office.")
-    if outcome is None or (refused.field or "").startswith("patient."):
-        raise refused
-    return outcome_only(_TEMPORARY_OUTCOMES.get(refused.code, str(outcome)), refused.text)
+    if outcome is None or (rejection.field or "").startswith("patient."):
+        raise rejection
+    return outcome_only(_TEMPORARY_OUTCOMES.get(rejection.code, str(outcome)), rejection.text)
 
 
 async def _describe_server(request: Request) -> Response:
@@ -167,7 +169,7 @@ def _base_url(request: Request) -> str:
     return f"{request.base_url}fhir"
 
 
-async def failed(request: Request, error: Exception) -> Response:
+async def on_fhir_error(request: Request, error: Exception) -> Response:
     """Return the HTTP API's usual error response, converted to an OperationOutcome. FHIR has no status 422."""
     error_handler = on_http_error if isinstance(error, HTTPException) else on_error
     problem = await error_handler(request, error)

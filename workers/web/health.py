@@ -22,18 +22,22 @@ from store.contract import Store
 from store.operations import overview
 from workers import factory
 from workers.operator_tools.write_probe import WriteProbe
-from workers.web.snapshot import PROBE_SECONDS, Snapshots
+from workers.web.snapshot import PROBE_SECONDS, SnapshotCache
 
 _PATIENCE_SECONDS = 2.0
 """How long an endpoint waits for the database."""
 
-NEED = prometheus_client.Gauge("pmp_need", "Whether this needs a person.", ["need", "urgency"])
-OPEN = prometheus_client.Gauge("pmp_open", "What is not finished. Counting outgoing ones stops at 1000.", ["what"])
-OLDEST = prometheus_client.Gauge("pmp_oldest_seconds", "Age of the oldest that is not finished.", ["what"])
-SWEEP = prometheus_client.Gauge("pmp_sweep_last_success_timestamp_seconds", "Last run of a sweep.", ["sweep"])
+ALERT_GAUGE = prometheus_client.Gauge("pmp_need", "Whether this needs a person.", ["need", "urgency"])
+UNFINISHED_GAUGE = prometheus_client.Gauge(
+    "pmp_open", "What is not finished. Counting outgoing ones stops at 1000.", ["what"]
+)
+OLDEST_AGE_GAUGE = prometheus_client.Gauge("pmp_oldest_seconds", "Age of the oldest that is not finished.", ["what"])
+LAST_SWEEP_GAUGE = prometheus_client.Gauge(
+    "pmp_sweep_last_success_timestamp_seconds", "Last run of a sweep.", ["sweep"]
+)
 
 
-def health_app(store: Store, consuming: Callable[[], Mapping[str, bool]], snapshots: Snapshots | None) -> Starlette:
+def health_app(store: Store, consuming: Callable[[], Mapping[str, bool]], snapshots: SnapshotCache | None) -> Starlette:
     """Return the web application with the three endpoints.
 
     Args:
@@ -65,7 +69,11 @@ def health_app(store: Store, consuming: Callable[[], Mapping[str, bool]], snapsh
         if snapshots is not None:
             failure = await _call_database(lambda: _update_gauges(snapshots))
             if failure is not None:
-                for gauge in (NEED, OPEN, OLDEST):  # A missing value is better than a stale one.
+                for gauge in (
+                    ALERT_GAUGE,
+                    UNFINISHED_GAUGE,
+                    OLDEST_AGE_GAUGE,
+                ):  # A missing value is better than a stale one.
                     gauge.clear()
         return Response(prometheus_client.generate_latest(), media_type=prometheus_client.CONTENT_TYPE_LATEST)
 
@@ -84,15 +92,15 @@ async def _call_database(operation: Callable[[], Awaitable[object]]) -> str | No
     return None
 
 
-async def _update_gauges(snapshots: Snapshots) -> None:
+async def _update_gauges(snapshots: SnapshotCache) -> None:
     snapshot = await snapshots.latest()
     firing_alerts = {alert.name for alert in snapshot.needs}
     for alert_name, alert_help in HELP.items():
-        NEED.labels(alert_name, alert_help.urgency).set(alert_name in firing_alerts)
+        ALERT_GAUGE.labels(alert_name, alert_help.urgency).set(alert_name in firing_alerts)
     _update_unfinished_gauges(snapshot)
     for last_run in snapshot.status.sweeps:
         if last_run.ran_at is not None:
-            SWEEP.labels(last_run.sweep).set(last_run.ran_at.timestamp())
+            LAST_SWEEP_GAUGE.labels(last_run.sweep).set(last_run.ran_at.timestamp())
 
 
 def _update_unfinished_gauges(snapshot: Snapshot) -> None:
@@ -110,5 +118,5 @@ def _update_unfinished_gauges(snapshot: Snapshot) -> None:
         counts[category] += count
         oldest_times[category] = min(oldest_times[category], oldest_at)
     for category, count in counts.items():
-        OPEN.labels(category).set(count)
-        OLDEST.labels(category).set((now - oldest_times[category]).total_seconds())
+        UNFINISHED_GAUGE.labels(category).set(count)
+        OLDEST_AGE_GAUGE.labels(category).set((now - oldest_times[category]).total_seconds())

@@ -71,7 +71,7 @@ _STATUS_BY_CODE = {
 """The HTTP status of each error code. Others get 422 for a violated rule or invalid field, and 400 for an unreadable request."""
 
 
-class Entrance:
+class HttpApi:
     """The endpoints of the HTTP API."""
 
     def __init__(self, amqp_url: str, store: Store, programme: Programme, limits: Limits) -> None:
@@ -108,7 +108,7 @@ class Entrance:
         if "check" in request.query_params:
             posted = await self._read_request(request, model, sender="", key="check", bytes_max=_CHECK_BYTES_MAX)
             async with self._check_slots:
-                return JSONResponse(await asyncio.to_thread(self._validate, posted.sealed_now()))
+                return JSONResponse(await asyncio.to_thread(self._validate, posted.seal_for_validation()))
 
         publisher = await self.login(request)
         key = _parse_key(request.headers.get("idempotency-key", ""))
@@ -116,9 +116,9 @@ class Entrance:
             bytes_max = self._limits.body_bytes_max(model.kind)
             posted = await self._read_request(request, model, sender=publisher.user, key=key, bytes_max=bytes_max)
         # Reject an invalid message before anything is stored. Sealing encrypts the passwords in the body.
-        await asyncio.to_thread(decode, posted.sealed_now(), self._limits)
+        await asyncio.to_thread(decode, posted.seal_for_validation(), self._limits)
         # A retry is sealed exactly like the first attempt, so that the workers recognize the duplicate.
-        envelope = await posted.sealed_as_at_first(self._store)
+        envelope = await posted.seal_like_first_attempt(self._store)
         async with self.sending(request) as publisher:
             reply = await _publish_and_wait(publisher, envelope, _wait_seconds(request))
         if reply is None and not handlers()[model.kind].reply.is_recorded:  # There will be no stored reply to poll for.
@@ -130,8 +130,8 @@ class Entrance:
         publisher = await self.login(request)
         key = _parse_key(request.path_params["key"])
 
-        async def find_message(tx: Transaction) -> tuple[inbox.KnownMessage | None, bool]:
-            message = await inbox.find_known(tx, publisher.user, key)
+        async def find_message(tx: Transaction) -> tuple[inbox.InboxEntry | None, bool]:
+            message = await inbox.find_message(tx, publisher.user, key)
             is_in_backlog = message is None and await unprocessed.is_in_backlog(tx, publisher.user, key)
             return message, is_in_backlog
 
@@ -170,7 +170,7 @@ class Entrance:
             body=await read_body(request, bytes_max),
             content_type=content_type,
             content_encoding=request.headers.get("content-encoding", ""),
-            file_name=file_name_in(request.headers.get("content-disposition", "")),
+            file_name=parse_file_name(request.headers.get("content-disposition", "")),
         )
         return RequestSecrets(envelope, self._programme.vault, datetime.now(UTC))
 
@@ -206,15 +206,15 @@ async def _publish_and_wait(publisher: Publisher, envelope: Envelope, wait_secon
     return None
 
 
-async def read_body(request: Request, most: int) -> bytes:
+async def read_body(request: Request, bytes_max: int) -> bytes:
     """Read the request's body, within a limit on its size in bytes and a time limit."""
     body = bytearray()
     try:
         async with asyncio.timeout(_BODY_SECONDS):
             async for chunk in request.stream():
                 body += chunk
-                if len(body) > most:
-                    raise Malformed(f"The body is larger than {most} bytes.", field="body", code="body_too_large")
+                if len(body) > bytes_max:
+                    raise Malformed(f"The body is larger than {bytes_max} bytes.", field="body", code="body_too_large")
     except TimeoutError:
         raise Malformed("The body did not arrive in time.", field="body", code="body_too_slow") from None
     except ClientDisconnect:
@@ -222,7 +222,7 @@ async def read_body(request: Request, most: int) -> bytes:
     return bytes(body)
 
 
-def file_name_in(disposition: str) -> str:
+def parse_file_name(disposition: str) -> str:
     """Return the file name in a Content-Disposition header, or an empty string."""
     headers = Headers()
     headers["content-disposition"] = disposition[:_DISPOSITION_CHARS_MAX]

@@ -9,19 +9,20 @@ from http import HTTPStatus
 
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
-from store.operations.intake import part_of
-from workers.infrastructure.service_loop import Failures
+from store.operations.intake import format_intake_key
+from workers.infrastructure.service_loop import FailureTracker
 
 _ALERT_THRESHOLD = 5
 _WINDOW = timedelta(minutes=2)
 
 
 @dataclass(slots=True)
-class Refusals:
+class UnavailableResponseCounter:
     """Counts an application's 503 responses. ``failures`` records component failures in the database."""
 
-    failures: Failures
-    _latest_503_times: deque[datetime] = field(default_factory=lambda: deque(maxlen=_ALERT_THRESHOLD))
+    failures: FailureTracker
+    _last: deque[datetime] = field(default_factory=lambda: deque(maxlen=_ALERT_THRESHOLD))
+    """The times of the latest 503 responses."""
 
     def watching(self, app: ASGIApp) -> ASGIApp:
         """Wrap an application in the middleware that counts its 503 responses."""
@@ -29,7 +30,7 @@ class Refusals:
         async def watched(scope: Scope, receive: Receive, send: Send) -> None:
             async def count(message: Message) -> None:
                 if message.get("status") == HTTPStatus.SERVICE_UNAVAILABLE:
-                    self._latest_503_times.append(self.failures.clock())
+                    self._last.append(self.failures.clock())
                 await send(message)
 
             await app(scope, receive, count)
@@ -39,11 +40,8 @@ class Refusals:
     async def run_once(self) -> int:
         """Report the failure, or its end. Return 0, which tells the service loop that no more work is pending."""
         failure = None
-        if (
-            len(self._latest_503_times) == _ALERT_THRESHOLD
-            and self.failures.clock() - self._latest_503_times[0] <= _WINDOW
-        ):
+        if len(self._last) == _ALERT_THRESHOLD and self.failures.clock() - self._last[0] <= _WINDOW:
             failure = f"The HTTP API answered {_ALERT_THRESHOLD} or more requests with 503 within 2 minutes"
-        component = part_of("http", self.failures.machine)
+        component = format_intake_key("http", self.failures.machine)
         await self.failures.report(component, failure)
         return 0

@@ -16,7 +16,7 @@ from pydantic_core import from_json, to_json
 from handlers.secrets import Contents, Vault
 from messages.envelope import Envelope
 from messages.errors import Malformed
-from messages.files.documents import plain_json
+from messages.files.documents import convert_json_to_utf8
 from messages.message import is_sealed, kinds, sealed_fields
 from store.contract import Store
 from store.messaging import sealings
@@ -46,11 +46,11 @@ class RequestSecrets:
             if name in secret_fields and isinstance(value, str) and not is_sealed(value)
         }
 
-    def sealed_now(self) -> Envelope:
+    def seal_for_validation(self) -> Envelope:
         """Return the message sealed with the current key and time, for validation only. Nothing is stored."""
         return self._seal(self._new_sealing()) if self._plaintext_secrets else self._envelope
 
-    async def sealed_as_at_first(self, store: Store) -> Envelope:
+    async def seal_like_first_attempt(self, store: Store) -> Envelope:
         """Return the message to publish, sealed with the key and time of the first attempt.
 
         Raises:
@@ -61,7 +61,7 @@ class RequestSecrets:
         new_sealing = self._new_sealing()
         sender, message_id = self._envelope.key
         # This stores the new sealing unless the message already has one, and returns the one that is stored.
-        first_sealing = await store.write(lambda tx: sealings.first(tx, sender, message_id, new_sealing))
+        first_sealing = await store.write(lambda tx: sealings.get_or_create(tx, sender, message_id, new_sealing))
         if self._vault.has_key(first_sealing.key_id):
             return self._seal(first_sealing)
         return self._seal(new_sealing)
@@ -87,7 +87,7 @@ class RequestSecrets:
 def _parse_fields(body: bytes) -> dict[str, object]:
     """Return the fields of a JSON object. Any other body has no fields here, and is rejected later, when it is decoded."""
     try:
-        fields = from_json(plain_json(body))
+        fields = from_json(convert_json_to_utf8(body))
     except ValueError:
         return {}
     return fields if isinstance(fields, dict) else {}

@@ -20,31 +20,31 @@ from urllib.parse import urlsplit
 from starlette.applications import Starlette
 
 from messages.errors import Misconfigured
-from notifier.pages import pages
+from notifier.pages import page_url_builder
 from store.contract import Store
 from store.operations import sign_ins
 from store.operations.failures import SERVER_ENDED
 from workers.broker.intake import CHECK_SECONDS
 from workers.consumer.processor import Processor
 from workers.factory import now, open_store
-from workers.infrastructure.service_loop import Failures, run_until_stopped
+from workers.infrastructure.service_loop import FailureTracker, run_until_stopped
 from workers.operator_tools.rehearsal import Rehearsal, rehearse
 from workers.server_common.certificates import Certificate, load_certificate
-from workers.server_common.exposure import why_unencrypted
+from workers.server_common.exposure import explain_missing_tls
 from workers.server_common.guard import is_loopback
-from workers.server_common.serve import bound, serve
-from workers.server_common.watching import Work, watched
+from workers.server_common.serve import open_listener, serve
+from workers.server_common.watching import Work, supervise
 from workers.settings import Settings
 from workers.settings.verified_tls import refuse_unverified_address
 from workers.settings.web import Right
 from workers.web.console.app import console_app
-from workers.web.console.request_context import Site
+from workers.web.console.request_context import ConsoleState
 from workers.web.console.sessions import RIGHTS, Sessions
-from workers.web.fhir_routes import fhir
+from workers.web.fhir_routes import mount_fhir_routes
 from workers.web.health import health_app
-from workers.web.http_api import Entrance
-from workers.web.refusals import Refusals
-from workers.web.snapshot import Snapshots
+from workers.web.http_api import HttpApi
+from workers.web.refusals import UnavailableResponseCounter
+from workers.web.snapshot import SnapshotCache
 
 
 @asynccontextmanager
@@ -64,15 +64,15 @@ async def web_services(
             cannot open its ports.
     """
     if "web" in roles:
-        refuse_open_console(settings)
-    refuse_open_entrance(settings)
+        refuse_exposed_console(settings)
+    refuse_exposed_api(settings)
     services: list[Work] = []
     # The console has its own database connection, so that a page never waits for the workers of this process.
     async with AsyncExitStack() as stack:
         store = await stack.enter_async_context(open_store(settings))
-        failures = Failures(store, now, settings.machine)
+        failures = FailureTracker(store, now, settings.machine)
         servers = _ServerTasks(failures, stopping)
-        snapshots = Snapshots(store, settings.programme, now) if "web" in roles else None
+        snapshots = SnapshotCache(store, settings.programme, now) if "web" in roles else None
         if snapshots is not None:
             console = _open_address("console", settings.console_listen, settings.console_certificate, stack)
             api_address = _open_address("entrance", settings.entrance_listen, settings.entrance_certificate, stack)
@@ -82,11 +82,11 @@ async def web_services(
                 site = _build_site(settings, store, processor, snapshots)
                 services += servers.serve_and_check("The console", console, console_app(site))
             if settings.entrance_listen:
-                api = Entrance(settings.amqp_url.get_secret_value(), store, processor.programme, processor.limits)
+                api = HttpApi(settings.amqp_url.get_secret_value(), store, processor.programme, processor.limits)
                 stack.push_async_callback(api.close)
-                fhir_routes = fhir(api, store, _portal_url_builder(settings), settings.programme)
+                fhir_routes = mount_fhir_routes(api, store, _portal_url_builder(settings), settings.programme)
                 app = api.app(fhir_routes)
-                counter_of_503s = Refusals(failures)
+                counter_of_503s = UnavailableResponseCounter(failures)
                 app.add_middleware(counter_of_503s.watching)
                 services += servers.serve_and_check("The HTTP API", api_address, app)
                 services.append(servers.repeat_check("refusals", counter_of_503s.run_once))
@@ -124,7 +124,7 @@ class _Address:
 
 def _open_address(name: str, listen: str, certificate_file: Path | None, stack: AsyncExitStack) -> _Address:
     certificate = load_certificate(certificate_file if listen else None, f"PMP_{name.upper()}_CERTIFICATE", now)
-    if (listening := bound(listen, name)) is not None:
+    if (listening := open_listener(listen, name)) is not None:
         stack.enter_context(listening)
     return _Address(name, listen, listening, certificate)
 
@@ -133,7 +133,7 @@ def _open_address(name: str, listen: str, certificate_file: Path | None, stack: 
 class _ServerTasks:
     """Creates the coroutines of servers. A server that cannot work raises the operator alert ``server_fails``."""
 
-    failures: Failures
+    failures: FailureTracker
     """Records component failures in the database."""
     stopping: asyncio.Event
 
@@ -153,10 +153,10 @@ class _ServerTasks:
         if address.listening is not None:
             ssl_context = address.certificate.context if address.certificate else None
             serving = serve(app, address.listening, self.stopping, certificate=ssl_context)
-            # A separate ``Failures`` keeps a final run of the check from clearing this report.
-            exit_failures = Failures(self.failures.store, now, host)
+            # A separate ``FailureTracker`` keeps a final run of the check from clearing this report.
+            exit_failures = FailureTracker(self.failures.store, now, host)
             report_end = partial(exit_failures.report, f"{SERVER_ENDED} {server_name}")
-            services.append(watched(f"{label} on {host}", serving, self.stopping, report_end))
+            services.append(supervise(f"{label} on {host}", serving, self.stopping, report_end))
         return services
 
     def repeat_check(self, name: str, run_once: Callable[[], Awaitable[int]]) -> Work:
@@ -168,10 +168,14 @@ class _ServerTasks:
 
 def _portal_url_builder(settings: Settings) -> Callable[..., str] | None:
     """Return the function that builds portal URLs, or None without a portal. The default portal URL is only a placeholder."""
-    return pages(settings.portal_url, settings.portal_pages) if "portal_url" in settings.model_fields_set else None
+    return (
+        page_url_builder(settings.portal_url, settings.portal_pages)
+        if "portal_url" in settings.model_fields_set
+        else None
+    )
 
 
-def refuse_open_console(settings: Settings) -> None:
+def refuse_exposed_console(settings: Settings) -> None:
     """Refuse to show the console to other machines without TLS and an identity provider.
 
     Raises:
@@ -192,7 +196,7 @@ def _find_console_mistake(settings: Settings) -> str | None:
     listens_remotely = bool(settings.console_listen) and not is_loopback(settings.console_listen)
     if listens_remotely and not has_remote_url:
         return "Other machines can reach PMP_CONSOLE_LISTEN, so set PMP_CONSOLE_URL."
-    if tls_remedy := why_unencrypted("console", settings.console_listen, settings.console_certificate, url or None):
+    if tls_remedy := explain_missing_tls("console", settings.console_listen, settings.console_certificate, url or None):
         return tls_remedy
     if not settings.oidc_issuer:
         return "Operators sign in through an identity provider: set PMP_OIDC_ISSUER." if has_remote_url else None
@@ -203,28 +207,28 @@ def _find_console_mistake(settings: Settings) -> str | None:
     return None
 
 
-def refuse_open_entrance(settings: Settings) -> None:
+def refuse_exposed_api(settings: Settings) -> None:
     """Refuse to take passwords from a network without encryption (rule 63).
 
     Raises:
         Misconfigured: other machines can reach the HTTP API, but it has no certificate.
     """
     address = settings.entrance_listen
-    if remedy := why_unencrypted("entrance", address, settings.entrance_certificate):
+    if remedy := explain_missing_tls("entrance", address, settings.entrance_certificate):
         raise Misconfigured(f"Other machines can reach {address} (PMP_ENTRANCE_LISTEN). {remedy}")
 
 
-def _build_site(settings: Settings, store: Store, processor: Processor, snapshots: Snapshots) -> Site:
+def _build_site(settings: Settings, store: Store, processor: Processor, snapshots: SnapshotCache) -> ConsoleState:
     """Return the state that all pages of the console share."""
 
     async def dry_run_replay(dead_letter_numbers: Sequence[int]) -> Rehearsal:
         console_processor = replace(processor, store=store, wake=lambda: None)  # A dry run has nothing to send.
         return await rehearse(console_processor, dead_letter_numbers)
 
-    return Site(store, settings, processor.programme, now, snapshots, Sessions(store, now), dry_run_replay)
+    return ConsoleState(store, settings, processor.programme, now, snapshots, Sessions(store, now), dry_run_replay)
 
 
-async def new_link(store: Store, settings: Settings, rights: Collection[Right] = RIGHTS) -> str:
+async def create_sign_in_link(store: Store, settings: Settings, rights: Collection[Right] = RIGHTS) -> str:
     """Return a one-time sign-in link, valid for 10 minutes. It also works while the identity provider is unavailable."""
     secret = secrets.token_urlsafe(24)
     await store.write(lambda tx: sign_ins.add(tx, secret, settings.operator, rights, now()))

@@ -20,13 +20,14 @@ PROBE_SECONDS = 1.0
 
 
 @dataclass(slots=True)
-class Snapshots:
+class SnapshotCache:
     """Caches the latest snapshot."""
 
     store: Store
     policy: Policy
     clock: Callable[[], datetime]
-    _cached: Snapshot | None = None
+    _last: Snapshot | None = None
+    """The cached snapshot."""
     _lock: asyncio.Lock = field(default_factory=asyncio.Lock)
     _probe: WriteProbe = field(init=False)
 
@@ -41,11 +42,11 @@ class Snapshots:
         """
         async with self._lock:
             now = self.clock()
-            if self._cached is None or now - self._cached.status.seen_at > _CACHE_LIFETIME:
-                stored = await self.store.read(lambda tx: operator_alerts.look(tx, self.policy, now))
-                self._cached = await self._probe.complete(stored)  # Adds an alert if the trial write fails.
-            return self._cached
+            if self._last is None or now - self._last.status.seen_at > _CACHE_LIFETIME:
+                stored = await self.store.read(lambda tx: operator_alerts.take_snapshot(tx, self.policy, now))
+                self._last = await self._probe.complete(stored)  # Adds an alert if the trial write fails.
+            return self._last
 
     def forget(self) -> None:
         """Drop the cached snapshot, because an operator has changed something."""
-        self._cached = None
+        self._last = None

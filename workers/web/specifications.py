@@ -266,11 +266,12 @@ def asyncapi() -> Document:
 def _events() -> Document:
     """Describe each event. Its name is the routing key, and the property ``type``."""
     return {
-        name: {"name": name, "contentType": JSON, "payload": payload_of(fields)} for name, fields in events().items()
+        name: {"name": name, "contentType": JSON, "payload": build_event_schema(fields)}
+        for name, fields in events().items()
     }
 
 
-def payload_of(fields: Mapping[str, str]) -> Document:
+def build_event_schema(fields: Mapping[str, str]) -> Document:
     """Return the JSON Schema of an event, given the type of each field as ``messages/events.toml`` spells it."""
     properties = {name: _event_field_schema(field_type) for name, field_type in fields.items()}
     required = [name for name, field_type in fields.items() if not field_type.endswith(", if any")]

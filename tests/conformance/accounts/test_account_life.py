@@ -64,7 +64,7 @@ async def bench(store: Store) -> Bench:
 async def _state(bench: Bench, name: str = "REG-1") -> str:
     account = await bench.store.read(lambda tx: accounts.get(tx, name))
     assert account is not None
-    open_causes = await bench.store.read(lambda tx: suspensions.causes(tx, name))
+    open_causes = await bench.store.read(lambda tx: suspensions.list_causes(tx, name))
     assert (account.state == "suspended") == bool(open_causes)
     return account.state
 
@@ -127,7 +127,7 @@ async def test_rules_22_26_profile_address_and_terms(bench: Bench) -> None:
 async def test_rules_20_21_23_suspensions_and_their_causes(bench: Bench) -> None:
     await bench.open_account()
     await bench.open_account("DEL", email="di@example.org")
-    await bench.store.write(lambda tx: delegates.ask(tx, "DEL", "REG-1", now=NOW))
+    await bench.store.write(lambda tx: delegates.request_link(tx, "DEL", "REG-1", now=NOW))
     await bench.store.write(lambda tx: delegates.decide(tx, "DEL", "REG-1", "approved", now=NOW))
     page = await bench.store.read(lambda tx: anext(delegates.active_delegates(tx, "REG-1", page=1)))
     assert [one.account_id for one in page] == ["DEL"]
@@ -304,7 +304,7 @@ async def test_rule_37_a_right_and_a_wrong_login_at_the_same_moment(bench: Bench
 
 async def _staged(bench: Bench, name: str) -> int:
     leased = await bench.store.write(
-        lambda tx: outbox.lease(tx, "mail", now=NOW, leased_until=NOW + timedelta(days=1), leased_by="t", most=100)
+        lambda tx: outbox.lease(tx, "mail", now=NOW, leased_until=NOW + timedelta(days=1), leased_by="t", limit=100)
     )
     return sum(one.name == name for one in leased)
 
@@ -327,7 +327,7 @@ async def test_a_credential_expires_while_the_account_is_reinstated(bench: Bench
     back = lambda _seal: AccountReinstated(account_id="REG-1", administrator=ADMIN)  # noqa: E731
     await races.run(lapse, back)
     assert await _state(bench) == "suspended"
-    assert await bench.store.read(lambda tx: suspensions.causes(tx, "REG-1")) == ["credential:license"]
+    assert await bench.store.read(lambda tx: suspensions.list_causes(tx, "REG-1")) == ["credential:license"]
 
 
 async def test_two_accounts_change_to_the_same_address(bench: Bench, races: Races) -> None:

@@ -46,7 +46,7 @@ async def standing(office):
 
 
 async def waiting(office):
-    return [request.change_id for request in await office.store.read(lambda tx: change_requests.open_of(tx, "doc"))]
+    return [request.change_id for request in await office.store.read(lambda tx: change_requests.list_open(tx, "doc"))]
 
 
 async def test_no_administrator_alone_changes_a_number(office):
@@ -70,9 +70,9 @@ async def test_no_administrator_alone_changes_a_number(office):
 async def test_a_closed_account_is_no_way_around_the_second_administrator(office):
     await office.send(AccountDeactivated(account_id="doc", ground="other", **BY))
     change_id = await start(office, npi=NEW["npi"])
-    assert await office.store.read(lambda tx: numbers.holders(tx, NEW["npi"])) == []
+    assert await office.store.read(lambda tx: numbers.find_holders(tx, NEW["npi"])) == []
     assert await approve(office, "doc", change_id, **SECOND) == DONE
-    (holder,) = await office.store.read(lambda tx: numbers.holders(tx, NEW["npi"]))
+    (holder,) = await office.store.read(lambda tx: numbers.find_holders(tx, NEW["npi"]))
     assert holder.state == "deactivated"
 
 

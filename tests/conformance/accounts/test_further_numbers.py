@@ -115,11 +115,11 @@ async def test_after_a_correction_nothing_counts_under_the_wrong_number(office):
     await fill(office, FURTHER, date(2026, 6, 1))
     await correct(office, dea_number="be 1234563")
     assert await courses(office) == [("BE1234563", 1)]
-    assert set(await office.store.read(lambda tx: reviews.numbers_of(tx, "SAM"))) == {"BE1234563", FURTHER}
+    assert set(await office.store.read(lambda tx: reviews.load_prescriber_numbers(tx, "SAM"))) == {"BE1234563", FURTHER}
     await correct(office, removed_dea_numbers=(FURTHER,))
     assert await courses(office) == [(FURTHER, 1)]
-    assert await office.store.read(lambda tx: numbers.holders(tx, FURTHER)) == []
-    assert list(await office.store.read(lambda tx: reviews.numbers_of(tx, "SAM"))) == ["BE1234563"]
+    assert await office.store.read(lambda tx: numbers.find_holders(tx, FURTHER)) == []
+    assert list(await office.store.read(lambda tx: reviews.load_prescriber_numbers(tx, "SAM"))) == ["BE1234563"]
     await add(office)
     assert await courses(office) == [("BE1234563", 1)]
 
@@ -139,7 +139,7 @@ async def test_own_fills_have_all_numbers_and_each_needs_the_own_name(office):
 @pytest.mark.parametrize("number", [FURTHER, AT_HOSPITAL])
 async def test_a_further_number_identifies_one_open_account(office, number):
     await add(office, number)
-    (holder,) = await office.store.read(lambda tx: numbers.holders(tx, number))
+    (holder,) = await office.store.read(lambda tx: numbers.find_holders(tx, number))
     assert (holder.registration_id, holder.is_replaced) == ("SAM", False)
     assert await office.store.read(lambda tx: reviews.all_numbers(tx, number)) == {MAIN, number}
     await open_account(office.store, "KIM", dea="BE1234563")
@@ -149,7 +149,7 @@ async def test_a_further_number_identifies_one_open_account(office, number):
     await close(office)
     await add(office, number, "KIM")
     assert (await office.send(AccountReinstated(account_id="SAM", **ADMIN))).code == "number_in_use"
-    assert await office.store.read(numbers.repeated) == [number.replace("-", "")]
+    assert await office.store.read(numbers.list_shared_numbers) == [number.replace("-", "")]
 
 
 async def test_the_treatments_under_a_closed_accounts_number_return_to_that_number(office):
@@ -163,7 +163,7 @@ async def test_the_treatments_under_a_closed_accounts_number_return_to_that_numb
 async def test_access_depends_on_the_main_number_and_a_valid_further_one_can_take_its_place(office):
     async def report(number, status):
         await office.send(CredentialChanged(credential="dea", account_id="SAM", number=number, status=status))
-        return await office.store.read(lambda tx: credentials.number_of(tx, "SAM", "dea"))
+        return await office.store.read(lambda tx: credentials.get_number(tx, "SAM", "dea"))
 
     await add(office)
     assert await report(FURTHER, "lapsed") == MAIN
@@ -180,7 +180,7 @@ async def test_the_own_and_the_institutions_number_add_nothing_and_a_first_numbe
     for account_id, number in (("SAM", MAIN), ("KIM", "AH4444446"), ("KIM", FURTHER)):
         await add(office, number, account_id)
     assert await rows(office.store, "SELECT number_key FROM further_dea_numbers") == []
-    assert await office.store.read(lambda tx: credentials.number_of(tx, "KIM", "dea")) == FURTHER
+    assert await office.store.read(lambda tx: credentials.get_number(tx, "KIM", "dea")) == FURTHER
 
 
 async def test_an_import_brings_further_numbers_and_the_export_has_them(office):

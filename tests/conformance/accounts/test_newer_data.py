@@ -72,7 +72,7 @@ async def revoke(office, kind, number):
 
 async def load_standing(office, kind):
     account = await office.store.read(lambda tx: accounts.get(tx, ACCOUNT))
-    return account.state, await office.store.read(lambda tx: credentials.number_of(tx, ACCOUNT, kind))
+    return account.state, await office.store.read(lambda tx: credentials.get_number(tx, ACCOUNT, kind))
 
 
 @pytest.mark.parametrize("kind", NEWER)

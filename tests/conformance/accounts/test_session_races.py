@@ -6,7 +6,7 @@ from datetime import timedelta
 
 from handlers.outcomes import Done
 from handlers.secrets import Vault, new_private_key
-from handlers.secrets.one_time_codes import code_at
+from handlers.secrets.one_time_codes import generate_code
 from messages.account import AccountLoginAttempted, AccountPasswordSet
 from messages.session import SessionLinkOpened, SessionLinkRequested, session_hash
 from store.accounts import factors, sessions
@@ -37,7 +37,7 @@ async def test_a_code_signs_in_one_of_two(open_store, store):
     await one.send(factor_added(one))
     for number in range(3):
         one.now = two.now = one.now + timedelta(seconds=30)
-        for code in (code_at(SEED, one.now), RECOVERY_CODES[number]):
+        for code in (generate_code(SEED, one.now), RECOVERY_CODES[number]):
             outcomes = await asyncio.gather(login(one, f"a{code}", code=code), login(two, f"b{code}", code=code))
             assert sorted(outcome.code or "" for outcome in outcomes) == ["", "code_wrong"]
 
@@ -88,5 +88,5 @@ async def test_a_seed_moves_to_the_newest_key_and_keeps_older_releases_out(store
     await bench.send(factor_added(bench))
     bench.programme = replace(bench.programme, vault=Vault({"new": new_private_key()} | old))
     await bench.sweep(bench.today, "factor_seeds")
-    assert await store.read(factors.per_key) == {"new": 1}
+    assert await store.read(factors.count_by_key) == {"new": 1}
     assert await rows(store, "SELECT version FROM oldest_release") == [("0.3.0",)]

@@ -104,7 +104,7 @@ async def test_an_administrator_cannot_add_their_own_address(bench, address):
         (await bench.send(sender_contact), "contact_email"),
     ):
         assert (refusal.code, refusal.field) == ("own_contact", field)
-    assert await bench.store.read(lambda tx: dispensers.of_contact(tx, address)) == []
+    assert await bench.store.read(lambda tx: dispensers.load_by_contact(tx, address)) == []
 
 
 async def test_an_administrator_whom_a_colleague_added_can_still_edit_the_pharmacy(bench):

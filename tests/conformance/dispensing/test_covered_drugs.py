@@ -5,15 +5,17 @@ from datetime import UTC, datetime
 from functools import partial
 
 from store.dispensing import drugs
-from store.dispensing.drugs import Drug, Entry
+from store.dispensing.drugs import Drug, DrugEntry
 
 
 async def test_a_covered_entry_follows_each_change(store):
     def entry(name):
-        return Entry(Drug("999010099", name, "V", "", "over_48_hours", for_animals=False), "directory", "2026-01-01")
+        return DrugEntry(
+            Drug("999010099", name, "V", "", "over_48_hours", for_animals=False), "directory", "2026-01-01"
+        )
 
     for day, covered in enumerate([{"999010099": entry("Old")}, {"999010099": entry("New")}, {}], start=1):
-        before = await store.read(drugs.contents)
-        changes = drugs.changes_between(before, replace(before, covered=covered))
+        before = await store.read(drugs.load_contents)
+        changes = drugs.compute_changes(before, replace(before, covered=covered))
         assert await store.write(partial(drugs.write_changes, changes=changes, now=datetime(2026, 6, day, tzinfo=UTC)))
-        assert (await store.read(drugs.contents)).covered == covered
+        assert (await store.read(drugs.load_contents)).covered == covered

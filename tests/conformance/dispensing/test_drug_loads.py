@@ -7,7 +7,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from handlers.digest import Rows
+from handlers.digest import SectionRows
 from handlers.dispensing.digest import drugs_unknown
 from handlers.drugs import changes as drug_changes
 from handlers.drugs.table import DrugFiles
@@ -49,7 +49,7 @@ async def load(store, *texts, now=NOW, example=False):
 
 
 async def strengths(store, *ndcs):
-    found = await store.read(lambda tx: drugs.by_ndc(tx, ndcs)) or {}
+    found = await store.read(lambda tx: drugs.load_by_ndc(tx, ndcs)) or {}
     return [found[ndc].composition.strength if ndc in found else None for ndc in ndcs]
 
 
@@ -82,7 +82,7 @@ async def test_a_product_stays_monitored_until_a_person_follows_the_directory(st
     loaded = await load(store, PRODUCTS + MENTHOL.replace("-002", "-001"))
     assert ([one.kind for one in loaded.remarks], await strengths(store, PACKAGE)) == (["kept"], ["5 mg"])
     await take_back(store, PRODUCT)
-    known = await store.read(lambda tx: drugs.knowledge_of(tx, [PACKAGE]))
+    known = await store.read(lambda tx: drugs.look_up_drugs(tx, [PACKAGE]))
     assert (known.monitored, known.unmonitored) == ({}, {PACKAGE: "Mint"})
 
 
@@ -154,7 +154,7 @@ async def test_a_missing_or_old_table_needs_a_person(store, texts, example, days
     at = NOW + timedelta(days=days)
     if days:
         await load(store, correction(10, "99911-009"), now=at)
-    seen = await store.read(lambda tx: operator_alerts.look(tx, Policy(), at))
+    seen = await store.read(lambda tx: operator_alerts.take_snapshot(tx, Policy(), at))
     assert [need.name for need in seen.needs if need.name.startswith("drugs")] == expected
 
 
@@ -182,8 +182,8 @@ async def test_the_daily_e_mail_counts_fills_with_unknown_drugs(store):
         day = SimpleNamespace(tx=tx, today=NOW.date() + timedelta(days=days), last_on=None)
         return await drugs_unknown(day)
 
-    assert await store.read(lambda tx: section(tx, 1)) == Rows(("2 fills with 1 unknown code",), 2)
-    assert await store.read(lambda tx: section(tx, 2)) == Rows()
+    assert await store.read(lambda tx: section(tx, 1)) == SectionRows(("2 fills with 1 unknown code",), 2)
+    assert await store.read(lambda tx: section(tx, 2)) == SectionRows()
 
 
 async def test_a_correction_during_a_load_is_not_overwritten(store):

@@ -40,7 +40,7 @@ def nalbuphine(ndc):
 
 
 async def known_as(store, *ndcs):
-    known = await store.read(lambda tx: drugs.knowledge_of(tx, ndcs))
+    known = await store.read(lambda tx: drugs.look_up_drugs(tx, ndcs))
     names = {ndc: "device" if drug.is_device else drug.name for ndc, drug in known.monitored.items()}
     return [names.get(ndc) or known.unmonitored.get(ndc) for ndc in ndcs]
 
@@ -102,7 +102,7 @@ def test_a_wrong_labeler_is_named(code):
 async def test_bulk_ingredients_are_known_without_a_strength_and_are_no_directory(store):
     await load(store, powder("Morphine"), powder("Baclofen", "99911-002"), powder("Heroin", "99911-003"), PACKAGES)
     assert await known_as(store, PACKAGE, "99911000201", "99911000301") == ["Morphine", "Baclofen", None]
-    drug = (await store.read(lambda tx: drugs.by_ndc(tx, [PACKAGE])))[PACKAGE]
+    drug = (await store.read(lambda tx: drugs.load_by_ndc(tx, [PACKAGE])))[PACKAGE]
     assert (drug.schedule, drug.drug_class, drug.amounts) == ("II", "opioid", ())
     assert await store.read(drugs.last_loads) == {}
 

@@ -21,8 +21,8 @@ from tests.helpers.asap_writer import write_void
 from tests.helpers.databases import rows
 from tests.helpers.pharmacy_files import dispensing, file, json_record
 from tests.unit.workers.processing import Clock
-from workers.backlog.intake import Reception
-from workers.backlog.sender_batches import Turns
+from workers.backlog.intake import Intake
+from workers.backlog.sender_batches import SenderBatches
 from workers.consumer.processor import Processor
 from workers.consumer.quarantine import Delivery, Quarantine
 
@@ -46,7 +46,7 @@ class Site:
     numbers: count = field(default_factory=count)
 
     def __post_init__(self):
-        self.reception = Reception(self.quarantine.processor, QUEUE, self.quarantine.process)
+        self.reception = Intake(self.quarantine.processor, QUEUE, self.quarantine.process)
 
     def message(self, way, status, *, made_at=None, sender="a", record="1", days=None):
         name, made_at = f"m{next(self.numbers)}", (made_at or self.now).replace(microsecond=0)
@@ -78,7 +78,7 @@ class Site:
 
     async def finish(self):
         self.tick(RIGHT)
-        while await Turns(self.quarantine, QUEUE, 1).run_once():
+        while await SenderBatches(self.quarantine, QUEUE, 1).run_once():
             pass
 
     async def record(self, number="1"):
@@ -105,7 +105,7 @@ def each_case(*more):
 
 async def test_a_report_from_a_fast_gateway_that_waited_in_the_broker_is_corrected(site):
     for record, way, status, first_way, pause in each_case(("file", "list"), (SECOND / 10, MINUTE)):
-        await site.store.write(lambda tx: unprocessed.mark(tx, QUEUE, site.now))
+        await site.store.write(lambda tx: unprocessed.set_watermark(tx, QUEUE, site.now))
         site.tick()
         waiting = site.message(first_way, "new", made_at=site.now + 5 * HOUR, record=record)
         site.tick(pause)
@@ -157,7 +157,7 @@ async def test_a_timestamp_from_before_the_queue_was_empty_caps_nothing(site):
     void = site.message("file", "void", made_at=NOON + 3 * MINUTE)
     site.tick()
     await site.receive(site.message("single", "new", sender="b"))
-    await site.store.write(lambda tx: unprocessed.mark(tx, QUEUE, site.now))
+    await site.store.write(lambda tx: unprocessed.set_watermark(tx, QUEUE, site.now))
     site.tick(5 * MINUTE)
     await site.receive(void)
     assert await site.record() == ("voided", 10)

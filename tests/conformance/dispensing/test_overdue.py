@@ -8,7 +8,7 @@ from datetime import date
 
 from handlers.dispensing.deadlines import Overdue, overdue
 from handlers.program.policy import Policy
-from store.contract import Store, Transaction, as_text
+from store.contract import Store, Transaction, format_db_timestamp
 from store.dispensing import dispensers
 from store.dispensing.dispensers import Dispenser, Kind, Report
 from tests.conformance.examples import NOW
@@ -70,11 +70,13 @@ EXPECTED: Mapping[str, tuple[History, Days | None]] = {
 
 async def _store_history(tx: Transaction, name: str, history: History) -> None:
     one = Dispenser(name, name, history.kind, "", name, "", "", "a@example.org", ())
-    await dispensers.register(tx, one, on=june(1), seq=1)
+    await dispensers.register_dispenser(tx, one, on=june(1), seq=1)
     await dispensers.record_reports(tx, [Report(name, f"{june(history.covered_to)}", f"{june(history.covered_to)}")])
     for begins, ends in history.zeros:
         period = {"period_from": f"{june(begins)}", "period_to": f"{june(ends)}"}
-        await tx.run("submissions.insert_zero_report", dispenser=name, **period, received_at=as_text(NOW), seq=2)
+        await tx.run(
+            "submissions.insert_zero_report", dispenser=name, **period, received_at=format_db_timestamp(NOW), seq=2
+        )
     for begins, ends in history.exempt:
         await dispensers.exempt(tx, name, reason="sample", from_on=june(begins), to_on=june(ends), seq=3)
     if history.closed_on is not None:

@@ -7,7 +7,7 @@ from datetime import date, timedelta
 
 import pytest
 
-from handlers.lists.reading import readable
+from handlers.lists.reading import REGISTERED_LISTS
 from handlers.outcomes import DONE
 from handlers.program.publishers import Publishers
 from messages.dispensation import DispensationFileSubmitted, DispensationFileUploaded
@@ -78,7 +78,8 @@ async def test_a_contact_of_one_pharmacy_gets_nothing_of_the_senders_others(benc
     assert told(bench, "failed") == [FIRST]
     for address, senders in ((FIRST, ["new"]), (SECOND, [])):
         assert (
-            await bench.store.read(lambda tx, address=address: dispensers.submitters_of_contact(tx, address)) == senders
+            await bench.store.read(lambda tx, address=address: dispensers.load_contact_submitters(tx, address))
+            == senders
         )
 
 
@@ -115,7 +116,7 @@ async def test_reminders_stop_only_after_a_closing_and_only_open_errors_are_clos
 
 
 async def test_the_lists_page_by_name_and_count_errors_in_a_pharmacys_own_numbers(store, monkeypatch):
-    monkeypatch.setitem(readable, "dispensers", replace(readable["dispensers"], page=1))
+    monkeypatch.setitem(REGISTERED_LISTS, "dispensers", replace(REGISTERED_LISTS["dispensers"], page=1))
     office = Office(store)
     await register(office, name="Zoë's Drugs")
     await register(office, **OTHER, name="ash Animal Clinic", dispenser_kind="veterinarian")

@@ -8,7 +8,7 @@ from typing import TypeVar
 
 import pytest
 
-from store.contract import Store, Transaction, as_text
+from store.contract import Store, Transaction, format_db_timestamp
 from store.dispensing import dispensations, dispensers, drugs, submissions
 from store.dispensing.dispensations import Content, Counts
 from store.dispensing.dispensers import Dispenser, OverdueDispenser, Report
@@ -30,7 +30,7 @@ async def register(store: Store, *those: Dispenser, on: date = MONDAY) -> None:
 
     async def unit(tx: Transaction) -> None:
         for one in those:
-            await dispensers.register(tx, one, on=on, seq=1)
+            await dispensers.register_dispenser(tx, one, on=on, seq=1)
 
     await store.write(unit)
 
@@ -39,7 +39,7 @@ async def overdue_dispensers(store: Store, covered_to: date, *, page: int = 1000
     """Return the dispensers that submitted nothing after a day, although they must."""
 
     async def unit(tx: Transaction) -> list[Sequence[OverdueDispenser]]:
-        found = dispensers.overdue(tx, "pharmacy", covered_to=covered_to, page=page)
+        found = dispensers.page_overdue(tx, "pharmacy", covered_to=covered_to, page=page)
         return [page async for page in found]
 
     return [one for page in await store.read(unit) for one in page]
@@ -52,22 +52,22 @@ async def overdue_since(store: Store, covered_to: date, *, page: int = 1000) -> 
 
 async def test_a_dispenser_is_found_by_any_number(store: Store) -> None:
     """With its submitters and exemptions. If there are no dispensers at all, the result is None."""
-    assert await store.read(lambda tx: dispensers.by_number(tx, ["AB1234563"])) is None
+    assert await store.read(lambda tx: dispensers.load_by_number(tx, ["AB1234563"])) is None
     await register(store, dispenser("AB1234563", "1234567893"), dispenser("AS1234563"))
 
     async def exempted(tx: Transaction) -> None:
         await dispensers.exempt(tx, "AB1234563", reason="sample", from_on=MONDAY, to_on=None, seq=2)
 
     await store.write(exempted)
-    found = await store.read(lambda tx: dispensers.by_number(tx, ["1234567893", "AS1234563", "0700004"]))
+    found = await store.read(lambda tx: dispensers.load_by_number(tx, ["1234567893", "AS1234563", "0700004"]))
     assert found is not None
     assert {number: one.dispenser for number, one in found.items()} == {
         "1234567893": "AB1234563", "AS1234563": "AS1234563"
     }  # fmt: skip
     assert found["1234567893"].submitters == ("gateway", "other")
-    assert found["1234567893"].exempt_on("2030-01-01") == "sample"
-    assert found["1234567893"].exempt_on("2026-06-14") is None
-    assert await store.read(lambda tx: dispensers.by_number(tx, ["0700004"])) == {}
+    assert found["1234567893"].find_exemption_reason("2030-01-01") == "sample"
+    assert found["1234567893"].find_exemption_reason("2026-06-14") is None
+    assert await store.read(lambda tx: dispensers.load_by_number(tx, ["0700004"])) == {}
 
 
 async def test_rule_42_reports_only_move_forward(store: Store) -> None:
@@ -117,8 +117,10 @@ async def test_rule_42_later_zero_reports_are_listed_separately(store: Store) ->
         periods += [("AS1234563", friday, later), ("AX1234563", friday, later), ("0700004", friday, later)]
         for name, begins, ends in periods:
             days = {"period_from": begins.isoformat(), "period_to": ends.isoformat()}
-            await tx.run("submissions.insert_zero_report", dispenser=name, **days, received_at=as_text(NOW), seq=2)
-        return await dispensers.zero_periods(tx, {"AB1234563", "AX1234563"})
+            await tx.run(
+                "submissions.insert_zero_report", dispenser=name, **days, received_at=format_db_timestamp(NOW), seq=2
+            )
+        return await dispensers.load_zero_periods(tx, {"AB1234563", "AX1234563"})
 
     assert {name: list(found) for name, found in (await store.write(unit)).items()} == {
         "AB1234563": [(MONDAY, friday), (later, later)]
@@ -158,7 +160,7 @@ async def test_rule_44_a_later_load_replaces_an_entry(store: Store) -> None:
 
     listed = [one.ndc for page in await store.write(unit) for one in page]
     assert listed == sorted({one.ndc for one in entries} - {newer.ndc})
-    assert await store.read(lambda tx: drugs.by_ndc(tx, ["00000000711"])) == {"00000000711": newer}
+    assert await store.read(lambda tx: drugs.load_by_ndc(tx, ["00000000711"])) == {"00000000711": newer}
 
 
 async def test_rule_47_a_correction_is_found_by_the_fields_that_were_right(store: Store) -> None:
@@ -169,12 +171,13 @@ async def test_rule_47_a_correction_is_found_by_the_fields_that_were_right(store
         for seq, sender in ((1, "gateway"), (2, "other")):
             await submissions.insert(
                 tx, sender=sender, transaction_control="T1", status="accepted", verdict="accepted", version="4.2B",
-                file_name="", body_bytes=1, report="{}", created_at=as_text(NOW), content_digest="", received_at=NOW, seq=seq,
+                file_name="", body_bytes=1, report="{}", created_at=format_db_timestamp(NOW),
+                content_digest="", received_at=NOW, seq=seq,
             )  # fmt: skip
             await submissions.store_errors(tx, errors[seq - 1 :], sender=sender, reported_on=MONDAY, now=NOW, seq=seq)
         records = [("gateway", "AB1234563", number, "2026-06-11", "0", "0") for number in ("1", "2")]
         await submissions.close_corrected(tx, records, now=NOW, seq=3)
-        found = submissions.uncorrected(tx, reported_from=MONDAY, reported_to=MONDAY, page=1)
+        found = submissions.page_uncorrected(tx, reported_from=MONDAY, reported_to=MONDAY, page=1)
         return [page async for page in found]
 
     left = [one for page in await store.write(unit) for one in page]
@@ -193,16 +196,17 @@ async def test_rule_61_records_of_anothers_dispenser_may_be_left_out(
 
     async def unit(tx: Transaction) -> list[int]:
         known = Dispenser("AB1234563", "A", "pharmacy", "", "AB1234563", "", "", "a@example.org", submitters)
-        await dispensers.register(tx, known, on=MONDAY, seq=1)
+        await dispensers.register_dispenser(tx, known, on=MONDAY, seq=1)
         await submissions.insert(
             tx, sender="gateway", transaction_control="T1", status="accepted", verdict="accepted", version="4.2B",
-            file_name="", body_bytes=1, report="{}", created_at=as_text(NOW), content_digest="", received_at=NOW, seq=2,
+            file_name="", body_bytes=1, report="{}", created_at=format_db_timestamp(NOW),
+            content_digest="", received_at=NOW, seq=2,
         )  # fmt: skip
         await submissions.store_errors(tx, errors, sender="gateway", reported_on=MONDAY, now=NOW, seq=2)
         return [
             one.errors
             for also_foreign in (True, False)
-            async for page in submissions.uncorrected(
+            async for page in submissions.page_uncorrected(
                 tx, reported_from=MONDAY, reported_to=MONDAY, also_foreign=also_foreign
             )
             for one in page
@@ -219,10 +223,11 @@ async def test_rule_47_a_repeated_error_keeps_its_first_day(store: Store) -> Non
         for seq, day in ((1, MONDAY), (2, MONDAY + timedelta(days=3))):
             await submissions.insert(
                 tx, sender="gateway", transaction_control=f"T{seq}", status="accepted", verdict="accepted", version="4.2B",
-                file_name="", body_bytes=1, report="{}", created_at=as_text(NOW), content_digest="", received_at=NOW, seq=seq,
+                file_name="", body_bytes=1, report="{}", created_at=format_db_timestamp(NOW),
+                content_digest="", received_at=NOW, seq=seq,
             )  # fmt: skip
             await submissions.store_errors(tx, [error], sender="gateway", reported_on=day, now=NOW, seq=seq)
-        found = submissions.uncorrected(tx, reported_from=MONDAY, reported_to=MONDAY + timedelta(days=9))
+        found = submissions.page_uncorrected(tx, reported_from=MONDAY, reported_to=MONDAY + timedelta(days=9))
         return [page async for page in found]
 
     ((left,),) = await store.write(unit)
@@ -236,7 +241,7 @@ async def test_rule_49_late_messages_take_effect_in_their_order(store: Store) ->
         return Content(
             "AB1234563", "RX1", "2026-06-11", 0, "30", 0, "active", "2026-06-15", "2026-06-10", days, "00093005801",
             "AB1234563", "", "EXAMPLE", "ROBIN", "1980-01-01", "F", "06103", "01", "04", f"DSP~{days}", "",
-            said_at=as_text(NOW + timedelta(minutes=minute)),
+            said_at=format_db_timestamp(NOW + timedelta(minutes=minute)),
         )  # fmt: skip
 
     counts = Counts()
@@ -246,7 +251,7 @@ async def test_rule_49_late_messages_take_effect_in_their_order(store: Store) ->
         await dispensations.store_new(tx, [record_at(5, 1)], now=NOW, seq=2, counts=counts)
         await dispensations.void(tx, record_at(3, 1), now=NOW, seq=3, counts=counts)
         await dispensations.revise(tx, record_at(2, 7), now=NOW, seq=4, counts=counts)
-        first = await tx.rows("dispensations.said", **dispensations.identity_of(record_at(0, 0)))
+        first = await tx.rows("dispensations.said", **dispensations.build_key_parameters(record_at(0, 0)))
         return first[0]["state"], first[0]["days_supply"]
 
     assert await store.write(unit) == ("active", 1)

@@ -17,7 +17,7 @@ from messages.envelope import Envelope
 from messages.message import Message
 from store.contract import Conflict, Store, Transaction
 from store.help_desk import conduct, tickets
-from store.help_desk.conduct import Report
+from store.help_desk.conduct import Complaint
 from store.messaging import inbox, outbox
 from tests.helpers.contexts import handler_context
 from tests.helpers.help_desk import conduct_acts, opened, reported, ticket_acts
@@ -72,7 +72,7 @@ async def test_rule_75_every_act_in_every_state_of_a_ticket(
     assert before.state == state
     outcome = await _send(store, ticket_acts()[act], NOW + timedelta(days=days))
     after, past = await _ticket(store), await store.read(lambda tx: tx.rows("every.ticket_history", after=0, most=1000))
-    expected = states.NEXT[state][act]
+    expected = states.NEXT_TICKET_STATE[state][act]
     if expected == "open" and state != "open" and days > 14:
         assert isinstance(outcome, Refuse)
         assert outcome.code == "reopening_over"
@@ -109,7 +109,7 @@ async def test_rule_25_every_act_in_every_state_of_a_case(store: Store, state: c
     after = await store.read(lambda tx: conduct.get(tx, "C-1"))
     assert after is not None
     past = await store.read(lambda tx: tx.rows("every.conduct_history", after=0, most=1000))
-    expected = states.NEXT_OF_CASE[state][act]
+    expected = states.NEXT_CASE_STATE[state][act]
     if isinstance(expected, Refuse):
         assert (outcome, after) == (expected, before)
         return
@@ -142,7 +142,7 @@ async def test_a_step_on_an_old_version_is_not_stored(store: Store) -> None:
     await _send(store, opened())
     ticket = await _ticket(store)
     await _send(store, ticket_acts()["assigned"])
-    step = tickets.Step("answered", "support@example.org", NOW, 1)
+    step = tickets.TicketStep("answered", "support@example.org", NOW, 1)
     with pytest.raises(Conflict):
         await store.write(lambda tx: tickets.store_step(tx, ticket, step))
     assert (await _ticket(store)).revision == 1
@@ -154,7 +154,7 @@ async def test_rule_25_many_events_raise_one_case_a_day(store: Store) -> None:
 
     async def raised(ground: str = "query_without_case", about: str = "REG-1", days: int = 0) -> bool:
         occasion = f"{ground}:{about}:{day + timedelta(days=days)}"
-        report = Report(f"raised-{occasion}", "unauthorised_use", "A query without a case.", occasion=occasion)
+        report = Complaint(f"raised-{occasion}", "unauthorised_use", "A query without a case.", occasion=occasion)
         return await store.write(lambda tx: conduct.insert(tx, report, year=day.year, now=NOW, seq=1)) is not None
 
     assert [await raised() for _ in range(3)] == [True, False, False]

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 from datetime import UTC, date, datetime, timedelta
 
-from handlers.help_desk.targets import promise
+from handlers.help_desk.targets import compute_target_times
 from handlers.program.policy import Policy
 from handlers.sweeps import sweeps
 from store.contract import Store, Transaction
@@ -21,7 +21,7 @@ NOW = datetime(2026, 6, 15, 15, 0, tzinfo=UTC)
 
 async def _open_tickets(store: Store, number: int) -> None:
     async def unit(tx: Transaction) -> None:
-        made = promise("response", "critical", NOW, Policy())
+        made = compute_target_times("response", "critical", NOW, Policy())
         for n in range(number):
             ticket = await tickets.insert(tx, opened(f"T-{n}", "critical"), year=2026, now=NOW, seq=1)
             assert ticket is not None
@@ -41,5 +41,5 @@ async def test_six_schedulers_on_two_machines_send_each_mail_once(store: Store, 
             *(machine.run_due() for machine in machines), machines[0].run_sweep(sweeps()[name], date(2026, 6, 15))
         )
         assert sum(name in names for names in ran if isinstance(names, list)) == 1
-    rows = await store.read(lambda tx: outbox.listed(tx, most=1000))
+    rows = await store.read(lambda tx: outbox.list_messages(tx, limit=1000))
     assert sorted(row["name"] for row in rows) == ["ticket.target_missed"] * 80 + ["ticket.target_warning"] * 80

@@ -138,7 +138,7 @@ async def investigator(office: Office) -> None:
     """Trooper Kim Case has an account, the training and an open case."""
     await open_account(office.store, "KIM", OFFICER)
     await office.store.write(
-        lambda tx: agencies.train(tx, "KIM", trained_on=office.now.date(), by="a@example.org", now=office.now)
+        lambda tx: agencies.record_training(tx, "KIM", trained_on=office.now.date(), by="a@example.org", now=office.now)
     )
     await office.send(ReviewCaseOpened(account_id="KIM", case_number="C-1"))
 

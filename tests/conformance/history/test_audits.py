@@ -23,7 +23,7 @@ from messages.patient import IdentifyingFacts, NamedPatient, PatientMerged
 from messages.review import ReviewRequested
 from store.engines.sqlite import SqliteStore
 from store.operations import unprocessed
-from store.statements import migrations, script_parts
+from store.statements import migrations, split_script
 from tests.conformance.history.test_waiting_files import let_a_file_wait
 from tests.helpers.databases import change
 from tests.helpers.histories import Office, a_key
@@ -147,7 +147,7 @@ async def test_no_fill_is_ruled_out_while_a_file_waits(office, is_in_broker):
         await office.ask(user, *MARIA)
     assert await own_fills() == {"ADA": "some", "CY": "none"}
     if is_in_broker:
-        await office.store.write(lambda tx: unprocessed.mark(tx, "pmp.files", NOW - timedelta(days=1)))
+        await office.store.write(lambda tx: unprocessed.set_watermark(tx, "pmp.files", NOW - timedelta(days=1)))
     else:
         await let_a_file_wait(office.store, NOW)
     assert await own_fills() == {"ADA": "some", "CY": "unknown", "JO": None}
@@ -191,7 +191,7 @@ async def test_the_upgrade_finds_whom_earlier_searches_offered(office):
     await office.ask("BO", "Maria", "Example", "1980-02-01")
     await change(office.store, "DELETE FROM history_offers")
     script = dict(migrations("sqlite" if isinstance(office.store, SqliteStore) else "postgres"))["0124_search_audits"]
-    await change(office.store, next(part for part in script_parts(script) if part.startswith("INSERT")))
+    await change(office.store, next(part for part in split_script(script) if part.startswith("INSERT")))
     assert rows((await of_patient(office, *MARIA)).audit) == [("BO", "search", "choose", "Maria")]
 
 

@@ -40,7 +40,7 @@ async def office(store: Store) -> Office:
     for name, role in (("KIM", OFFICER), ("EXAMINER", "Medical Examiner")):
         await open_account(store, name, role)
         train = partial(
-            agencies.train, registration_id=name, trained_on=office.now.date(), by="a@x.org", now=office.now
+            agencies.record_training, registration_id=name, trained_on=office.now.date(), by="a@x.org", now=office.now
         )
         await store.write(train)
         await office.send(ReviewCaseOpened(account_id=name, case_number="C-1"))

@@ -21,7 +21,7 @@ from messages.patient import (
 )
 from store.contract import Store
 from store.patients import patients
-from store.patients.proposals import open_pairs, propose, proposed_with
+from store.patients.proposals import find_match_partners, load_open_pairs, propose_match
 from tests.helpers.databases import change
 from tests.helpers.histories import Office
 from tests.helpers.people import PRESCRIBER, open_account
@@ -195,8 +195,8 @@ async def test_the_recent_fills_of_a_very_long_history_count_from_the_programs_d
 
 async def test_an_open_proposal_follows_both_patients_into_their_merges(office: Office) -> None:
     decision = patients.Decision(by="a@example.org", reason="One person.", now=office.now, seq=1)
-    await office.store.write(lambda tx: propose(tx, "a", "b", ["same phone"], now=office.now))
+    await office.store.write(lambda tx: propose_match(tx, "a", "b", ["same phone"], now=office.now))
     await office.store.write(lambda tx: patients.merge(tx, "a", was="a", becomes="c", decision=decision))
     await office.store.write(lambda tx: patients.merge(tx, "b", was="b", becomes="d", decision=decision))
-    assert await office.store.read(lambda tx: open_pairs(tx, ["c"])) == {("c", "d")}
-    assert await office.store.read(lambda tx: proposed_with(tx, ["c"])) == {"a", "b", "d"}
+    assert await office.store.read(lambda tx: load_open_pairs(tx, ["c"])) == {("c", "d")}
+    assert await office.store.read(lambda tx: find_match_partners(tx, ["c"])) == {"a", "b", "d"}

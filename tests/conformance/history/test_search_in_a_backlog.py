@@ -152,9 +152,9 @@ async def test_a_mistyped_birth_date_is_found_among_more_records_than_a_search_w
 
 async def test_a_file_that_is_committed_during_a_search_is_not_read_whole(office):
     await send_file(office, [fill_of("ALDER", "ROBIN", "1980-03-04", "06103")])
-    among = await office.store.read(fills.searched)
+    among = await office.store.read(fills.find_unprojected_scope)
     await send_file(office, [fill_of(name, "ROBIN", "1955-11-30", "06103") for name in ("ALDER", "BIRCH", "CEDAR")])
-    found = await office.store.read(lambda tx: fills.patients_of_sound(tx, among, sound_number("ALDER", "ROBIN")))
+    found = await office.store.read(lambda tx: fills.load_patients_by_sound(tx, among, sound_number("ALDER", "ROBIN")))
     assert [(one[0], one[2]) for one in found] == [("ALDER", "1980-03-04"), ("ALDER", "1955-11-30")]
 
 

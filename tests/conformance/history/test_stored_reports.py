@@ -40,13 +40,13 @@ async def test_a_report_that_cannot_be_opened_is_refused_with_the_reason(empty_s
             later = site.clock.now + timedelta(days=days)
             await Scheduler(site.store, programme, lambda: later, "one").run_sweep(sweeps()["retention"], later.date())
             assert (await site.store.read(lambda tx: overview.reconcile(tx, keys))).is_clean
-            assert await site.store.read(lambda tx: key_uses.faults(tx, site.settings, later)) == []
+            assert await site.store.read(lambda tx: key_uses.verify_encrypted_data(tx, site.settings, later)) == []
             return {bool(content) for (content,) in await site.rows("SELECT content FROM history_copies")}
 
         assert await kept_after(6 * 365 - 30) == {True}
         assert await kept_after(6 * 365 + 4) == {False}
         assert await reopened(site) == ("refused", "report_erased")
-        (early,) = await site.store.read(lambda tx: key_uses.faults(tx, site.settings, site.clock.now))
+        (early,) = await site.store.read(lambda tx: key_uses.verify_encrypted_data(tx, site.settings, site.clock.now))
         assert "erased before they were six years old" in early
 
 

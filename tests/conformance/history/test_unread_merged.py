@@ -53,7 +53,7 @@ async def void(office, *records):
 
 
 async def begin_rebuild(office):
-    await office.store.write(projection_progress.begin_again)
+    await office.store.write(projection_progress.start_rebuild)
     await change(office.store, "DELETE FROM patient_records")
 
 
@@ -127,14 +127,14 @@ async def test_no_fill_is_lost_if_the_projection_moves_on_during_the_search(offi
     """On PostgreSQL each statement sees the newest commits, so a request asks only once what is unread."""
     records = await merged(office, ROBIN, UNLIKE)
     await begin_rebuild(office)
-    answers = [await office.store.read(fills.searched)]
+    answers = [await office.store.read(fills.find_unprojected_scope)]
     await change(office.store, "UPDATE projections SET passed_seq = (SELECT max(seq) FROM inbox)")
-    searched = fills.searched
+    searched = fills.find_unprojected_scope
 
     async def at_first(tx):
         return answers.pop() if answers else await searched(tx)
 
-    monkeypatch.setattr(fills, "searched", at_first)
+    monkeypatch.setattr(fills, "find_unprojected_scope", at_first)
     assert numbers(await ask(office)) == of(*records)
 
 

@@ -40,8 +40,8 @@ async def test_a_rebuild_is_not_taken_for_complete_when_the_inbox_has_forgotten_
     await office.read_all()
     office.now += timedelta(days=1)
     await change(office.store, "DELETE FROM outbox")
-    await office.store.write(partial(retention.forget_messages, before=office.now, page=100))
-    await office.store.write(projection_progress.begin_again)
+    await office.store.write(partial(retention.delete_messages, before=office.now, page=100))
+    await office.store.write(projection_progress.start_rebuild)
     await change(office.store, "DELETE FROM patient_records")
 
     report = (await office.ask("ADA", *ROBIN)).report
@@ -82,7 +82,7 @@ async def test_a_gap_in_the_inbox_has_its_own_span_which_counts_once_its_message
     [_, (open_seq,), _] = await rows(office.store, "SELECT seq FROM dispensations ORDER BY seq")
     await change(office.store, f"CREATE TABLE hidden AS SELECT * FROM inbox WHERE seq = {open_seq}")
     await change(office.store, f"DELETE FROM inbox WHERE seq = {open_seq}")
-    spans = (await office.store.read(fills.searched)).spans
+    spans = (await office.store.read(fills.find_unprojected_scope)).spans
     assert (open_seq, open_seq) in spans
 
     async def found(tx):

@@ -92,11 +92,11 @@ async def test_a_report_is_complete_to_the_oldest_that_waits(
     office, backlog_minutes, broker_minutes, is_held, paused_part, complete_minutes, has_caution
 ):
     async def arrange(tx):
-        await unprocessed.mark(tx, "pmp.files", NOW - timedelta(minutes=broker_minutes))
+        await unprocessed.set_watermark(tx, "pmp.files", NOW - timedelta(minutes=broker_minutes))
         if is_held:
-            await unprocessed.hold(tx, "pmp.files", NOW)
+            await unprocessed.flag_held(tx, "pmp.files", NOW)
         if paused_part:
-            await paused.pause(tx, paused_part, operator=Operator("ops"), why="An incident.", now=NOW)
+            await paused.pause(tx, paused_part, operator=Operator("ops"), reason="An incident.", now=NOW)
 
     await office.store.write(arrange)
     if backlog_minutes:

@@ -5,7 +5,7 @@ from datetime import timedelta
 
 import pytest
 
-from handlers.lists.reading import readable
+from handlers.lists.reading import REGISTERED_LISTS
 from handlers.outcomes import Done
 from messages.approval import ApprovalAgencyListReceived, ApprovalTrainingCompleted, ListedPerson
 from messages.conduct import ConductOutcomeRecorded, ConductReported
@@ -59,7 +59,7 @@ async def test_staff_find_a_ticket_in_any_state(office, monkeypatch):
     (closed,) = (await read(office, "open_tickets", administrator=ADMINISTRATOR, state="closed")).items
     assert (closed.next_acts, closed.resolve_by) == (("reopened",), None)
     assert await queue(office, only=closed.number) == await queue(office, search=closed.number) == ["e"]
-    monkeypatch.setitem(readable, "open_tickets", replace(readable["open_tickets"], page=1))
+    monkeypatch.setitem(REGISTERED_LISTS, "open_tickets", replace(REGISTERED_LISTS["open_tickets"], page=1))
     first = await read(office, "open_tickets", staff=STAFF, state="resolved")
     assert await queue(office, state="resolved", after=first.next) == ["c"]
     assert await refused(office, "conduct_cases", staff=STAFF) == "field_missing"

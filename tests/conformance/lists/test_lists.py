@@ -11,7 +11,7 @@ from typing import Any, get_args
 import pytest
 
 from handlers.history.sealing import make_key, open_sealed, public_part
-from handlers.lists.reading import readable
+from handlers.lists.reading import REGISTERED_LISTS
 from handlers.outcomes import Done, Refuse
 from handlers.registry import handlers
 from messages.conduct import ConductReported
@@ -69,7 +69,7 @@ async def refused(office: Office, name: str, **fields: Any) -> str:
 def test_every_list_has_its_name_in_the_message() -> None:
     """A list that nobody can ask for would be of no use."""
     handlers()
-    assert set(get_args(ListName)) == set(readable)
+    assert set(get_args(ListName)) == set(REGISTERED_LISTS)
 
 
 async def test_a_prescriber_reads_due_reviews_and_a_delegate_does_too(office: Office) -> None:

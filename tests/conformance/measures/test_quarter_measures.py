@@ -102,13 +102,13 @@ async def test_a_quarter_without_true_figures_is_refused(store):
     assert await refusal(store, QUARTER.previous) == "no_fills"
     await bring(store, fill(1, OXYCODONE, 10, 10, 120))  # a later fill that waits changes nothing
     assert values(await measure(store.read, QUARTER, Policy(), NOW), "opioid_fills") == [1]
-    await store.write(lambda tx: unprocessed.mark(tx, "files", datetime(2026, 3, 20, tzinfo=UTC)))
+    await store.write(lambda tx: unprocessed.set_watermark(tx, "files", datetime(2026, 3, 20, tzinfo=UTC)))
     assert await refusal(store) == "not_ready"
-    await store.write(lambda tx: unprocessed.mark(tx, "files", NOW))
+    await store.write(lambda tx: unprocessed.set_watermark(tx, "files", NOW))
 
     async def read_during_rebuild(unit):
         result = await store.read(unit)
-        await store.write(projection_progress.begin_again)
+        await store.write(projection_progress.start_rebuild)
         return result
 
     with pytest.raises(NotMeasurable, match="rebuilt"):

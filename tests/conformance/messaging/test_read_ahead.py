@@ -88,7 +88,7 @@ async def test_a_sender_who_was_removed_meanwhile_is_refused(worker, monkeypatch
     async def active_among(tx, asked):
         return added & asked
 
-    monkeypatch.setattr(publishers, "active_among", active_among)
+    monkeypatch.setattr(publishers, "select_active", active_among)
     later = [sent("3", sender="pharmacy")]
     assert "3" in await worker.process([sent("1", sender="pharmacy"), sent("2")], later)
     added.clear()

@@ -33,7 +33,7 @@ async def lease(
     """Return the e-mails that a relay may send now."""
     now = at(minutes)
     return await store.write(
-        lambda tx: lease_mails(tx, rules, now=now, leased_until=now + timedelta(minutes=2), leased_by=by, most=most)
+        lambda tx: lease_mails(tx, rules, now=now, leased_until=now + timedelta(minutes=2), leased_by=by, limit=most)
     )
 
 
@@ -47,13 +47,13 @@ async def send(store: Store, minutes: float, rules: RecipientRules = THREE) -> l
 
 async def rows(store: Store) -> list[tuple[str, str, str]]:
     """Return state, due time and reply of each e-mail, oldest first."""
-    found = await store.read(lambda tx: outbox.listed(tx, channel="mail", most=1000))
+    found = await store.read(lambda tx: outbox.list_messages(tx, channel="mail", limit=1000))
     return [(row["state"], row["due_at"][11:16], row["reply"] or "") for row in reversed(found)]
 
 
 async def mark(store: Store, address: str = BO, minutes: float = 0) -> bool:
     """Store a permanent bounce of the address."""
-    return await store.write(lambda tx: bounces.mark(tx, Bounce(address, "permanent", at(minutes), 1, "5.1.1")))
+    return await store.write(lambda tx: bounces.suppress(tx, Bounce(address, "permanent", at(minutes), 1, "5.1.1")))
 
 
 async def test_many_reports_delay_no_other_notice(store: Store) -> None:
@@ -132,24 +132,24 @@ async def test_a_restored_address_gets_mail_again(store: Store) -> None:
     await stage(store, 1)
     assert await send(store, 12) == [BO]
     assert not await mark(store, minutes=9)
-    assert await store.read(bounces.count_marked) == 0
+    assert await store.read(bounces.count_suppressed) == 0
     assert await mark(store, minutes=13)
-    assert await store.read(bounces.count_marked) == 1
+    assert await store.read(bounces.count_suppressed) == 1
 
 
 async def test_a_wave_frees_only_the_addresses_that_it_stopped(store):
     async def unit(tx):
         for address, status in ((BO, "4.2.2"), ("cy@example.org", "4.2.2"), ("di@example.org", "5.1.1")):
             await bounces.record(tx, bounce := Bounce(address, "transient", at(0), 1, status))
-            await bounces.mark(tx, bounce)
-        assert await bounces.transient_since(tx, BO, at(-1)) == [("4.2.2", at(0))]
+            await bounces.suppress(tx, bounce)
+        assert await bounces.list_transient(tx, BO, at(-1)) == [("4.2.2", at(0))]
         wave = bounces.Wave("4.2.2", at(-1), at(1))
         assert [await bounces.count_recipients(tx, wave, limit=limit) for limit in (1, 5)] == [1, 2]
-        await bounces.charge_to_site(tx, Bounce(BO, "transient", at(0), 1, "4.2.2"), wave, at(2))
-        assert [await bounces.charged_to_site(tx, at(minutes)) for minutes in (1, 2)] == [{"4.2.2": at(0)}, {}]
-        (left,) = await bounces.stopped(tx)
+        await bounces.record_wave(tx, Bounce(BO, "transient", at(0), 1, "4.2.2"), wave, at(2))
+        assert [await bounces.list_wave_statuses(tx, at(minutes)) for minutes in (1, 2)] == [{"4.2.2": at(0)}, {}]
+        (left,) = await bounces.list_suppressed(tx)
         assert left.address == "di@example.org"
-        assert await bounces.restore_for_operator(tx, left.no, operator=Operator("ana"), why="Called.", now=at(3))
+        assert await bounces.restore_for_operator(tx, left.no, operator=Operator("ana"), reason="Called.", now=at(3))
 
     await store.write(unit)
-    assert await store.read(bounces.stopped) == []
+    assert await store.read(bounces.list_suppressed) == []

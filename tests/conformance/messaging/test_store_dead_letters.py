@@ -12,27 +12,27 @@ from messages.errors import FieldFault
 from store.contract import Store, Transaction
 from store.messaging import dead_letters, inbox
 from store.messaging.dead_letters import Filter, Reason
-from store.messaging.deferred import envelope_of
+from store.messaging.deferred import read_envelope
 from store.operations.audit import Operator
 from tests.conformance.conftest import OpenStore
 from tests.conformance.examples import NOW, WEEK, claim_message, later, lease, received_message, store_dead_letter
 
 
 async def _state(store: Store, name: str = "m1") -> str:
-    known = await store.read(lambda tx: inbox.find_known(tx, "portal", name))
+    known = await store.read(lambda tx: inbox.find_message(tx, "portal", name))
     assert known is not None
     return known.state
 
 
 async def _replay(store: Store, no: int, *, at: datetime = NOW) -> bool:
     return await store.write(
-        lambda tx: dead_letters.replay(tx, no, operator=Operator("sam"), why="mended", now=at, gives_up_at=at + WEEK)
+        lambda tx: dead_letters.replay(tx, no, operator=Operator("sam"), reason="mended", now=at, gives_up_at=at + WEEK)
     )
 
 
 async def _discard(store: Store, no: int) -> bool:
     return await store.write(
-        lambda tx: dead_letters.discard(tx, no, operator=Operator("sam"), why="a test", now=later(1))
+        lambda tx: dead_letters.discard(tx, no, operator=Operator("sam"), reason="a test", now=later(1))
     )
 
 
@@ -47,11 +47,11 @@ async def test_a_dead_letter_is_stored_completely(store: Store) -> None:
         )
 
     await store.write(unit)
-    (listed,) = await store.read(lambda tx: dead_letters.listed(tx, Filter()))
+    (listed,) = await store.read(lambda tx: dead_letters.list_matching(tx, Filter()))
     assert "body" not in listed.keys()  # type: ignore[attr-defined]  # noqa: SIM118 - a row is not a mapping
     row = await store.read(lambda tx: dead_letters.get(tx, listed["no"]))
     assert row is not None
-    assert envelope_of(row) == received_message()
+    assert read_envelope(row) == received_message()
     assert (row["origin"], row["code"], row["field"], row["attempts"]) == ("broker", "invalid", "subject", 3)
     assert json.loads(row["faults"]) == [["subject", "missing", "is missing"]]
     assert await store.read(lambda tx: dead_letters.get(tx, listed["no"] + 1)) is None
@@ -76,14 +76,14 @@ async def test_dead_letters_can_be_filtered(store: Store, which: Filter, names: 
     await store_dead_letter(store, received_message("m2"), code="malformed")
     await store_dead_letter(store, received_message("m3", sender="gateway"))
     await _discard(store, await store_dead_letter(store, received_message("m4")))
-    rows = await store.read(lambda tx: dead_letters.listed(tx, which))
+    rows = await store.read(lambda tx: dead_letters.list_matching(tx, which))
     assert [row["message_id"] for row in rows] == names
 
 
 async def test_dead_letters_are_listed_page_by_page(store: Store) -> None:
     numbers = [await store_dead_letter(store, received_message(f"m{number}")) for number in range(5)]
-    first = await store.read(lambda tx: dead_letters.listed(tx, Filter(), most=3))
-    rest = await store.read(lambda tx: dead_letters.listed(tx, Filter(), most=3, after=first[-1]["no"]))
+    first = await store.read(lambda tx: dead_letters.list_matching(tx, Filter(), limit=3))
+    rest = await store.read(lambda tx: dead_letters.list_matching(tx, Filter(), limit=3, after=first[-1]["no"]))
     assert [row["no"] for row in (*first, *rest)] == numbers
 
 
@@ -104,7 +104,7 @@ async def test_a_discarded_message_keeps_its_answer(store: Store) -> None:
     assert row is not None
     await store.write(lambda tx: inbox.settle(tx, row["seq"], "dead", '{"status": "failed"}', later(0)))
     assert await _discard(store, no)
-    known = await store.read(lambda tx: inbox.find_known(tx, row["sender"], row["message_id"]))
+    known = await store.read(lambda tx: inbox.find_message(tx, row["sender"], row["message_id"]))
     assert known is not None
     assert (known.state, known.answer) == ("discarded", '{"status": "failed"}')
 
@@ -156,5 +156,5 @@ async def test_a_replayed_message_can_fail_again(store: Store) -> None:
         )
 
     await store.write(die)
-    rows = await store.read(lambda tx: dead_letters.listed(tx, Filter(state="")))
+    rows = await store.read(lambda tx: dead_letters.list_matching(tx, Filter(state="")))
     assert [row["state"] for row in rows] == ["replayed", "open"]

@@ -33,7 +33,7 @@ async def test_the_first_content_with_an_id_counts(store: Store) -> None:
     ]
     await claim_messages(store, *(first for first, _ in pairs), *(second for _, second in pairs))
     for first, _ in pairs:
-        known = await store.read(partial(inbox.find_known, sender=first.sender, message_id=first.message_id))
+        known = await store.read(partial(inbox.find_message, sender=first.sender, message_id=first.message_id))
         assert known is not None
         assert known.digest == first.digest()
 
@@ -55,12 +55,12 @@ async def test_concurrent_writers_claim_each_message_once(open_store: OpenStore,
 async def test_a_known_message_is_found(store: Store) -> None:
     """With number, digest, outcome and answer."""
     seq = await claim_message(store, received_message())
-    known = await store.read(lambda tx: inbox.find_known(tx, "portal", "m1"))
-    assert known == inbox.KnownMessage(seq, received_message().digest(), "done", None)
+    known = await store.read(lambda tx: inbox.find_message(tx, "portal", "m1"))
+    assert known == inbox.InboxEntry(seq, received_message().digest(), "done", None)
     await store.write(lambda tx: inbox.settle(tx, seq, "refused", '{"status":"refused"}', later(1)))
-    known = await store.read(lambda tx: inbox.find_known(tx, "portal", "m1"))
-    assert known == inbox.KnownMessage(seq, received_message().digest(), "refused", '{"status":"refused"}')
-    assert await store.read(lambda tx: inbox.find_known(tx, "gateway", "m1")) is None
+    known = await store.read(lambda tx: inbox.find_message(tx, "portal", "m1"))
+    assert known == inbox.InboxEntry(seq, received_message().digest(), "refused", '{"status":"refused"}')
+    assert await store.read(lambda tx: inbox.find_message(tx, "gateway", "m1")) is None
 
 
 async def test_the_outcomes_of_a_batch_are_stored_together(store: Store) -> None:
@@ -74,7 +74,7 @@ async def test_the_outcomes_of_a_batch_are_stored_together(store: Store) -> None
     await store.write(lambda tx: inbox.settle_all(tx, outcomes, later(1)))
     await store.write(lambda tx: inbox.settle_all(tx, [], later(2)))
     known = [
-        await store.read(partial(inbox.find_known, sender="portal", message_id=name)) for name in ("m1", "m2", "m3")
+        await store.read(partial(inbox.find_message, sender="portal", message_id=name)) for name in ("m1", "m2", "m3")
     ]
     assert [(one.state, one.answer) for one in known if one] == [("refused", answer), ("done", None), ("waiting", None)]
 
@@ -86,7 +86,7 @@ async def test_answers_are_stored_for_duplicates(store: Store) -> None:
     await store.write(lambda tx: inbox.answer_all(tx, answers))
     await store.write(lambda tx: inbox.answer_all(tx, {}))
     known = [
-        await store.read(partial(inbox.find_known, sender="portal", message_id=name)) for name in ("m1", "m2", "m3")
+        await store.read(partial(inbox.find_message, sender="portal", message_id=name)) for name in ("m1", "m2", "m3")
     ]
     assert [one.answer for one in known if one] == ['{"text":"Zoë wrote \\"no\\""}', None, "{}"]
     assert {one.state for one in known if one} == {"done"}
@@ -103,7 +103,7 @@ async def test_a_message_is_found_by_its_id(store: Store) -> None:
 
 
 async def _attempts(store: Store, message_id: str = "m1") -> int:
-    return await store.read(lambda tx: inbox.attempts(tx, received_message(message_id)))
+    return await store.read(lambda tx: inbox.count_attempts(tx, received_message(message_id)))
 
 
 async def _set_attempts(store: Store, count: int, message_id: str = "m1") -> None:
@@ -117,7 +117,7 @@ async def test_attempts_are_counted_for_each_message(store: Store) -> None:
         await _set_attempts(store, count)
         assert await _attempts(store) == known
     await _set_attempts(store, 1, "m2")
-    await store.write(lambda tx: inbox.forget_attempts(tx, received_message()))
+    await store.write(lambda tx: inbox.delete_attempts(tx, received_message()))
     assert (await _attempts(store), await _attempts(store, "m2")) == (0, 1)
 
 
@@ -126,4 +126,4 @@ async def test_any_text_can_be_an_id(store: Store, name: str) -> None:
     """Quotes, line breaks and letters of any script."""
     claimed_now = await store.write(lambda tx: inbox.claim_all(tx, [received_message(name)], NOW))
     assert set(claimed_now) == {("portal", name)}
-    assert await store.read(lambda tx: inbox.find_known(tx, "portal", name)) is not None
+    assert await store.read(lambda tx: inbox.find_message(tx, "portal", name)) is not None

@@ -33,7 +33,7 @@ async def _stage(store: Store, *staged: OutgoingMessage, at: datetime = NOW) -> 
 
 async def _lease(store: Store, *, by: str = "relay", at: datetime = NOW, most: int = 100) -> list[LeasedMessage]:
     until = at + timedelta(seconds=60)
-    return await store.write(lambda tx: outbox.lease(tx, "mail", now=at, leased_until=until, leased_by=by, most=most))
+    return await store.write(lambda tx: outbox.lease(tx, "mail", now=at, leased_until=until, leased_by=by, limit=most))
 
 
 async def _settle(store: Store, *settled: SendingOutcome, by: str = "relay", at: datetime = NOW) -> None:
@@ -51,7 +51,7 @@ async def _expire(store: Store, at: datetime) -> int:
 
 
 async def _states(store: Store) -> list[str]:
-    rows = await store.read(outbox.listed)
+    rows = await store.read(outbox.list_messages)
     return [row["state"] for row in reversed(rows)]
 
 
@@ -103,7 +103,7 @@ async def test_a_sent_message_is_never_leased_again(store: Store) -> None:
     (leased,) = await _lease(store)
     assert await _hand_over(store, leased.no) == {leased.no}
     await _settle(store, SendingOutcome(leased.no, "sent", 1, NOW, "250 taken"), at=later(1))
-    (row,) = await store.read(lambda tx: outbox.listed(tx, channel="mail", state="sent"))
+    (row,) = await store.read(lambda tx: outbox.list_messages(tx, channel="mail", state="sent"))
     assert (row["reply"], row["attempts"], row["settled_at"]) == ("250 taken", 1, "2026-11-24T08:41:43.123456Z")
     assert await _expire(store, later(10_000)) == 0
     assert await _lease(store, at=later(10_000)) == []
@@ -117,7 +117,7 @@ async def test_a_delayed_message_is_due_later(store: Store) -> None:
     assert await _lease(store, at=later(29)) == []
     (again,) = await _lease(store, at=later(30))
     assert (again.no, again.attempts) == (leased.no, 1)
-    (row,) = await store.read(outbox.listed)
+    (row,) = await store.read(outbox.list_messages)
     assert row["settled_at"] is None
 
 
@@ -139,7 +139,7 @@ async def test_the_result_of_a_handed_over_mail_may_be_unknown(store: Store) -> 
     await _hand_over(store, leased.no)
     assert await _expire(store, later(60)) == 1
     assert await _lease(store, at=later(60)) == []
-    (row,) = await store.read(lambda tx: outbox.unknown(tx, most=10))
+    (row,) = await store.read(lambda tx: outbox.list_in_doubt(tx, limit=10))
     assert (row["no"], row["name"], row["unknowns"]) == (leased.no, "account.locked", 0)
 
 
@@ -151,15 +151,15 @@ async def test_an_unknown_result_is_decided_once(store: Store, state: outbox.Sta
     await _hand_over(store, leased.no)
     await _expire(store, later(60))
     assert state in ("due", "held")
-    await store.write(lambda tx: outbox.judge(tx, leased.no, state, later(60)))
-    await store.write(lambda tx: outbox.judge(tx, leased.no, "held", later(60)))
+    await store.write(lambda tx: outbox.resolve_in_doubt(tx, leased.no, state, later(60)))
+    await store.write(lambda tx: outbox.resolve_in_doubt(tx, leased.no, "held", later(60)))
     assert await _states(store) == [state]
     again = await _lease(store, at=later(60))
     assert [(row.no, row.key, row.attempts) for row in again] == [(leased.no, "k1", 0)] * leased_again
     if again:  # lost a second time: it is known that it was judged before, whatever other attempts it had
         await _hand_over(store, leased.no, until=later(120))
         await _expire(store, later(120))
-        (row,) = await store.read(lambda tx: outbox.unknown(tx, most=10))
+        (row,) = await store.read(lambda tx: outbox.list_in_doubt(tx, limit=10))
         assert row["unknowns"] == 1
 
 

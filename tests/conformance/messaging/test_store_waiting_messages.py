@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 
-from store.contract import Store, Transaction, as_text
+from store.contract import Store, Transaction, format_db_timestamp
 from store.messaging import deferred, inbox
 from store.messaging.deferred import Deferred
 from tests.conformance.conftest import Gate, OpenStore
@@ -100,9 +100,9 @@ async def test_only_the_first_message_counts_for_the_next_due_time(store: Store)
     """Operators hear that a message is late only if it could have been handled."""
     await defer_in_order(store, "m1", seconds=60)
     await defer_in_order(store, "m2", seconds=1)
-    assert await store.read(lambda tx: tx.row("deferred.overdue", now=as_text(later(30)))) is None
-    row = await store.read(lambda tx: tx.row("deferred.overdue", now=as_text(later(90))))
-    assert row is not None and row["due_at"] == as_text(later(60))
+    assert await store.read(lambda tx: tx.row("deferred.overdue", now=format_db_timestamp(later(30)))) is None
+    row = await store.read(lambda tx: tx.row("deferred.overdue", now=format_db_timestamp(later(90))))
+    assert row is not None and row["due_at"] == format_db_timestamp(later(60))
 
 
 async def test_a_prerequisite_that_arrives_during_an_attempt_is_not_missed(
@@ -137,7 +137,7 @@ async def test_many_waiting_messages_do_not_slow_down_others(store: Store) -> No
     (first,) = await lease(store)
     due = await store.read(lambda tx: tx.row("deferred.of_message", seq=first.seq + 1))
     assert due is not None
-    assert due["due_at"] > as_text(later(60))
+    assert due["due_at"] > format_db_timestamp(later(60))
     await finish(store, first)
     (second,) = await lease(store)
     assert second.envelope.message_id == "m1"

@@ -22,19 +22,19 @@ from messages.codec import Limits
 from messages.envelope import ASAP, Envelope
 from messages.errors import StoreAway
 from messages.message import GROUPS
-from store.contract import as_text
+from store.contract import format_db_timestamp
 from store.messaging import backlog
 from store.operations import overview, unprocessed
 from tests.helpers.databases import Fault, FaultyStore, ProcessEnded, change, rows
 from tests.helpers.pharmacy_files import CREATED, dispensing, file
 from tests.unit.workers.processing import Clock
-from workers.backlog.intake import Reception
+from workers.backlog.intake import Intake
 from workers.backlog.report_consumer import ReportConsumer
-from workers.backlog.sender_batches import Turns
+from workers.backlog.sender_batches import SenderBatches
 from workers.consumer.processor import Processor
 from workers.consumer.quarantine import Delivery, Quarantine
 from workers.consumer.queue_consumer import ConsumerSettings, QueueConsumer
-from workers.infrastructure.service_loop import Failures
+from workers.infrastructure.service_loop import FailureTracker
 from workers.scheduler import scheduler
 
 QUEUE, KIND = "pmp.files", "dispensation.file_submitted"
@@ -48,8 +48,8 @@ MONDAY_NIGHT = datetime(2026, 6, 16, 3, 50, tzinfo=UTC)
 class Worker:
     store: FaultyStore
     clock: Clock
-    reception: Reception
-    turns: Turns
+    reception: Intake
+    turns: SenderBatches
 
     async def receive(self, *envelopes):
         await self.reception.receive([Delivery(one) for one in envelopes])
@@ -68,7 +68,7 @@ class Worker:
         return [name for (name,) in await rows(self.store.store, "SELECT message_id FROM inbox ORDER BY seq")]
 
     async def waiting(self):
-        return {one.sender: one.count for one in await self.store.read(unprocessed.senders)}
+        return {one.sender: one.count for one in await self.store.read(unprocessed.summarize_by_sender)}
 
 
 @pytest.fixture
@@ -81,8 +81,8 @@ def start(open_store, clock):
     async def started(messages_max=1, **more):
         store = FaultyStore(await open_store())
         quarantine = Quarantine(Processor(store, PROGRAMME, clock, threads, Limits()))
-        reception = Reception(quarantine.processor, QUEUE, quarantine.process)
-        return Worker(store, clock, reception, Turns(quarantine, QUEUE, messages_max, **more))
+        reception = Intake(quarantine.processor, QUEUE, quarantine.process)
+        return Worker(store, clock, reception, SenderBatches(quarantine, QUEUE, messages_max, **more))
 
     with ThreadPoolExecutor(2) as threads:
         yield started
@@ -173,7 +173,7 @@ async def test_a_small_turn_passes_a_large_one_of_another_sender(start):
     worker, passed = await start(), asyncio.Event()
     await worker.receive(*many("a1 a2 b1"))
     await change(worker.store.store, "UPDATE backlog SET unpacked_bytes = 9000000 WHERE message_id = 'a1'")
-    assert await worker.turns.pass_once() == 0
+    assert await worker.turns.run_small_batch() == 0
     begun, quarantine = asyncio.Event(), worker.turns.quarantine
 
     class Slow(Quarantine):
@@ -186,7 +186,7 @@ async def test_a_small_turn_passes_a_large_one_of_another_sender(start):
     worker.turns.quarantine = Slow(quarantine.processor)
     large = asyncio.create_task(worker.turns.run_once())
     await begun.wait()
-    assert [await worker.turns.pass_once(), await worker.turns.pass_once()] == [1, 0]
+    assert [await worker.turns.run_small_batch(), await worker.turns.run_small_batch()] == [1, 0]
     passed.set()
     await large
     assert await worker.processed() == ["b1", "a1"]
@@ -246,7 +246,7 @@ async def test_a_live_worker_keeps_its_lease_during_an_outage_and_gives_it_back_
     waiting = asyncio.create_task(worker.turns.run_once())
     for _ in range(2):
         clock.later(minutes=5)
-        while (await worker.store.read(lambda tx: backlog.heads(tx, QUEUE)))[0].is_free(clock()):
+        while (await worker.store.read(lambda tx: backlog.list_heads(tx, QUEUE)))[0].is_free(clock()):
             await asyncio.sleep(0.01)
     assert await other.turns.run_once() == 0
     assert worker.turns.progress.cause == "The disk is full."
@@ -265,7 +265,7 @@ async def test_a_worker_that_lost_its_lease_deletes_no_later_message(start, cloc
     turn = await slow.store.write(lambda tx: backlog.lease(tx, QUEUE, "a", **lease))
     await other.finish()
     await other.receive(*many("a3 a4"))
-    await slow.store.write(lambda tx: backlog.hand_over(tx, turn, turn.messages, {}))
+    await slow.store.write(lambda tx: backlog.move_to_inbox(tx, turn, turn.messages, {}))
     await other.finish()
     assert await other.processed() == ["a1", "a2", "a3", "a4"]
 
@@ -310,7 +310,7 @@ async def test_rule_40_a_file_that_waits_in_the_backlog_past_midnight_is_in_time
     await worker.receive(sent("a4"))
     await worker.finish()
     assert await late_ones(worker) == ["a4"]
-    times = [(as_text(MONDAY_NIGHT + timedelta(minutes=minutes)),) for minutes in (0, 0, 1, 20)]
+    times = [(format_db_timestamp(MONDAY_NIGHT + timedelta(minutes=minutes)),) for minutes in (0, 0, 1, 20)]
     for table in ("inbox", "submissions"):
         assert await rows(worker.store.store, f"SELECT received_at FROM {table} ORDER BY seq") == times
 
@@ -324,7 +324,9 @@ async def test_rule_40_a_timestamp_counts_only_while_nobody_emptied_the_queue(st
     """The numbers are minutes from ten to midnight."""
     worker = await start()
     if empty_at is not None:
-        await worker.store.write(lambda tx: unprocessed.mark(tx, QUEUE, MONDAY_NIGHT + timedelta(minutes=empty_at)))
+        await worker.store.write(
+            lambda tx: unprocessed.set_watermark(tx, QUEUE, MONDAY_NIGHT + timedelta(minutes=empty_at))
+        )
     clock.later(hours=9)
     await worker.receive(sent("a1", sent_at=None if sent_at is None else MONDAY_NIGHT + timedelta(minutes=sent_at)))
     await worker.finish()
@@ -339,34 +341,34 @@ async def test_rule_42_nobody_is_reminded_while_earlier_reports_wait_here_or_in_
     clock.later(hours=9)
     assert await run_due() == []
     await worker.finish()
-    await worker.store.write(lambda tx: unprocessed.mark(tx, QUEUE, MONDAY_NIGHT))
+    await worker.store.write(lambda tx: unprocessed.set_watermark(tx, QUEUE, MONDAY_NIGHT))
     assert await run_due() == []
-    await worker.store.write(lambda tx: unprocessed.mark(tx, QUEUE, clock()))
+    await worker.store.write(lambda tx: unprocessed.set_watermark(tx, QUEUE, clock()))
     await worker.receive(*many("a3 a4"))
     assert await run_due() == ["overdue_dispensers"]
 
 
 async def test_rule_42_a_consumer_in_any_program_stores_how_far_it_has_read(start, clock, monkeypatch):
     worker = await start()
-    failures = Failures(worker.store, clock, "one")
+    failures = FailureTracker(worker.store, clock, "one")
     consumer = ReportConsumer("", ConsumerSettings(QUEUE), worker.reception, worker.turns, failures, reads_alone=True)
 
     async def find_queue_empty(self):
         self._checkpoint = clock()
         async with asyncio.timeout(5):
-            while not await worker.store.read(unprocessed.marks):
+            while not await worker.store.read(unprocessed.load_watermarks):
                 await asyncio.sleep(0.01)
         self.stop()
 
     monkeypatch.setattr(QueueConsumer, "run", find_queue_empty)
     await consumer.run()
-    assert await worker.store.read(unprocessed.marks) == {QUEUE: MONDAY_NIGHT}
+    assert await worker.store.read(unprocessed.load_watermarks) == {QUEUE: MONDAY_NIGHT}
 
 
 @pytest.mark.parametrize("halt", [ReportConsumer.stop, partial(ReportConsumer.pause, is_paused=True), lambda _: None])
 async def test_the_watch_of_a_queue_ends_although_a_reply_swallows_its_cancellation(start, clock, halt):
     worker, asked = await start(), asyncio.Event()
-    failures = Failures(worker.store, clock, "one")
+    failures = FailureTracker(worker.store, clock, "one")
     consumer = ReportConsumer("", ConsumerSettings(QUEUE), worker.reception, None, failures, reads_alone=True)
     consumer._buffer = SimpleNamespace(taken=1, released=0)
 
@@ -390,13 +392,13 @@ async def test_operators_see_the_backlog(start, clock):
     await worker.receive(*many("a1 a2"))
 
     async def needed():
-        found = await worker.store.read(lambda tx: operator_alerts.look(tx, Policy(), clock()))
+        found = await worker.store.read(lambda tx: operator_alerts.take_snapshot(tx, Policy(), clock()))
         return {one.name for one in found.needs} & {"backlog_late", "retries_overdue"}
 
     assert await needed() == set()
     clock.later(minutes=31)
     assert await needed() == {"backlog_late"}
-    assert [one.ahead for one in await worker.store.read(lambda tx: unprocessed.with_id(tx, "a2"))] == [1]
+    assert [one.ahead for one in await worker.store.read(lambda tx: unprocessed.find_by_message_id(tx, "a2"))] == [1]
     found = await worker.store.read(overview.reconcile)
     assert (found.backlog, found.is_clean) == (2, True)
     await change(worker.store.store, "DELETE FROM backlog_bodies WHERE no = 1")

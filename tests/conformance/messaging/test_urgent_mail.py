@@ -16,7 +16,7 @@ RULES = RecipientRules(urgent=frozenset({"account.locked", "administrators.need"
 async def lease(store, most=9, at=NOW):
     until = at + timedelta(minutes=2)
     return await store.write(
-        lambda tx: lease_mails(tx, RULES, now=at, leased_until=until, leased_by="relay", most=most)
+        lambda tx: lease_mails(tx, RULES, now=at, leased_until=until, leased_by="relay", limit=most)
     )
 
 
@@ -42,7 +42,7 @@ async def tell(store, state, occasion=1, need="part_fails"):
 
 
 async def states(store):
-    return [row["state"] for row in reversed(await store.read(outbox.listed))]
+    return [row["state"] for row in reversed(await store.read(outbox.list_messages))]
 
 
 async def test_a_lease_takes_its_limit_and_the_urgent_mails_first(store):
@@ -61,9 +61,9 @@ async def test_an_attempt_is_taken_back_unless_an_operator_decided(store):
     mails, operator = await lease(store), Operator("ana")
     for one in mails:
         await settle(store, one, "refused")
-    await store.write(lambda tx: outbox.discard(tx, mails[1].no, operator=operator, why="Wrong.", now=NOW))
+    await store.write(lambda tx: outbox.discard(tx, mails[1].no, operator=operator, reason="Wrong.", now=NOW))
     await store.write(
-        lambda tx: outbox.acquit_all(tx, [SendingOutcome(one.no, "due", 0, later(60), "554") for one in mails])
+        lambda tx: outbox.undo_attempts(tx, [SendingOutcome(one.no, "due", 0, later(60), "554") for one in mails])
     )
     assert await lease(store) == []
     assert await store.write(lambda tx: outbox.hurry(tx, operator=operator, why="It works.", now=NOW)) == 1

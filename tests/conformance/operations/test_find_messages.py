@@ -8,7 +8,7 @@ from store.contract import Store, Transaction
 from store.messaging import deferred, inbox, outbox
 from store.messaging.outbox import OutgoingMessage, SendingOutcome, State
 from store.operations import audit, message_history
-from store.operations.audit import Entry
+from store.operations.audit import AuditEntry
 from tests.conformance.examples import NOW, WEEK, received_message
 
 REFERENCES = {
@@ -28,8 +28,8 @@ async def _fill(tx: Transaction) -> None:
     names = ("opened", "submitted", "waits", "file")
     seqs = await inbox.claim_all(tx, [received_message(name) for name in names], NOW)
     about = {"opened": "T-4711", "submitted": "REG-1", "file": "file"}
-    entries = [Entry("portal", "a.kind", "done", message_id=name, record=record) for name, record in about.items()]
-    await audit.append(tx, entries, now=NOW, keys=audit.Keys())
+    entries = [AuditEntry("portal", "a.kind", "done", message_id=name, record=record) for name, record in about.items()]
+    await audit.append(tx, entries, now=NOW, keys=audit.AuditKeys())
     await deferred.put(
         tx, seq=seqs["portal", "waits"], envelope=received_message("waits"), code="registration_unknown", text="It waits.",
         attempts=1, now=NOW, due_at=NOW, gives_up_at=NOW + WEEK, waits_for="registration_id:REG-1",
@@ -61,15 +61,15 @@ async def test_unsent_messages_are_listed(store: Store) -> None:
     async def unit(tx: Transaction) -> list[list[str]]:
         staged = [OutgoingMessage("mail", name, "a@example.org", {}) for name in ("sent", "refused", "held", "due")]
         await outbox.stage_all(tx, [*staged, OutgoingMessage("event", "due", "due", {})], NOW)
-        leased = await outbox.lease(tx, "mail", now=NOW, leased_until=NOW + WEEK, leased_by="relay", most=3)
+        leased = await outbox.lease(tx, "mail", now=NOW, leased_until=NOW + WEEK, leased_by="relay", limit=3)
         states: tuple[State, ...] = ("sent", "refused", "held")
         settled = [SendingOutcome(one.no, state, 1, NOW, "") for one, state in zip(leased, states, strict=True)]
         await outbox.settle_all(tx, settled, "relay", NOW)
         found = [
-            await outbox.not_sent(tx),
-            await outbox.not_sent(tx, channel="event"),
-            await outbox.not_sent(tx, name="held"),
-            await outbox.not_sent(tx, most=1),
+            await outbox.list_unsent(tx),
+            await outbox.list_unsent(tx, channel="event"),
+            await outbox.list_unsent(tx, name="held"),
+            await outbox.list_unsent(tx, limit=1),
         ]
         return [[row["name"] for row in rows] for rows in found]
 

@@ -8,11 +8,11 @@ import pytest
 from handlers.program.policy import Policy
 from store.messaging import inbox
 from store.operations import integrity_checks
-from store.operations.integrity_checks import Proof
+from store.operations.integrity_checks import IntegrityResult
 from tests.conformance.examples import received_message
 from tests.helpers.site import until
 from workers.scheduler import nightly_integrity_check
-from workers.scheduler.nightly_integrity_check import NightlyProof
+from workers.scheduler.nightly_integrity_check import NightlyIntegrityCheck
 
 TONIGHT = datetime(2026, 11, 24, 7, 0, tzinfo=UTC)  # 2:00 AM in the program's time zone
 
@@ -25,7 +25,7 @@ class Night:
 
     def make_scheduler(self, machine, then):
         command = ("sh", "-c", f"echo run >> {self.runs_file}; {then}")
-        return NightlyProof(self.store, Policy(), lambda: self.now, machine, asyncio.Event(), command)
+        return NightlyIntegrityCheck(self.store, Policy(), lambda: self.now, machine, asyncio.Event(), command)
 
     def count_runs(self):
         return len(self.runs_file.read_text().split())
@@ -50,7 +50,7 @@ async def test_a_check_that_a_restart_interrupted_runs_again(night):
     await second.run_once()
     assert night.count_runs() == 2
 
-    await night.store.write(lambda tx: integrity_checks.record(tx, Proof(night.now, 0)))
+    await night.store.write(lambda tx: integrity_checks.record(tx, IntegrityResult(night.now, 0)))
     night.now += timedelta(hours=3)
     await second.run_once()
     assert night.count_runs() == 2

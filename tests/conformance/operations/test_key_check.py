@@ -13,7 +13,7 @@ from store.operations import audit, failures
 from tests.conformance.change import change
 from tests.conformance.examples import NOW
 from tests.helpers.keys import add_factor
-from workers.infrastructure.service_loop import Failures
+from workers.infrastructure.service_loop import FailureTracker
 from workers.operator_tools import key_uses
 from workers.operator_tools.key_check import KeyCheck, refuse_unusable_audit_key
 from workers.settings import load_settings
@@ -26,11 +26,11 @@ VAULT, OTHER_VAULT = Vault({"k1": b"1" * 32}), Vault({"k1": b"2" * 32})
 async def write_trail(store, **given):
     keys = load_settings(**given).keys_of_audit()
     await store.write(lambda tx: audit.begin_key(tx, now=NOW, keys=keys))
-    await store.write(lambda tx: audit.append(tx, [audit.Entry("pmp", "pause", "done")] * 4, now=NOW, keys=keys))
+    await store.write(lambda tx: audit.append(tx, [audit.AuditEntry("pmp", "pause", "done")] * 4, now=NOW, keys=keys))
 
 
 async def unusable(store, **given):
-    return " ".join(await store.read(lambda tx: key_uses.unusable(tx, load_settings(**given))))
+    return " ".join(await store.read(lambda tx: key_uses.describe_unusable_keys(tx, load_settings(**given))))
 
 
 async def breaks(store, **given):
@@ -42,7 +42,7 @@ async def breaks(store, **given):
 
 async def alert(check):
     await check.run_once()
-    found = await check.failures.store.read(lambda tx: failures.current(tx, after=NOW - timedelta(days=1)))
+    found = await check.failures.store.read(lambda tx: failures.list_current(tx, after=NOW - timedelta(days=1)))
     return " ".join(failure.error for failure in found)
 
 
@@ -98,12 +98,12 @@ async def test_the_proof_opens_every_second_factor(store):
     for account_id, vault in (("A", OTHER_VAULT), ("B", VAULT), ("C", VAULT), ("D", OTHER_VAULT)):
         await add_factor(store, account_id, vault)
     assert await unusable(store, sealing_keys={"k1": RIGHT}) == ""
-    (fault,) = await store.read(lambda tx: key_uses.faults(tx, SEALING, NOW))
+    (fault,) = await store.read(lambda tx: key_uses.verify_encrypted_data(tx, SEALING, NOW))
     assert "Second factors that the key k1 does not open: 2." in fault
 
 
 async def test_a_running_process_notices_a_key_that_another_began_to_use(store, store_url):
-    check = KeyCheck(SEALING, VAULT, Failures(store, lambda: NOW, "here"))
+    check = KeyCheck(SEALING, VAULT, FailureTracker(store, lambda: NOW, "here"))
     await add_factor(store, "A", VAULT)
     assert await alert(check) == ""
     await add_factor(store, "B", Vault({"k2": b"2" * 32}))
@@ -114,7 +114,7 @@ async def test_a_running_process_notices_a_key_that_another_began_to_use(store, 
 
 async def test_a_sender_with_another_public_key_is_named_while_it_tries(store):
     vault, times = Vault(SEALING.private_keys()), [NOW]
-    check = KeyCheck(SEALING, vault, Failures(store, lambda: times[-1], "here"))
+    check = KeyCheck(SEALING, vault, FailureTracker(store, lambda: times[-1], "here"))
 
     def send(sealer):
         sealed = sealer.sealing_key.seal("x", sender="portal", kind="a.b", message_id="1", sealed_at=NOW)

@@ -8,7 +8,7 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from handlers.operations import operator_alerts
-from handlers.operations.operator_alerts import HELP, Need
+from handlers.operations.operator_alerts import HELP, OperatorAlert
 from handlers.program.policy import Policy
 from store.contract import Store, Transaction
 from store.messaging import dead_letters, deferred, inbox, outbox
@@ -16,7 +16,7 @@ from store.messaging.dead_letters import Reason
 from store.messaging.outbox import OutgoingMessage, SendingOutcome
 from store.operations import failures, flow, integrity_checks, paused
 from store.operations.audit import Operator
-from store.operations.integrity_checks import Proof
+from store.operations.integrity_checks import IntegrityResult
 from tests.conformance.examples import received_message
 from tests.helpers.running import process, runs_well
 
@@ -26,15 +26,15 @@ BUG = Reason("handler_failed", "Handling failed 5 times, last with KeyError.", p
 Change = Callable[[Transaction], Awaitable[object]]
 
 
-async def needs_of(store: Store, at: datetime = NOW) -> list[Need]:
+async def needs_of(store: Store, at: datetime = NOW) -> list[OperatorAlert]:
     """What needs a person at a moment."""
-    return list((await store.read(lambda tx: operator_alerts.look(tx, Policy(), at))).needs)
+    return list((await store.read(lambda tx: operator_alerts.take_snapshot(tx, Policy(), at))).needs)
 
 
 async def everything_runs(tx: Transaction, at: datetime = NOW) -> None:
     """All processes and sweeps, and e-mails that leave."""
     await runs_well(tx, at)
-    await flow.beat(tx, process(at), {("mail", "sent"): 1})
+    await flow.write_heartbeat(tx, process(at), {("mail", "sent"): 1})
 
 
 async def fail(tx: Transaction, number: int, at: datetime = NOW, reason: Reason = BUG) -> None:
@@ -51,14 +51,14 @@ async def retry(tx: Transaction, number: int) -> None:
     for envelope, seq in zip(envelopes, (await inbox.claim_all(tx, envelopes, NOW)).values(), strict=True):
         await deferred.put(
             tx, seq=seq, envelope=envelope, code=BUG.code, text="Handling failed with KeyError.", attempts=1, now=NOW,
-            due_at=LATER, gives_up_at=LATER, place=BUG.place.replace("88", "91"),
+            due_at=LATER, gives_up_at=LATER, code_location=BUG.place.replace("88", "91"),
         )  # fmt: skip
 
 
 async def mail(tx: Transaction, state: str, number: int = 1) -> None:
     """So many e-mails were tried once."""
     await outbox.stage_all(tx, [OutgoingMessage("mail", "a.b", f"{one}@example.org", {}) for one in range(number)], NOW)
-    leased = await outbox.lease(tx, "mail", now=NOW, leased_until=LATER, leased_by="r", most=number)
+    leased = await outbox.lease(tx, "mail", now=NOW, leased_until=LATER, leased_by="r", limit=number)
     tried = [SendingOutcome(one.no, state, 1, LATER, "451 4.3.0 wait, bo@example.org") for one in leased]  # type: ignore[arg-type]
     await outbox.settle_all(tx, tried, "r", NOW)
 
@@ -69,7 +69,7 @@ async def receive(tx: Transaction, at: datetime) -> None:
 
 
 async def pause(tx: Transaction) -> None:
-    await paused.pause(tx, "pmp.ticket", operator=Operator("ana"), why="A test.", now=NOW)
+    await paused.pause(tx, "pmp.ticket", operator=Operator("ana"), reason="A test.", now=NOW)
 
 
 async def wait(tx: Transaction) -> None:
@@ -105,8 +105,8 @@ CASES: dict[str, tuple[Change, datetime, list[str]]] = {
     "a failing part": (
         lambda tx: failures.record(tx, "sweep x", "KeyError at a.py:1:f", NOW - timedelta(minutes=6)), NOW, ["part_fails"],
     ),
-    "a fault in the last proof": (lambda tx: integrity_checks.record(tx, Proof(NOW, 2)), NOW, ["proof_failed"]),
-    "a proof of last night": (lambda tx: integrity_checks.record(tx, Proof(NOW - timedelta(hours=25), 0)), NOW, []),
+    "a fault in the last proof": (lambda tx: integrity_checks.record(tx, IntegrityResult(NOW, 2)), NOW, ["proof_failed"]),
+    "a proof of last night": (lambda tx: integrity_checks.record(tx, IntegrityResult(NOW - timedelta(hours=25), 0)), NOW, []),
     "a proof that is missing": (lambda tx: receive(tx, NOW - timedelta(hours=27)), NOW, ["proof_failed"]),
 }  # fmt: skip
 
@@ -135,7 +135,7 @@ async def test_the_mail_servers_reply_is_shown_without_its_address(store: Store)
     """Only the code helps, and the rest may name a person."""
     await store.write(everything_runs)
     await store.write(lambda tx: mail(tx, "due", 5))
-    await store.write(lambda tx: flow.beat(tx, process(LATER), {}))
+    await store.write(lambda tx: flow.write_heartbeat(tx, process(LATER), {}))
     need, _ = await needs_of(store, LATER)
     assert (need.text, need.detail) == (
         "E-mails are not sent: 5 due, the oldest for 12 min",
@@ -147,6 +147,6 @@ async def test_a_sweep_that_did_not_run_is_named(store: Store) -> None:
     """An hour after its time."""
     await store.write(everything_runs)
     next_day = datetime(2026, 11, 25, 12, 0, tzinfo=UTC)  # 07:00 at the programme
-    await store.write(lambda tx: flow.beat(tx, process(next_day), {}))
+    await store.write(lambda tx: flow.write_heartbeat(tx, process(next_day), {}))
     (need,) = await needs_of(store, next_day)
     assert (need.name, need.command) == ("sweep_missed", "pmp sweep authorisation_failures")

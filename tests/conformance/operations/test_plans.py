@@ -22,7 +22,7 @@ from tests.helpers.site_at_night import at_night
 from tests.helpers.web import Browser
 from workers.settings import load_settings
 from workers.web.console.app import ROUTES, console_app
-from workers.web.role import new_link
+from workers.web.role import create_sign_in_link
 
 LARGE = (
     "inbox|outbox|audit|dispensations|origins|treatments|clinical_alerts|submissions|open_errors|dispensers|accounts|"
@@ -37,7 +37,7 @@ async def open_everything(store: SqliteStore) -> None:
     """Open every page of the console, and send each form without a reason."""
     settings = load_settings(operator="ana")
     browser = Browser(console_app(site_of(store, settings)))
-    await browser.get((await new_link(store, settings)).removeprefix(f"http://{settings.console_listen}"))
+    await browser.get((await create_sign_in_link(store, settings)).removeprefix(f"http://{settings.console_listen}"))
     ((cause, seq),) = await rows(store, "SELECT cause, seq FROM dead_letters WHERE no = 1")
     for method, path, _, _ in ROUTES:
         known = path.replace("{name}", "failures").replace("{cause}", cause).replace("{seq:int}", str(seq))

@@ -102,7 +102,7 @@ async def computed_on(store):
 
 async def test_each_run_computes_one_quarter_and_late_reports_reach_it(store):
     async def patients(quarter):
-        return (await store.read(lambda tx: figures.kept(tx, quarter))).all["opioid_patients"]
+        return (await store.read(lambda tx: figures.load_quarter(tx, quarter))).all["opioid_patients"]
 
     await dispense(store, fills_by("AS1234563", 11) + fills_by("AS1234563", 3, months=(1, 2, 3)))
     await run(store, COMPUTING, figures_page=Policy().figures_page)
@@ -128,6 +128,6 @@ async def test_figures_stay_during_a_rebuild_but_not_after_a_wrong_clock(store):
     await dispense(store, fills_by("AS1234563", 3))
     await run(store, COMPUTING, 30)
     await run(store, COMPUTING)
-    await store.write(projection_progress.begin_again)
+    await store.write(projection_progress.start_rebuild)
     await run(store, COMPUTING, 1)
     assert await computed_on(store) == {"2026-Q3": "10-15"}

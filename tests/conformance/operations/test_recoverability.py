@@ -5,10 +5,10 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from handlers.operations.recoverability import risk
+from handlers.operations.recoverability import find_worst_risk
 from store.contract import is_postgres
 from store.recovery import coverage, journal
-from store.recovery.coverage import Mark
+from store.recovery.coverage import Checkpoint
 
 BEGIN = datetime(2026, 3, 2, tzinfo=UTC)
 
@@ -23,8 +23,8 @@ def notes_up_to(note_no, format_=7):
 def checked(day=0):
     async def step(tx):
         known = await coverage.read(tx)
-        mark = Mark(f"mark {day}", 10 * known.head.note_no, known.head.note_no)
-        await coverage.move_mark(tx, known.mark, mark, format_=known.head.format, now=BEGIN + timedelta(day))
+        mark = Checkpoint(f"mark {day}", 10 * known.head.note_no, known.head.note_no)
+        await coverage.move_checkpoint(tx, known.mark, mark, format_=known.head.format, now=BEGIN + timedelta(day))
 
     return step
 
@@ -74,5 +74,5 @@ CASES = {
 async def test_risk(store, store_url, steps, day, expected):
     for step in steps:
         await store.write(step)
-    found = risk(await store.read(coverage.read), BEGIN + timedelta(day))
+    found = find_worst_risk(await store.read(coverage.read), BEGIN + timedelta(day))
     assert (found and found.name) == (None if expected == OLD and is_postgres(store_url) else expected)

@@ -28,7 +28,7 @@ def request(kind, secret="correct horse"):
 
 
 async def published(store, envelope, keys, now):
-    return await RequestSecrets(envelope, Vault(keys), now).sealed_as_at_first(store)
+    return await RequestSecrets(envelope, Vault(keys), now).seal_like_first_attempt(store)
 
 
 async def test_a_repeated_request_is_the_same_message_also_with_a_newer_key(store):
@@ -66,6 +66,6 @@ async def test_the_one_time_key_depends_on_the_private_key_and_the_message(store
 async def test_the_present_key_seals_when_the_first_is_retired_or_forgotten(store):
     await published(store, request(LOGIN), OLD, NOW)
     assert json.loads((await published(store, request(LOGIN), NEW, LATER)).body)["password"].startswith("k2.")
-    assert await store.write(lambda tx: sealings.forget(tx, NOW - timedelta(seconds=1), page=9)) == 0
-    assert await store.write(lambda tx: sealings.forget(tx, LATER, page=9)) == 1
+    assert await store.write(lambda tx: sealings.delete_old(tx, NOW - timedelta(seconds=1), page=9)) == 0
+    assert await store.write(lambda tx: sealings.delete_old(tx, LATER, page=9)) == 1
     assert json.loads((await published(store, request(LOGIN), NEW | OLD, LATER)).body)["password"].startswith("k2.")

@@ -23,16 +23,16 @@ def minute(number):
 
 async def fail(store, part, *minutes):
     for number in minutes:
-        await store.write(partial(failures.record, part=part, error="KeyError at a.py:1:f", now=minute(number)))
+        await store.write(partial(failures.record, component=part, error="KeyError at a.py:1:f", now=minute(number)))
 
 
 async def beat(store, machine, at_minute, *, is_stopped=False):
     heartbeat = replace(process(minute(at_minute), machine), is_stopped=is_stopped)
-    await store.write(lambda tx: flow.beat(tx, heartbeat, {}))
+    await store.write(lambda tx: flow.write_heartbeat(tx, heartbeat, {}))
 
 
 async def read_alerts(store, at_minute):
-    snapshot = await store.read(lambda tx: operator_alerts.look(tx, Policy(), minute(at_minute)))
+    snapshot = await store.read(lambda tx: operator_alerts.take_snapshot(tx, Policy(), minute(at_minute)))
     return [need.text for need in snapshot.needs if need.name == "part_fails"]
 
 

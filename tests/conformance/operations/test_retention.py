@@ -13,13 +13,13 @@ import pytest
 from handlers.context import Context
 from handlers.sweeps import ChoreSweep, sweeps
 from messages.envelope import Envelope
-from store.contract import Store, Transaction, as_text
+from store.contract import Store, Transaction, format_db_timestamp
 from store.help_desk import tickets
 from store.messaging import dead_letters, inbox, outbox
 from store.messaging.dead_letters import Reason
 from store.messaging.outbox import OutgoingMessage, SendingOutcome
 from store.operations import audit, message_history, overview, retention
-from store.operations.audit import Entry
+from store.operations.audit import AuditEntry
 from tests.helpers.help_desk import opened
 from tests.unit.handlers.bench import example_programme
 from workers.scheduler.scheduler import Scheduler
@@ -51,8 +51,8 @@ async def store_message(
         await outbox.stage_all(tx, rows, at)
         if state != "waiting":
             outcome = {"done": "done", "refused": "refused ticket_exists"}.get(state, "dead invalid")
-            entry = Entry("portal", "ticket.opened", outcome, message_id=name)
-            await audit.append(tx, [entry], now=at, keys=audit.Keys())
+            entry = AuditEntry("portal", "ticket.opened", outcome, message_id=name)
+            await audit.append(tx, [entry], now=at, keys=audit.AuditKeys())
         return seq
 
     seq = await store.write(unit)
@@ -66,7 +66,7 @@ async def send_all(store: Store, at: datetime) -> None:
 
     async def unit(tx: Transaction) -> None:
         for channel in outbox.Channel.__args__:  # type: ignore[attr-defined]
-            leased = await outbox.lease(tx, channel, now=at, leased_until=at, leased_by="one", most=500)
+            leased = await outbox.lease(tx, channel, now=at, leased_until=at, leased_by="one", limit=500)
             await outbox.settle_all(tx, [SendingOutcome(one.no, "sent", 1, at, "250") for one in leased], "one", at)
 
     await store.write(unit)
@@ -99,14 +99,14 @@ async def inbox_ids(store: Store) -> set[str]:
     """Return the ids of all messages in the inbox."""
 
     async def unit(tx: Transaction) -> set[str]:
-        return {name for name in NAMES if await inbox.find_known(tx, "portal", name)}
+        return {name for name in NAMES if await inbox.find_message(tx, "portal", name)}
 
     return await store.read(unit)
 
 
 async def outbox_states(store: Store) -> Sequence[tuple[str, str]]:
     """Return channel and state of all outgoing messages."""
-    rows = await store.read(lambda tx: outbox.listed(tx, most=1000))
+    rows = await store.read(lambda tx: outbox.list_messages(tx, limit=1000))
     return [(row["channel"], row["state"]) for row in reversed(rows)]
 
 
@@ -123,7 +123,7 @@ async def test_rule_50_an_old_message_is_deleted_but_its_origin_stays(store: Sto
     after = await store.read(overview.reconcile)
     assert await inbox_ids(store) == {"m3"}
     assert (before.taken, after.taken, after.retired, after.is_clean) == (3, 3, 2, True)
-    assert await store.read(retention.tallied) == {"done": 1, "refused": 1}
+    assert await store.read(retention.count_deleted) == {"done": 1, "refused": 1}
     (story,) = await store.read(lambda tx: message_history.trace(tx, "m1"))
     assert (story.sender, story.state, story.events[0].at) == ("portal", "done", ago(401))
     assert await store.read(lambda tx: message_history.trace(tx, "m2")) == ()
@@ -133,7 +133,7 @@ async def test_a_file_from_the_backlog_takes_no_younger_message_with_it(store: S
     """It was received first, but got its number last."""
     await store_message(store, "m1", ago(399))
     seq = await store_message(store, "m2", ago(399))
-    await store.write(lambda tx: tx.run("backlog.date_back", seq=seq, received_at=as_text(ago(402))))
+    await store.write(lambda tx: tx.run("backlog.date_back", seq=seq, received_at=format_db_timestamp(ago(402))))
     await store_message(store, "m3", NOW)
     await run(store)
     assert await inbox_ids(store) == {"m1", "m2", "m3"}
@@ -160,7 +160,7 @@ async def test_refused_messages_stay_for_a_month(store: Store) -> None:
         seq = await store_message(store, name, ago(days), "refused" if state == "refused" else "dead")
         await store.write(partial(_store_dead_letter, seq=seq, name=name, days=days, state=state))
     assert await run(store) is not None
-    rows = await store.read(lambda tx: dead_letters.listed(tx, dead_letters.Filter(state="")))
+    rows = await store.read(lambda tx: dead_letters.list_matching(tx, dead_letters.Filter(state="")))
     assert [row["message_id"] for row in rows] == ["m2", "m3"]
     assert (await store.read(overview.reconcile)).is_clean
 
@@ -195,7 +195,7 @@ async def test_data_is_deleted_in_short_transactions(store: Store) -> None:
     for name in NAMES[:20]:
         await store_message(store, name, ago(401))
     before = ago(400)
-    pages = [await store.write(lambda tx: retention.forget_messages(tx, before, page=8)) for _ in range(4)]
+    pages = [await store.write(lambda tx: retention.delete_messages(tx, before, page=8)) for _ in range(4)]
     assert pages == [8, 8, 3, 0]
     await store_message(store, "m25", ago(399.9))
     await store_message(store, "m26", NOW)
@@ -223,7 +223,7 @@ async def test_interval_sweeps_run_between_two_pages(store: Store) -> None:
 
     async def one_by_one(context: Context) -> int:
         now[0] += timedelta(minutes=1)
-        return await retention.forget_messages(context.tx, ago(400), page=1)
+        return await retention.delete_messages(context.tx, ago(400), page=1)
 
     scheduler = Scheduler(store, example_programme(), lambda: now[0], "one")
     assert await scheduler.run_sweep(ChoreSweep("retention", sweep.at, (one_by_one,)), DAY) == 3
@@ -251,7 +251,7 @@ async def test_a_stopping_process_does_not_wait_for_the_sweep(store: Store) -> N
 
     async def one_and_stop(context: Context) -> int:
         stopping.set()
-        return await retention.forget_messages(context.tx, ago(400), page=1)
+        return await retention.delete_messages(context.tx, ago(400), page=1)
 
     scheduler = Scheduler(store, example_programme(), lambda: NOW, "one")
     assert await scheduler.run_sweep(ChoreSweep("retention", NOW.time(), (one_and_stop,)), DAY, stopping) == 1

@@ -87,7 +87,7 @@ async def test_attempts_leave_with_their_message(store):
             await attempt_log.add(tx, ("portal", name), "failed", at)
             await attempt_log.begin(tx, ("portal", name), at)
             await attempt_log.end(tx, ("portal", name))
-        await retention.forget_messages(tx, NOW, page=10)
+        await retention.delete_messages(tx, NOW, page=10)
 
     await store.write(unit)
     assert await rows(store, "SELECT message_id, outcome FROM attempt_log") == [("new", "failed")]

@@ -8,35 +8,35 @@ from collections.abc import Sequence
 import pytest
 
 from messages.errors import StoreAway
-from store.contract import Store, Transaction, Value, as_text
+from store.contract import Store, Transaction, Value, format_db_timestamp
 from store.operations import audit
-from store.operations.audit import ChainBreak, Entry, Head, Keys
+from store.operations.audit import AuditEntry, AuditKeys, ChainBreak, ChainHead
 from store.operations.recording import Recording
 from tests.conformance.change import change
 from tests.conformance.conftest import OpenStore
 from tests.conformance.examples import NOW, later
 
 KEY = b"a made-up key"
-KEYS = Keys({"": KEY})
-NEW_KEYS = Keys({"2027": b"its successor", "": KEY})
+KEYS = AuditKeys({"": KEY})
+NEW_KEYS = AuditKeys({"2027": b"its successor", "": KEY})
 COLUMNS = ("acted_at", "actor", "on_behalf", "act", "outcome", "message_id", "record", "changes", "hash")
 
 
-def entry(number: int) -> Entry:
+def entry(number: int) -> AuditEntry:
     changes = [("accounts.suspend", {"state": audit.keyed_hash("suspended", KEY), "until": None})]
-    return Entry("portal", "account.suspended", "done", "a@example.org", f"m{number}", f"REG-{number}", changes)
+    return AuditEntry("portal", "account.suspended", "done", "a@example.org", f"m{number}", f"REG-{number}", changes)
 
 
-async def appended(store: Store, *numbers: int, keys: Keys = KEYS) -> None:
+async def appended(store: Store, *numbers: int, keys: AuditKeys = KEYS) -> None:
     await store.write(lambda tx: audit.append(tx, [entry(number) for number in numbers], now=NOW, keys=keys))
 
 
-async def started(store: Store, keys: Keys) -> None:
+async def started(store: Store, keys: AuditKeys) -> None:
     """Do what a process does when it starts."""
     await store.write(lambda tx: audit.begin_key(tx, now=NOW, keys=keys))
 
 
-async def broken(store: Store, *, keys: Keys = KEYS, expected: Sequence[Head] = ()) -> list[ChainBreak]:
+async def broken(store: Store, *, keys: AuditKeys = KEYS, expected: Sequence[ChainHead] = ()) -> list[ChainBreak]:
     async def unit(tx: Transaction) -> list[ChainBreak]:
         pages = [found async for found in audit.verify(tx, keys=keys, expected=expected)]
         return pages[-1].breaks
@@ -89,7 +89,7 @@ async def test_rule_60_another_order_is_found(store: Store, store_url: str) -> N
 
 async def test_rule_60_nobody_can_forge_a_chain_without_the_key(store: Store) -> None:
     await appended(store, 1, 2)
-    assert {one.place for one in await broken(store, keys=Keys({"": b"another key"}))} == {1, 2}
+    assert {one.place for one in await broken(store, keys=AuditKeys({"": b"another key"}))} == {1, 2}
 
 
 async def test_rule_60_an_expected_head_finds_a_trail_that_was_cut(store: Store, store_url: str) -> None:
@@ -120,7 +120,7 @@ async def test_rule_60_a_short_head_finds_what_a_whole_one_does(store: Store, st
     """E-mails contain the short form."""
     await appended(store, 1, 2)
     (head,) = await store.read(audit.heads)
-    short = Head(0, 2, audit.as_short_text([head]).rpartition(":")[2])
+    short = ChainHead(0, 2, audit.format_heads([head]).rpartition(":")[2])
     assert len(short.hash) < len(head.hash)
     assert await broken(store, expected=[short]) == []
     await change(store_url, "UPDATE audit SET hash = 'ff' WHERE place = 2")
@@ -141,7 +141,7 @@ async def test_rule_60_after_a_new_key_the_whole_trail_is_valid(store: Store) ->
         await started(store, NEW_KEYS)
         await appended(store, 3, keys=NEW_KEYS)
     assert await broken(store, keys=NEW_KEYS) == []
-    rows = await store.read(lambda tx: audit.since(tx, ""))
+    rows = await store.read(lambda tx: audit.list_recent(tx, ""))
     assert [row["act"] for row in rows].count("audit key begins") == 1
     assert {one.place for one in await broken(store)} >= {3, 4}
 
@@ -149,7 +149,7 @@ async def test_rule_60_after_a_new_key_the_whole_trail_is_valid(store: Store) ->
 async def test_rule_60_a_key_can_begin_an_empty_trail_and_be_changed_again(store: Store) -> None:
     await started(store, NEW_KEYS)
     await appended(store, 1, keys=NEW_KEYS)
-    newest = Keys({"2028": b"the third key", **NEW_KEYS.by_id})
+    newest = AuditKeys({"2028": b"the third key", **NEW_KEYS.by_id})
     await started(store, newest)
     await appended(store, 2, keys=newest)
     assert await broken(store, keys=newest) == []
@@ -160,9 +160,9 @@ async def test_rule_60_a_machine_with_old_settings_uses_the_newer_key(store: Sto
     """Without the newer key it waits."""
     await appended(store, 1)
     await started(store, NEW_KEYS)
-    newest = Keys({"2028": b"the third key", **NEW_KEYS.by_id})
+    newest = AuditKeys({"2028": b"the third key", **NEW_KEYS.by_id})
     await started(store, newest)
-    older_first = Keys({"2027": NEW_KEYS.first, **newest.by_id})
+    older_first = AuditKeys({"2027": NEW_KEYS.first, **newest.by_id})
     await started(store, older_first)
     await appended(store, 2, keys=older_first)
     assert await broken(store, keys=newest) == []
@@ -184,7 +184,7 @@ async def test_rule_60_an_old_key_cannot_forge_later_entries(store: Store, store
 
 async def test_rule_60_a_message_cannot_change_the_key(store: Store) -> None:
     """Even if its kind has the name of that entry."""
-    planted = Entry("pmp", "audit key begins", "dead unknown_kind", record="audit key 2027")
+    planted = AuditEntry("pmp", "audit key begins", "dead unknown_kind", record="audit key 2027")
     await store.write(lambda tx: audit.append(tx, [planted], now=NOW, keys=KEYS))
     assert await broken(store) == []
     await started(store, NEW_KEYS)
@@ -203,17 +203,17 @@ async def test_rule_60_concurrent_writers_keep_the_chains_valid(open_store: Open
 async def test_rule_60_entries_are_found_by_record_actor_and_time(store: Store) -> None:
     """Oldest first. A person is found by the address that a portal named."""
     await appended(store, 1, 2, 1)
-    of_record = await store.read(lambda tx: audit.of_record(tx, "REG-1"))
+    of_record = await store.read(lambda tx: audit.list_for_record(tx, "REG-1"))
     assert [row["message_id"] for row in of_record] == ["m1", "m1"]
     for actor, number in (("portal", 3), ("a@example.org", 3), ("b@example.org", 0)):
-        assert len(await store.read(lambda tx, actor=actor: audit.of_actor(tx, actor))) == number  # type: ignore[misc]
-    assert len(await store.read(lambda tx: audit.since(tx, "2020-01-01"))) == 3
-    newest = await store.read(lambda tx: audit.since(tx, "", most=2))
+        assert len(await store.read(lambda tx, actor=actor: audit.list_for_actor(tx, actor))) == number  # type: ignore[misc]
+    assert len(await store.read(lambda tx: audit.list_recent(tx, "2020-01-01"))) == 3
+    newest = await store.read(lambda tx: audit.list_recent(tx, "", limit=2))
     assert [row["record"] for row in newest] == ["REG-2", "REG-1"]
     for asked, number in (({"actor": "portal"}, 2), ({"actor": "b@example.org"}, 0), ({"since": "2999"}, 0)):
-        found = await store.read(lambda tx, asked=asked: audit.of_record(tx, "REG-1", **asked))  # type: ignore[misc]
+        found = await store.read(lambda tx, asked=asked: audit.list_for_record(tx, "REG-1", **asked))  # type: ignore[misc]
         assert len(found) == number
-    assert len(await store.read(lambda tx: audit.since(tx, as_text(later(3600))))) == 0
+    assert len(await store.read(lambda tx: audit.list_recent(tx, format_db_timestamp(later(3600))))) == 0
 
 
 async def test_rule_60_a_recording_contains_changes_but_no_values(store: Store) -> None:

@@ -11,7 +11,7 @@ from tests.conformance.examples import NOW, later
 
 
 async def open_failures(store: Store, *, after: float = -1) -> list[Failure]:
-    return list(await store.read(lambda tx: failures.current(tx, after=NOW + timedelta(seconds=after))))
+    return list(await store.read(lambda tx: failures.list_current(tx, after=NOW + timedelta(seconds=after))))
 
 
 async def note(store: Store, part: str, error: str, seconds: float) -> None:

@@ -166,7 +166,7 @@ async def test_a_sweep_that_writes_by_itself_runs_in_one_transaction(store):
 
     assert await scheduler(store).run_sweep(own, TODAY) == 40
     assert await sent(store) == {"registration.expired": 20, "registration.invited": 20}
-    assert await store.read(alarms.told) == {"own"}
+    assert await store.read(alarms.list_emailed) == {"own"}
 
 
 async def test_with_many_requests_the_list_today_shows_the_unusual_use_of_the_last_digest(store):

@@ -8,20 +8,20 @@ from handlers.history.completeness import completeness
 from handlers.operations import operator_alerts
 from handlers.program.policy import Policy
 from messages.envelope import Envelope
-from store.contract import as_text
+from store.contract import format_db_timestamp
 from store.messaging import deferred, inbox, outbox
 from store.operations import clocks, failures, flow, integrity_checks, sweep_runs, unprocessed
 from tests.helpers.databases import change, rows
 from tests.unit.workers.processing import Clock
 from workers.infrastructure.clock_check import ClockCheck
-from workers.infrastructure.service_loop import Failures
+from workers.infrastructure.service_loop import FailureTracker
 
 NOW = datetime(2026, 6, 15, 20, 0, tzinfo=UTC)
 HOURS, YEAR, LEASE = timedelta(hours=5), timedelta(days=365), timedelta(minutes=1)
 
 
 async def look(store, now=NOW):
-    return await store.read(lambda tx: operator_alerts.look(tx, Policy(), now))
+    return await store.read(lambda tx: operator_alerts.take_snapshot(tx, Policy(), now))
 
 
 async def names(store, now=NOW):
@@ -30,7 +30,7 @@ async def names(store, now=NOW):
 
 async def test_a_heartbeat_from_the_future_is_no_sign_of_life(store):
     process = flow.Process("app:1", ("worker",), "0.5.0", NOW + HOURS, NOW + HOURS, {"pmp.files": NOW + HOURS})
-    await store.write(lambda tx: flow.beat(tx, process, {("mail", "sent"): 1}))
+    await store.write(lambda tx: flow.write_heartbeat(tx, process, {("mail", "sent"): 1}))
     assert "nobody_consumes" in await names(store)
     assert (await look(store)).status.passed == ()
 
@@ -44,7 +44,7 @@ async def test_a_trouble_from_the_future_counts_only_when_it_is_found_again(stor
 
 
 async def test_a_proof_from_the_future_does_not_hide_a_later_one(store):
-    for proof in (integrity_checks.Proof(NOW + YEAR, 0), integrity_checks.Proof(NOW, 1)):
+    for proof in (integrity_checks.IntegrityResult(NOW + YEAR, 0), integrity_checks.IntegrityResult(NOW, 1)):
         await store.write(lambda tx, proof=proof: integrity_checks.record(tx, proof))
     assert "proof_failed" in await names(store)
 
@@ -53,31 +53,31 @@ async def test_a_sweep_for_a_future_date_needs_a_person_and_hides_no_missed_run(
     on = (NOW + YEAR).date()
     await store.write(lambda tx: sweep_runs.claim(tx, "password_expiry", on, by="app", now=NOW + YEAR))
     seen = await look(store)
-    assert "password_expiry" in operator_alerts.late_sweeps(seen.status, (), Policy())
+    assert "password_expiry" in operator_alerts.list_late_sweeps(seen.status, (), Policy())
     assert "clock_wrong" in await names(store)
-    assert await store.write(lambda tx: clocks.forget_future_runs(tx, NOW.date())) == 1
+    assert await store.write(lambda tx: clocks.delete_future_runs(tx, NOW.date())) == 1
     assert not await store.read(lambda tx: sweep_runs.has_run(tx, "password_expiry", on))
     assert "clock_wrong" not in await names(store)
 
 
 async def test_a_sweep_that_ran_some_hours_early_needs_nobody(store):
     await store.write(lambda tx: sweep_runs.claim(tx, "password_expiry", NOW.date(), by="app", now=NOW + HOURS))
-    assert "password_expiry" not in operator_alerts.late_sweeps((await look(store)).status, (), Policy())
+    assert "password_expiry" not in operator_alerts.list_late_sweeps((await look(store)).status, (), Policy())
     assert "clock_wrong" not in await names(store)
 
 
 async def test_a_mark_from_the_future_does_not_say_that_a_queue_is_read(store):
-    await store.write(lambda tx: unprocessed.mark(tx, "pmp.files", NOW + HOURS))
-    assert not await store.read(lambda tx: unprocessed.is_processed_to(tx, NOW, NOW))
+    await store.write(lambda tx: unprocessed.set_watermark(tx, "pmp.files", NOW + HOURS))
+    assert not await store.read(lambda tx: unprocessed.is_caught_up(tx, NOW, NOW))
     assert (await store.read(lambda tx: completeness(tx, None, NOW))).is_doubtful
-    await store.write(lambda tx: unprocessed.hold(tx, "pmp.files", NOW))
-    assert await store.read(unprocessed.marks) == {"pmp.files": NOW}
+    await store.write(lambda tx: unprocessed.flag_held(tx, "pmp.files", NOW))
+    assert await store.read(unprocessed.load_watermarks) == {"pmp.files": NOW}
 
 
 @pytest.mark.parametrize("wrong_by", [HOURS, -HOURS])
 async def test_a_clock_that_differs_from_the_databases_is_named_to_readers_with_either_time(store, wrong_by):
     clock = Clock(NOW + wrong_by)
-    check = ClockCheck(Failures(store, clock, "app"), LEASE, lambda: datetime.now(UTC) + (clock.now - NOW))
+    check = ClockCheck(FailureTracker(store, clock, "app"), LEASE, lambda: datetime.now(UTC) + (clock.now - NOW))
     for _ in range(2):
         await check.run_once()
     assert await check.is_wrong()
@@ -104,11 +104,11 @@ async def test_work_from_the_future_becomes_due_once_and_planned_work_stays(stor
         )
 
     await store.write(prepare)
-    far = as_text(NOW + HOURS)
+    far = format_db_timestamp(NOW + HOURS)
     await change(store, f"UPDATE outbox SET state = 'claimed', leased_until = '{far}' WHERE name = 'leased'")
-    check = ClockCheck(Failures(store, Clock(NOW), "app"), LEASE)
+    check = ClockCheck(FailureTracker(store, Clock(NOW), "app"), LEASE)
     assert [await check.run_once(), await check.run_once()] == [3, 0]
     assert await rows(store, "SELECT coalesce(leased_until, due_at) FROM outbox ORDER BY no") == [
-        (as_text(at),) for at in (NOW, NOW + LEASE, NOW + 9 * HOURS)
+        (format_db_timestamp(at),) for at in (NOW, NOW + LEASE, NOW + 9 * HOURS)
     ]
-    assert await rows(store, "SELECT due_at FROM deferred") == [(as_text(NOW),)]
+    assert await rows(store, "SELECT due_at FROM deferred") == [(format_db_timestamp(NOW),)]

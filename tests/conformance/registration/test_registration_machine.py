@@ -13,7 +13,7 @@ import pytest
 
 from handlers.outcomes import Defer, Done, Outcome, Refuse
 from handlers.program.roles import Role, Roles, standard_roles
-from handlers.registration.states import STEPS
+from handlers.registration.states import STEP_VERDICTS
 from messages.approval import (
     ApprovalAdminAuthorised,
     ApprovalAdministratorDecided,
@@ -45,7 +45,7 @@ EVERYTHING = Role(
     documents=True, supervisor=True, agency_list=True, training=True, authorised=True, queries="yes",
 )  # fmt: skip
 """A role that passes every state."""
-STATES = tuple(next(iter(STEPS.values())))
+STATES = tuple(next(iter(STEP_VERDICTS.values())))
 SAM, ALEX, LEE = "sam@example.org", "alex@example.org", "lee@example.org"
 A = "a@example.org"
 
@@ -161,7 +161,7 @@ async def _supervisors(bench: Bench) -> None:
         await bench.open_account(name, email=email, role="Dentist")
 
 
-MESSAGES = [arrives for arrives in STEPS if arrives != "time_is_up"]
+MESSAGES = [arrives for arrives in STEP_VERDICTS if arrives != "time_is_up"]
 
 
 @pytest.mark.parametrize("state", STATES)
@@ -183,7 +183,7 @@ async def test_every_step_in_every_state(store: Store, state: str) -> None:
 
 
 def _expect(arrives: str, state: str, outcome: Outcome) -> None:
-    verdict = STEPS[arrives][state]
+    verdict = STEP_VERDICTS[arrives][state]
     if verdict == "possible":
         assert isinstance(outcome, Done), (arrives, outcome)
     else:
@@ -199,7 +199,7 @@ async def test_thirty_days_in_every_state(store: Store, state: str) -> None:
     walk = Walk(bench, "REG-1")
     await walk.bring(state)
     await bench.sweep(bench.today + timedelta(days=30), "registration_ageing")
-    assert (await walk.known()).state == ("expired" if STEPS["time_is_up"][state] == "possible" else state)
+    assert (await walk.known()).state == ("expired" if STEP_VERDICTS["time_is_up"][state] == "possible" else state)
 
 
 async def test_every_step_waits_for_its_registration(store: Store) -> None:

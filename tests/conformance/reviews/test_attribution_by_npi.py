@@ -182,7 +182,7 @@ async def test_a_rebuild_gives_the_same_rows_and_repairs_the_matches(office):
     queries = [f"SELECT * FROM {table} ORDER BY 1, 2, 3" for table in ("treatments", "missed_reviews")]
     expected = [await rows(office.store, query) for query in queries]
     await change(office.store, "UPDATE prescriber_numbers SET account_id = '', counts_as = ''")
-    await office.store.write(projection_progress.begin_again)
+    await office.store.write(projection_progress.start_rebuild)
     assert await load_treatments(office) == [(HOSPITAL, 1), (MAIN, 2)]
     assert [await rows(office.store, query) for query in queries] == expected
 
@@ -213,7 +213,7 @@ async def test_a_fill_under_a_hospital_number_shows_that_the_prescriber_treats_t
     await office.ask("SAM", *ROBIN)
 
     async def find_treated(tx):
-        (looks,) = [page async for page in requests.looks(tx, since=office.now - timedelta(days=1))]
+        (looks,) = [page async for page in requests.page_accesses(tx, since=office.now - timedelta(days=1))]
         return await Treating(DigestContext(tx=tx, programme=office.programme, now=office.now)).among(looks)
 
     assert bool(await office.store.read(find_treated)) is is_treating

@@ -145,7 +145,7 @@ async def test_failures_inside_a_message_change_no_result(office, monkeypatch):
 
 async def test_a_job_goes_on_where_an_earlier_release_left_it(store):
     inside, position = Position(5, "1980-03-04", "RX7"), partial(spans.position, job="proposals")
-    await store.write(partial(spans.move_to, job="proposals", end=inside))
+    await store.write(partial(spans.save_position, job="proposals", end=inside))
     assert await store.read(position) == inside
     await store.write(partial(proposals.pass_to, upto=8))
     assert await store.read(position) == Position(9)

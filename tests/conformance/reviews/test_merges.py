@@ -35,7 +35,7 @@ async def owners(store: Store) -> dict[str, str]:
     """Return the patient of each key."""
 
     async def unit(tx: Transaction) -> dict[str, str]:
-        return {key: await patients.patient_of(tx, key) for key in KEYS}
+        return {key: await patients.find_patient_id(tx, key) for key in KEYS}
 
     return await store.read(unit)
 

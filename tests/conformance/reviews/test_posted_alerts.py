@@ -5,7 +5,7 @@ from __future__ import annotations
 from datetime import UTC, date, datetime
 
 from messages.patient import PatientAlertPosted
-from messages.samples import sample_of
+from messages.samples import load_sample
 from store.contract import Store, Transaction
 from store.operations import sweep_runs
 from store.operations.audit import Operator
@@ -22,21 +22,21 @@ async def test_rule_28_alerts_are_listed_and_one_is_revealed(store: Store) -> No
     async def unit(tx: Transaction) -> list[list[str]]:
         for name in ("ALERT-1", "ALERT-2"):
             given = {"alert_id": name, "author": "DR-1", "concern": "misuse", "text": "Text."}
-            sample = PatientAlertPosted.model_validate_json(sample_of(PatientAlertPosted))
+            sample = PatientAlertPosted.model_validate_json(load_sample(PatientAlertPosted))
             message = sample.model_copy(update=given)
             await alerts.post(tx, message, patient_key=KEY, part="", now=NOW, seq=1)
         await alerts.withdraw(tx, "ALERT-1", by="DR-1", now=NOW)
         asked = [("", 99, 9), ("posted", 99, 9), ("withdrawn", 99, 9), ("", 99, 1), ("", 2, 9)]
         return [
-            [row["alert_id"] for row in await alerts.listed(tx, state=state, before=before, most=most)]
+            [row["alert_id"] for row in await alerts.load_page(tx, state=state, before=before, limit=most)]
             for state, before, most in asked
         ]
 
     listed = [["ALERT-2", "ALERT-1"], ["ALERT-2"], ["ALERT-1"], ["ALERT-2"], ["ALERT-1"]]
     assert await store.write(unit) == listed
     grace = Operator("grace")
-    nothing = await store.write(lambda tx: alerts.reveal(tx, "ALERT-9", operator=grace, why="a call", now=NOW))
-    found = await store.write(lambda tx: alerts.reveal(tx, "ALERT-1", operator=grace, why="a call", now=NOW))
+    nothing = await store.write(lambda tx: alerts.reveal_alert(tx, "ALERT-9", operator=grace, reason="a call", now=NOW))
+    found = await store.write(lambda tx: alerts.reveal_alert(tx, "ALERT-1", operator=grace, reason="a call", now=NOW))
     assert nothing is None
     assert found is not None
     assert (found[0]["text"], found[0]["withdrawn_by"], found[1]) == ("Text.", "DR-1", KEY)

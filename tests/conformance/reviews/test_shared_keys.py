@@ -119,11 +119,11 @@ async def test_two_decisions_at_once_see_each_other(store: Store, open_store: Op
     async def separate_directly(tx: Transaction) -> None:
         await patients.lock_decisions(tx)
         await gate.hold()
-        assert await patients.tell_apart(tx, ROBIN, Decision(by="a@example.org", reason="Two persons.", now=NOW, seq=1))
+        assert await patients.split_key(tx, ROBIN, Decision(by="a@example.org", reason="Two persons.", now=NOW, seq=1))
 
     async def merge(tx: Transaction) -> dict[str, bool]:
         await patients.lock_decisions(tx)
-        return dict(await patients.told_apart(tx, [ROBIN]))
+        return dict(await patients.load_split_keys(tx, [ROBIN]))
 
     other = await open_store()
     telling = asyncio.create_task(store.write(separate_directly))

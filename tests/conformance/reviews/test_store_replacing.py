@@ -30,7 +30,7 @@ async def replace(store: Store, courses: list[Treatment]) -> int:
     """Replace the patients' courses; return how many statements wrote something."""
 
     async def unit(tx: Transaction) -> int:
-        await treatments.replace(tx, await treatments.of_patients(tx, PATIENTS), courses)
+        await treatments.replace(tx, await treatments.load_by_patients(tx, PATIENTS), courses)
         return tx.writes
 
     return await store.write(unit)
@@ -52,7 +52,7 @@ async def test_rule_55_a_review_is_due_in_whichever_year_the_course_ends(store: 
     await replace(store, [course(one) for one in PATIENTS])
     ends = zip(PATIENTS, ("2025-12-31", "2026-05-31", "2026-06-01", "2027-01-01", "2029-01-01"), strict=False)
     await replace(store, [course(one)._replace(ends_on=day, due_on="2025-12-01") for one, day in ends])
-    counts = await store.read(lambda tx: treatments.due(tx, today=TODAY, to_on=TODAY, reminded_on=()))
+    counts = await store.read(lambda tx: treatments.count_due_reviews(tx, today=TODAY, to_on=TODAY, reminded_on=()))
     assert counts["AS1234563"].overdue == 3
     asked = {"owner": "AS1234563", "today": f"{TODAY}", "due_to": f"{TODAY}", "after": "", "only": "", "state": ""}
     listed = await store.read(lambda tx: tx.rows("lists.reviews_due", **asked, most=9))

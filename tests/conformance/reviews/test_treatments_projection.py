@@ -279,11 +279,11 @@ async def test_merged_patients_are_treated_as_one_and_split_again(pharmacy: Stor
 
     async def merge(tx: Transaction) -> None:
         await patients.merge(tx, KIM, was=KIM, becomes=ROBIN, decision=decision)
-        await treatments.mark(tx, [KIM])
+        await treatments.mark_for_recount(tx, [KIM])
 
     async def split(tx: Transaction) -> None:
-        assert await patients.part(tx, "split", decision, patient=KIM) == {ROBIN, KIM}
-        await treatments.mark(tx, [ROBIN, KIM])
+        assert await patients.undo_merges(tx, "split", decision, patient=KIM) == {ROBIN, KIM}
+        await treatments.mark_for_recount(tx, [ROBIN, KIM])
 
     await pharmacy.write(merge)
     await project(one)

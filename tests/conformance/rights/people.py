@@ -74,7 +74,7 @@ async def bring_everybody(store):
 async def _train_and_ask(tx):
     today = NOW.date()
     for sort in ("officer", "officer_without_case", "examiner"):
-        await agencies.train(tx, sort, trained_on=today, by=address("named"), now=NOW)
+        await agencies.record_training(tx, sort, trained_on=today, by=address("named"), now=NOW)
     for sort in ("officer", "untrained_officer", "examiner"):
         await reviews.open_case(tx, CASE, sort, opened_on=today, seq=0)
     for sort, role in ROLES.items():

@@ -7,7 +7,7 @@ from typing import get_args
 import pytest
 
 from handlers.registry import handlers, handles
-from handlers.rights.check import check_declaration
+from handlers.rights.check import validate_rights_declaration
 from messages.errors import Misconfigured
 from messages.list import ListName, ListRequested
 from messages.message import Message, kinds, person
@@ -119,7 +119,7 @@ def test_a_group_that_is_named_holds_also_in_subclasses():
 @pytest.mark.parametrize("standing", get_args(Standing))
 def test_every_standing_has_a_check_and_words(monkeypatch, standing):
     monkeypatch.setattr(TicketClosed, "rights", allow(actor=standing))
-    check_declaration(TicketClosed)
+    validate_rights_declaration(TicketClosed)
     assert STANDINGS[standing]
 
 

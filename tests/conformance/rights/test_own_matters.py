@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from handlers.accounts.signed_in import user_of
+from handlers.accounts.signed_in import describe_session_user
 from handlers.context import Context
 from handlers.outcomes import DONE, Defer, Done
 from messages.account import AccountDeactivated, AccountProfileChanged, AccountRevoked
@@ -138,7 +138,9 @@ async def test_rule_10_the_manager_needs_no_account_but_must_not_have_lost_one(o
 async def test_rule_121_a_link_does_not_bring_back_a_pharmacys_reports(office, sort, may_report):
     programme = replace(PROGRAMME, submitters={"gateway": address(sort)})
     session = Session("hash", "link", "", address(sort), seen_at=NOW, ends_at=NOW)
-    user = await office.store.read(lambda tx: user_of(Context(tx=tx, programme=programme, now=NOW), session, 1))
+    user = await office.store.read(
+        lambda tx: describe_session_user(Context(tx=tx, programme=programme, now=NOW), session, 1)
+    )
     assert ("pharmacy" in user.rights) == may_report
 
 

@@ -12,7 +12,7 @@ import pytest
 from handlers.context import PrepareContext
 from handlers.outcomes import Refuse
 from handlers.registry import handlers
-from handlers.secrets.one_time_codes import code_at
+from handlers.secrets.one_time_codes import generate_code
 from messages.envelope import Envelope
 from messages.message import kinds, sealed_fields
 from tests.conformance.rights.people import CASE, PROGRAMME, SUPERVISORS, address
@@ -39,7 +39,11 @@ SUBJECTS = {
 }  # fmt: skip
 """Whom a message is about, if that is not the actor."""
 SEED = "A" * 32
-SECRETS = {"seed": SEED, "code": code_at(SEED, NOW), "recovery_codes": " ".join(f"{one}" * 16 for one in range(10))}
+SECRETS = {
+    "seed": SEED,
+    "code": generate_code(SEED, NOW),
+    "recovery_codes": " ".join(f"{one}" * 16 for one in range(10)),
+}
 
 
 class RolledBack(Exception):

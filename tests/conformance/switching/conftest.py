@@ -23,8 +23,8 @@ async def operator(store_url, tmp_path, monkeypatch, capsys):
     async with portal_in(tmp_path, store_url, **rights) as portal:
         await records.know_drugs(portal.store)
         made = Operator(portal, tmp_path, capsys)
-        monkeypatch.setattr(commands, "site_settings", load_settings)
-        monkeypatch.setattr(run, "broker_url", lambda _: "")
+        monkeypatch.setattr(commands, "load_site_settings", load_settings)
+        monkeypatch.setattr(run, "require_broker_url", lambda _: "")
         monkeypatch.setattr(run, "Publisher", lambda *_, **__: nullcontext(made.publisher))
         for module, name in ((fill_reader, "_BATCH_ROWS"), (snapshots, "_PAGE_ROWS"), (snapshot, "WITHDRAWALS_MAX")):
             monkeypatch.setattr(module, name, 2 if module is snapshot else 20)

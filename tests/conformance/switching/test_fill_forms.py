@@ -2,7 +2,7 @@
 
 import pytest
 
-from messages.sheets.column_map import ColumnMap, column_map_of
+from messages.sheets.column_map import ColumnMap, parse_column_map
 from tests.conformance.switching.test_fills import HEADER, ROW, Switch
 from tests.helpers.records import know_drugs
 from workers.data_import.fills import FILLS
@@ -22,7 +22,7 @@ def with_quantities(*quantities, separator="|"):
 async def test_database_output_needs_no_editing(switch):
     row = "BX1234563|RX1|01-MAY-26|02-MAY-26 10.30.00 AM|.00|1,200|30.0|00093005801|Alder|\0|04-MAR-55|F|06103|AS1234563|4|NULL"
     table = f"{HEADER.replace(',', '|')}|partial_fill\n---|---\n{row}\n\n(1 row affected)\n"
-    vendors = column_map_of({"date_format": "%d-%b-%y", "two_digit_years": True, "empty": ["NULL"]}, FILLS)
+    vendors = parse_column_map({"date_format": "%d-%b-%y", "two_digit_years": True, "empty": ["NULL"]}, FILLS)
     assert await switch.imports(table, vendors) == (1, 0, [])
     assert await switch.fills("filled_on, fill_number, quantity, days_supply, patient_born_on, partial_fill") == [
         ("2026-05-02", 0, "1200", 30, "1955-03-04", 0)

@@ -19,7 +19,7 @@ from handlers.program.policy import Policy
 from messages.dispensation import DispensationFileSubmitted, DispensationRecordSubmitted
 from messages.dispenser import DispenserRegistered
 from messages.errors import Malformed
-from messages.files.formulas import escaped
+from messages.files.formulas import escape_formula
 from messages.fill_columns import COLUMNS
 from messages.history import Animal
 from messages.import_ import ImportedRows, ImportFills
@@ -166,7 +166,7 @@ async def test_a_history_blames_no_pharmacy_for_days_without_a_duty(
 
     async def register(tx):
         one = dispensers.Dispenser(dea, "OLD TOWN", "pharmacy", "", dea, "", "", "p@example.org", ())
-        await dispensers.register(tx, one, on=imported_on, seq=1)
+        await dispensers.register_dispenser(tx, one, on=imported_on, seq=1)
         if closed:
             await dispensers.close(tx, dea, closed_on=date(2026, 5, 3), today=imported_on)
 
@@ -428,10 +428,10 @@ async def exported(store):
     found = [
         dict(zip(names, row, strict=True)) for row in await rows(store, f"SELECT {', '.join(names)} FROM dispensations")
     ]
-    known = await store.read(lambda tx: registrants.among(tx, {row["dispenser"] for row in found}))
+    known = await store.read(lambda tx: registrants.load_registrants(tx, {row["dispenser"] for row in found}))
     out = io.StringIO()
     csv.writer(out).writerows(
-        [COLUMNS, *(map(escaped, build_cells(row, known.get(row["dispenser"]))) for row in found)]
+        [COLUMNS, *(map(escape_formula, build_cells(row, known.get(row["dispenser"]))) for row in found)]
     )
     return out.getvalue()
 

@@ -199,7 +199,7 @@ async def test_the_workers_refuse_an_extract_from_the_future(operator):
     ],
 )
 async def test_wrong_flags_stop_before_a_file_is_read(monkeypatch, flags, named):
-    monkeypatch.setattr(commands, "site_settings", load_settings)
+    monkeypatch.setattr(commands, "load_site_settings", load_settings)
     with pytest.raises(WrongUse, match=named):
         await commands.fills(Path("missing.csv"), options=Options(why="The switch"), **flags)
 

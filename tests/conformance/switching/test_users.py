@@ -73,7 +73,7 @@ async def test_a_revocation_finds_its_account_in_every_form_and_nobody_is_invite
     assert set(warnings) == {(place, "state") for place in range(len(doctors))}
     assert "suspended here, because its controlled-substance registration" in warnings[0, "state"]
     assert (await switch.office.send(ImportInvitations(per_day=10))).result == {"sent": 0, "waiting": 0}
-    assert len(await switch.office.store.read(lambda tx: numbers.licensed(tx, "02016"))) == len(doctors)
+    assert len(await switch.office.store.read(lambda tx: numbers.find_license_holders(tx, "02016"))) == len(doctors)
 
 
 async def test_a_live_roster_changes_the_same_registration_in_any_form(switch):

@@ -9,7 +9,7 @@ from tests.fault.load import each_once, publish, tickets
 from tests.fault.mishaps.stage import Alert, Calm, Mishap, running, settled
 from tests.helpers.journal import cut_power, declare_journal, delete_journal, journal_sizes
 from tests.helpers.servers import rabbitmqctl
-from workers.broker.management import vhost_of
+from workers.broker.management import parse_vhost
 
 
 async def _back_up(stage):
@@ -80,7 +80,7 @@ def _tell_the_writer(verb):
     """Suspend or resume the process that writes the stream. That is what a journal without a reachable replica does."""
 
     async def act(stage):
-        name = f'rabbit_misc:r(<<"{vhost_of(stage.site.amqp_url)}">>, queue, <<"pmp.journal">>)'
+        name = f'rabbit_misc:r(<<"{parse_vhost(stage.site.amqp_url)}">>, queue, <<"pmp.journal">>)'
         await rabbitmqctl(
             stage.broker.node, "eval", f"{{ok, Q}} = rabbit_amqqueue:lookup({name}), sys:{verb}(amqqueue:get_pid(Q))."
         )

@@ -11,7 +11,7 @@ import httpx2
 from tests.fault.mishaps.stage import Alert, Mishap, running
 from tests.helpers.journal import declare_journal
 from tests.helpers.servers import wait_until
-from workers.broker.management import vhost_of
+from workers.broker.management import parse_vhost
 
 _NEW_NODE = "rabbit@new"
 
@@ -42,7 +42,7 @@ async def _with_a_journal_and_the_api(stage):
             pass
 
     def is_listed():
-        queues = api.get(f"/api/queues/{vhost_of(stage.site.amqp_url)}").json()
+        queues = api.get(f"/api/queues/{parse_vhost(stage.site.amqp_url)}").json()
         return all(queue.get("members") and "messages" in queue for queue in queues if queue["durable"])
 
     await asyncio.to_thread(wait_until, is_listed, "the API knows the queues", seconds=60)

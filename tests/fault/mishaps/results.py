@@ -109,7 +109,7 @@ async def _add_a_worker(stage):
 
 async def _recover(stage):
     site, backup = stage.site, stage.site.folder / "night.db"
-    await declare(site.amqp_url, factory.management_of(site.settings()), plan(), journal=True)
+    await declare(site.amqp_url, factory.build_management_client(site.settings()), plan(), journal=True)
     await stage.start("run")
     await publish(site.amqp_url, _LOAD[:2])
     await each_once(site, _LOAD[:2])

@@ -10,7 +10,7 @@ from tests.fault.mishaps.stage import Alert, Calm, Mishap, Refusal, nothing, run
 from tests.helpers.certificates import DAY, chain_pem, key_pem, new_key, served_serial, whole_pem
 from tests.helpers.sftp import free_port
 from tests.helpers.site import until
-from workers.cli.app import AWAY
+from workers.cli.app import EXIT_UNAVAILABLE
 
 _COMMANDS = {"portal": "portal", "sftp": "sftp", "console": "web", "entrance": "run"}
 
@@ -91,7 +91,7 @@ async def _close_the_port(stage):
     server.send_signal(CLOSE_PORTS)
     await until(lambda: "The ports are closed" in stage.said(server), "the server has lost its port")
     await stage.later()
-    assert await stage.site.ended(server) == AWAY
+    assert await stage.site.ended(server) == EXIT_UNAVAILABLE
 
 
 async def _take_the_port(stage):

@@ -8,13 +8,13 @@ from tests.portal.chromium import check, fill
 from tests.portal.ehr import mock_ehr, patient, practitioner, serving
 from tests.portal.in_process import portal_in
 from tests.portal.patients import fills
-from workers.server_common.serve import bound
+from workers.server_common.serve import open_listener
 
 _KEEPS_COOKIES = "(document.cookie = 'probe=1; SameSite=None; Secure', document.cookie.includes('probe'))"
 
 
 async def test_two_charts_show_their_reports_in_frames_without_third_party_cookies(chromium, tmp_path):
-    listening = bound("127.0.0.1:0", "portal")
+    listening = open_listener("127.0.0.1:0", "portal")
     url = f"http://127.0.0.1:{listening.getsockname()[1]}"
     async with (
         mock_ehr() as ehr,

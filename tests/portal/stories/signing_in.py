@@ -4,7 +4,7 @@ from datetime import date, timedelta
 
 from playwright.async_api import expect
 
-from handlers.secrets.one_time_codes import code_at
+from handlers.secrets.one_time_codes import generate_code
 from messages.account import AccountTermsPublished
 from tests.portal.chromium import check, fill, press
 from tests.portal.people import ADMINISTRATOR
@@ -87,7 +87,7 @@ async def test_12_a_user_adds_a_second_factor(site):
         await press(page, "Sign out")
         await sign_in(page, doctor, password)
 
-    used = code_at(seed, site.site.clock())
+    used = generate_code(seed, site.site.clock())
     await enter(used, "Add the app")
     recovery_codes = await page.locator("#codes li").all_inner_texts()
     await check(page)
@@ -108,5 +108,5 @@ async def test_12_a_user_adds_a_second_factor(site):
     await sign_in(page, doctor, NEW)
     await enter(recovery_codes[0])
     await shows(page, "it was used before")
-    await enter(code_at(seed, site.site.clock() + timedelta(seconds=30)))
+    await enter(generate_code(seed, site.site.clock() + timedelta(seconds=30)))
     await expect(page.get_by_role("button", name="Sign out")).to_be_visible()

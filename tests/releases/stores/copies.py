@@ -128,7 +128,7 @@ async def upgraded(name, url, folder, **settings):
     told = await restore(name, url)
     site = settings_of(url, folder, **settings)
     clock = Clock(datetime.fromisoformat(told["stopped_at"]) + timedelta(minutes=15))
-    programme = replace(factory.programme_of(site), vault=Vault(site.private_keys(), hasher=QUICK_HASHER))
+    programme = replace(factory.build_programme(site), vault=Vault(site.private_keys(), hasher=QUICK_HASHER))
     async with factory.open_store(site) as store:
         await store.migrate()
         await factory.use_patient_secret(store)

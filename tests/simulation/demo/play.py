@@ -26,7 +26,7 @@ from tests.simulation.sent import SentMessage
 from tests.simulation.story.script import FIRST_DAY, Script, moment
 from workers import factory
 from workers.local.private import Say
-from workers.local.up import prepared, with_broker
+from workers.local.up import prepare_site, with_broker
 from workers.scheduler.projection import TreatmentsProjection
 from workers.settings import Settings
 
@@ -57,7 +57,7 @@ async def run_demo(say: Say, settings: Settings, *, size: Day | None = None, fol
         own = await stack.enter_async_context(own_vhost(month_settings(placed, folder)))
         programme = own.programme.model_copy(update={"defer_seconds": 1})  # what waits is tried again soon
         site = await stack.enter_async_context(
-            prepared(own.model_copy(update={"programme": programme}), say, local=folder)
+            prepare_site(own.model_copy(update={"programme": programme}), say, local=folder)
         )
         store = await stack.enter_async_context(factory.open_store(site))
         senders = await stack.enter_async_context(senders_of(site, {}))
@@ -68,7 +68,7 @@ async def run_demo(say: Say, settings: Settings, *, size: Day | None = None, fol
         result = await _result(site, store, demo)
         await load_drugs(store, factory.now())  # the model of this day knows no drugs
         await factory.use_patient_secret(store)
-        projection = TreatmentsProjection(store, factory.programme_of(site), factory.now, "demo")
+        projection = TreatmentsProjection(store, factory.build_programme(site), factory.now, "demo")
         while not await projection.is_done():  # the scheduler does this; the demo has none
             await projection.run_once()
         history = await ask_for_history(senders.publishers, result.tables, folder, factory.now().date())

@@ -15,7 +15,7 @@ from tests.simulation.run import own_postgres
 from tests.simulation.year.story import Story
 from tests.simulation.year.year import Year
 from workers import factory
-from workers.cli.output import say
+from workers.cli.output import print_line
 from workers.infrastructure import logs
 from workers.settings import load_settings
 
@@ -28,7 +28,7 @@ async def play(
     logs.configure(logging.ERROR)
     async with AsyncExitStack() as stack:
         folder = stack.enter_context(tempfile.TemporaryDirectory())
-        where = await stack.enter_async_context(own_postgres(say)) if postgres else str(Path(folder) / "pmp.db")
+        where = await stack.enter_async_context(own_postgres(print_line)) if postgres else str(Path(folder) / "pmp.db")
         store = await stack.enter_async_context(factory.open_store(load_settings(store=where)))
         await store.migrate()
         await factory.use_patient_secret(store)
@@ -36,8 +36,8 @@ async def play(
         await year.live()
         before = await year.tables()
         assert await year.rebuild() == before
-        say(f"{year.digests} digests and {year.model.missed().total()} missed reviews are as the model says.")
-        say("The rows are the same after a rebuild from the records.")
+        print_line(f"{year.digests} digests and {year.model.missed().total()} missed reviews are as the model says.")
+        print_line("The rows are the same after a rebuild from the records.")
     return 0
 
 

@@ -15,7 +15,7 @@ from handlers.program.policy import Policy
 from handlers.program.publishers import Publishers
 from handlers.reviews.sweeps import review_due
 from handlers.secrets import Vault
-from handlers.sweeps import pages_of
+from handlers.sweeps import run_in_pages
 from messages.codec import Limits
 from messages.envelope import ASAP, Envelope
 from messages.message import GROUPS
@@ -122,7 +122,7 @@ class Year:
         async def unit(tx: Transaction) -> list[Any]:
             now = self._programme.policy.day_begins(on(self.today))
             context = Context(tx=tx, programme=self._programme, now=now)
-            return [one async for page in pages_of(review_due, context) for one in page]
+            return [one async for page in run_in_pages(review_due, context) for one in page]
 
         staged = await self.store.read(unit)
         assert len({one.destination for one in staged}) == len(staged)

@@ -17,9 +17,9 @@ from messages.errors import Misconfigured
 from tests.helpers.site import SEALING_KEY
 from workers.local.rabbitmq import IMAGE
 from workers.settings import load_settings
-from workers.settings.descriptions import described
-from workers.settings.sources import strange
-from workers.startup.portal_role import portal_settings, refuse_open_portal
+from workers.settings.descriptions import describe_settings
+from workers.settings.sources import warn_of_unknown_variables
+from workers.startup.portal_role import portal_settings, refuse_unsafe_portal
 
 ROOT = Path(__file__).parents[3]
 PINNED = re.compile(r"^([\w.-]+)==(\S+)", re.MULTILINE)
@@ -39,9 +39,9 @@ def test_compose_sets_only_real_settings(monkeypatch: pytest.MonkeyPatch, servic
     services = yaml.safe_load((ROOT / "compose.yaml").read_text())["services"]
     for name, value in services[service]["environment"].items():
         monkeypatch.setenv(name, re.sub(r"\$\{(\w+):\?\}", lambda match: secrets[match[1]], value))
-    assert strange(one.name for one in described(load_settings())) == []
+    assert warn_of_unknown_variables(one.name for one in describe_settings(load_settings())) == []
     if service == "portal":
-        refuse_open_portal(load_settings())
+        refuse_unsafe_portal(load_settings())
 
 
 def test_compose_builds_its_image_once_and_pins_the_broker():
@@ -58,7 +58,7 @@ def test_the_portal_starts_with_its_example_settings_and_the_public_key_alone(mo
     with pytest.raises(Misconfigured, match="PMP_PORTAL_SEALING_KEY"):
         portal_settings(load_settings())
     settings = load_settings(portal_sealing_key=f"k1 {'A' * 43}=")
-    refuse_open_portal(settings)
+    refuse_unsafe_portal(settings)
     assert portal_settings(settings).sealing_key == SealingKey("k1", bytes(32))
 
 
@@ -75,7 +75,7 @@ def test_the_portal_starts_with_its_example_settings_and_the_public_key_alone(mo
 def test_other_machines_reach_the_portal_only_with_tls_and_a_second_factor(monkeypatch, changed, named):
     monkeypatch.setenv("PMP_SETTINGS_FILE", str(ROOT / "deploy" / "portal.toml"))
     with pytest.raises(Misconfigured, match=named):
-        refuse_open_portal(load_settings(**changed))
+        refuse_unsafe_portal(load_settings(**changed))
 
 
 def test_the_example_settings_of_sftp_are_accepted_also_with_a_key_client(monkeypatch, tmp_path):

@@ -12,8 +12,8 @@ from handlers.context import Context, PrepareContext, Programme
 from handlers.outcomes import Done, Outcome, Refuse
 from handlers.program.policy import Policy
 from handlers.registry import handlers
-from handlers.secrets.links import with_links_opened
-from handlers.sweeps import ChoreSweep, Sweep, pages_of, sweeps
+from handlers.secrets.links import decrypt_links
+from handlers.sweeps import ChoreSweep, Sweep, run_in_pages, sweeps
 from messages.approval import (
     ApprovalAdminAuthorised,
     ApprovalAdministratorDecided,
@@ -149,7 +149,7 @@ class Bench:
         async def unit(tx: Transaction) -> list[OutgoingMessage]:
             new = []
             now = self.programme.policy.day_begins(on) if isinstance(sweep, Sweep) else self.now
-            async for page in pages_of(sweep, Context(tx=tx, programme=self.programme, now=now)):
+            async for page in run_in_pages(sweep, Context(tx=tx, programme=self.programme, now=now)):
                 new += [one for one in page if await outbox.stage_all(tx, [one], self.now)]
             return new
 
@@ -162,7 +162,7 @@ class Bench:
         self.events = [one for one in staged if one.channel == "event"]
         for one in self.mails:
             assert one.key is not None
-            facts = with_links_opened(json.loads(json.dumps(dict(one.facts))), self.programme.vault)
+            facts = decrypt_links(json.loads(json.dumps(dict(one.facts))), self.programme.vault)
             self.links |= {
                 path: secret for path, _, secret in (str(value).partition("#") for value in facts.values()) if secret
             }

@@ -6,14 +6,14 @@ from zoneinfo import ZoneInfo
 import pytest
 
 from messages.errors import Invalid
-from messages.sheets.cells import Calendar, yes_or_no
-from messages.sheets.column_map import column_map_of
+from messages.sheets.cells import DateParser, parse_boolean
+from messages.sheets.column_map import parse_column_map
 from messages.sheets.tables import ACCOUNTS
-from messages.values.amounts import plain_amount
+from messages.values.amounts import normalize_amount
 
 
 def calendar(day_format):
-    return Calendar(day_format, ZoneInfo("America/New_York"), date(2026, 6, 10))
+    return DateParser(day_format, ZoneInfo("America/New_York"), date(2026, 6, 10))
 
 
 @pytest.mark.parametrize(
@@ -26,7 +26,7 @@ def calendar(day_format):
     ],
 )  # fmt: skip
 def test_an_amount(text, mark, plain):
-    assert plain_amount(text, mark) == plain
+    assert normalize_amount(text, mark) == plain
 
 
 @pytest.mark.parametrize(
@@ -52,25 +52,25 @@ def test_a_moment_keeps_its_offset_and_fraction():
 def test_a_birth_is_never_in_the_future_and_an_expiry_may_be():
     oracle = calendar("%d-%b-%y")
     births = ("04-MAR-55", "10-JUN-26", "11-JUN-26", "31-DEC-99", "1920-01-01")
-    assert [oracle.birth_date_of(text).year for text in births] == [1955, 2026, 1926, 1999, 1920]
-    assert [oracle.date_of(text).year for text in ("28-FEB-31", "04-MAR-98")] == [2031, 1998]
+    assert [oracle.parse_birth_date(text).year for text in births] == [1955, 2026, 1926, 1999, 1920]
+    assert [oracle.parse_date(text).year for text in ("28-FEB-31", "04-MAR-98")] == [2031, 1998]
     with pytest.raises(ValueError, match="no end"):
-        oracle.date_of("31-DEC-99")
+        oracle.parse_date("31-DEC-99")
 
 
 def test_the_truth_values_of_postgresql():
-    assert [yes_or_no("t"), yes_or_no("f")] == [True, False]
+    assert [parse_boolean("t"), parse_boolean("f")] == [True, False]
 
 
 def test_a_word_for_empty_gives_way_to_values_and_gets_the_default():
     document = {"empty": ["NULL"], "values": {"last_name": {"NULL": "Null"}}, "defaults": {"role": "Pharmacist"}}
     by_name = {column.name: column for column in ACCOUNTS.columns}
     columns = [by_name[name] for name in ("middle_name", "first_name", "last_name", "role")]
-    found = column_map_of(document, ACCOUNTS).translated(columns, ["NULL", "Null", "NULL", "NULL"])
+    found = parse_column_map(document, ACCOUNTS).translate_cells(columns, ["NULL", "Null", "NULL", "NULL"])
     assert found == ["", "Null", "Null", "Pharmacist"]
 
 
 @pytest.mark.parametrize("document", [{"empty": [0]}, {"decimal_mark": ";"}, {"two_digit_years": "yes"}])
 def test_a_wrong_option_is_named(document):
     with pytest.raises(Invalid, match=f"^{next(iter(document))} must be"):
-        column_map_of(document, ACCOUNTS)
+        parse_column_map(document, ACCOUNTS)

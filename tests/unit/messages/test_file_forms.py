@@ -17,12 +17,12 @@ from messages import codec
 from messages.envelope import JSON, Envelope
 from messages.errors import Malformed
 from messages.files import workbooks
-from messages.files.archives import ArchiveLimits, only_file_of
-from messages.files.documents import toml_of
+from messages.files.archives import ArchiveLimits, unpack_single_file
+from messages.files.documents import parse_toml
 from messages.files.table_files import open_table
 from messages.files.tables import Layout
 from messages.message import kinds
-from messages.samples import sample_of
+from messages.samples import load_sample
 from tests.unit.messages.test_files import zipped
 
 PEOPLE = Layout("a list of people", ("name", "zip_code"), ("born", "amount"))
@@ -212,9 +212,9 @@ def test_strict_open_xml_is_named():
 
 
 def test_an_archive_stands_for_its_only_file():
-    assert only_file_of(zipped({"a/b.json": "{}", "__MACOSX/a/._b.json": "\0"}), LIMITS) == b"{}"
+    assert unpack_single_file(zipped({"a/b.json": "{}", "__MACOSX/a/._b.json": "\0"}), LIMITS) == b"{}"
     with pytest.raises(Malformed, match="has 2 files"):
-        only_file_of(zipped({"a": "", "b": ""}), LIMITS)
+        unpack_single_file(zipped({"a": "", "b": ""}), LIMITS)
 
 
 def decoded(kind, body):
@@ -224,10 +224,10 @@ def decoded(kind, body):
 
 @pytest.mark.parametrize("encoding", ENCODINGS[1:])
 def test_json_and_toml_are_the_same_in_every_encoding(encoding):
-    ticket = json.loads(sample_of(kinds()["ticket.opened"])) | {"subject": "Šimek’s “fill”"}
+    ticket = json.loads(load_sample(kinds()["ticket.opened"])) | {"subject": "Šimek’s “fill”"}
     text = json.dumps(ticket, ensure_ascii=False, indent=2).replace("\n", "\r\n")
     assert decoded("ticket.opened", text.encode(encoding)) == decoded("ticket.opened", text.encode())
-    assert toml_of('name = "Šimek’s"\r\n'.encode(encoding)) == {"name": "Šimek’s"}
+    assert parse_toml('name = "Šimek’s"\r\n'.encode(encoding)) == {"name": "Šimek’s"}
 
 
 @pytest.mark.parametrize(
@@ -250,4 +250,4 @@ def test_wrong_json_gets_its_cause_and_place(body, cause, padding):
 
 def test_wrong_toml_gets_its_place_only():
     with pytest.raises(Malformed, match=r"^It is not TOML: at line 2, column 8\.$"):
-        toml_of(b"[Secret]\n[Secret]\n")
+        parse_toml(b"[Secret]\n[Secret]\n")

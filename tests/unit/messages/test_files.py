@@ -7,9 +7,9 @@ import zipfile
 import pytest
 
 from messages.errors import Invalid, Malformed
-from messages.files.archives import ArchiveLimits, members_of
+from messages.files.archives import ArchiveLimits, open_members
 from messages.files.tables import Layout, Table
-from messages.files.text import LINE_CHARS_MAX, decode, lines_of
+from messages.files.text import LINE_CHARS_MAX, decode, read_lines
 
 PEOPLE = Layout("a list of people", ("name", "zip_code"), ("town",))
 RAW = Layout("a raw list", ("name", "zip_code"), ("town",), is_row_a_line=True)
@@ -27,8 +27,8 @@ def zipped(files):
 
 
 def rows_of(content, layout=PEOPLE):
-    with members_of(io.BytesIO(content), LIMITS) as members:
-        return [row for member in members for row in Table(lines_of(member.stream), [layout])]
+    with open_members(io.BytesIO(content), LIMITS) as members:
+        return [row for member in members for row in Table(read_lines(member.stream), [layout])]
 
 
 FORMS = {

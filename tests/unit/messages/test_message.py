@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 from pydantic import TypeAdapter, ValidationError
 
 from messages.account import AccountPasswordSet
-from messages.message import Email, Line, Message, Part, Phone, Prose, Reference, Sealed, ShortLine, normalise_address
+from messages.message import Email, Line, Message, Part, Phone, Prose, Reference, Sealed, ShortLine, normalize_address
 from messages.registration import Consent, RegistrationSubmitted, RegistrationWithdrawn
 
 
@@ -144,8 +144,8 @@ def test_messages_and_their_parts_have_the_same_settings() -> None:
 
 
 def test_rule_2_addresses_are_compared_without_case() -> None:
-    assert normalise_address("Robin@Example.ORG") == normalise_address("robin@example.org")
-    assert normalise_address("robin@example.org") != normalise_address("robin@example.com")
+    assert normalize_address("Robin@Example.ORG") == normalize_address("robin@example.org")
+    assert normalize_address("robin@example.org") != normalize_address("robin@example.com")
 
 
 @pytest.mark.parametrize(

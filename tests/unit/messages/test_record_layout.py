@@ -10,10 +10,10 @@ from typing import Any
 import pytest
 
 from messages.asap.severities import CheckRules
-from messages.asap.table import table
-from messages.asap.validation_errors import Finding, Ledger
+from messages.asap.table import get_segment_fields
+from messages.asap.validation_errors import ErrorCollector, Finding
 from messages.dispensation import DispensationRecordsSubmitted, Dispenser, Prescriber, Record
-from messages.record_layout import JSON_NAMES, VERSION, to_segment, to_segments, with_json_names
+from messages.record_layout import JSON_NAMES, VERSION, to_segment, to_segments, translate_to_json_names
 
 SAMPLES = Path(__file__).parents[3] / "messages" / "samples"
 WITHDRAWN = {"PRE09", "AIR09", "AIR10", "AIR11"}
@@ -34,7 +34,7 @@ def filled(segment: str, fields: Any) -> dict[str, str]:
 
 def test_rule_45_every_asap_field_has_one_json_field() -> None:
     """Only withdrawn fields have none."""
-    fields = {field.name for segment in SEGMENTS for field in table(VERSION)[segment]}
+    fields = {field.name for segment in SEGMENTS for field in get_segment_fields(VERSION)[segment]}
     assert set(JSON_NAMES) - {"CDI"} == fields - WITHDRAWN
     assert len(set(JSON_NAMES.values())) == len(JSON_NAMES)
 
@@ -100,9 +100,9 @@ def test_rule_45_dispenser_and_prescriber_are_converted_separately() -> None:
     ],
 )
 def test_rule_47_faults_have_json_names(finding: Finding, field: str, for_vendor: str) -> None:
-    fault = Ledger(CheckRules(date(2026, 6, 15))).note(finding, 3)
+    fault = ErrorCollector(CheckRules(date(2026, 6, 15))).note(finding, 3)
     assert fault is not None
-    converted = with_json_names(fault)
+    converted = translate_to_json_names(fault)
     assert (converted.segment, converted.field) == (None, field)
     assert converted.for_vendor.startswith(for_vendor)
 

@@ -7,7 +7,7 @@ import pytest
 
 from messages.errors import Invalid, Malformed
 from messages.files.tables import Layout, Table
-from messages.files.text import LINE_CHARS_MAX, lines_of
+from messages.files.text import LINE_CHARS_MAX, read_lines
 
 LAYOUT = Layout("a list", ("id", "name"), ("street", "npi", "animal"))
 HEADER = "id,name,street,npi,animal"
@@ -18,7 +18,7 @@ def people(rows, animal=""):
 
 
 def rows_of(*lines, end="\n"):
-    return list(Table(lines_of(io.BytesIO(("\n".join(lines) + end).encode())), [LAYOUT]))
+    return list(Table(read_lines(io.BytesIO(("\n".join(lines) + end).encode())), [LAYOUT]))
 
 
 def refused(*lines, end="\n"):

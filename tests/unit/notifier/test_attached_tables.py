@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from messages.errors import Misconfigured
-from notifier.catalog import catalogue
+from notifier.catalog import load_catalog
 from notifier.render import Notice
 from tests.helpers.people import example_renderer
 
@@ -70,4 +70,4 @@ def test_only_a_list_among_the_facts_can_be_attached(tmp_path: Path, listed: str
         f'"names.csv" = {{ list = "{listed}", attached = "{when}" }}\n[sample]\nname = "x"\n'
     )
     with pytest.raises(Misconfigured, match=expected):
-        catalogue(tmp_path)
+        load_catalog(tmp_path)

@@ -9,8 +9,8 @@ from html.parser import HTMLParser
 import css_inline
 import pytest
 
-from notifier.catalog import catalogue
-from notifier.render import Renderer, preview_of
+from notifier.catalog import load_catalog
+from notifier.render import Renderer, build_preview
 
 CONTRAST_MIN = 4.5
 """WCAG 2.2, 1.4.3: text of normal size."""
@@ -69,8 +69,8 @@ def _unreadable(html: str) -> Iterator[str]:
 @pytest.mark.parametrize("scheme", ["light", "dark"])
 def test_every_text_and_button_has_enough_contrast(renderer: Renderer, scheme: str) -> None:
     """For dark mode, the dark rules are moved out of their media query. So they compete with all others."""
-    for template in catalogue():
-        html = preview_of(renderer.preview(template.name)).html
+    for template in load_catalog():
+        html = build_preview(renderer.preview(template.name)).html
         assert _DARK.search(html)
         html = _DARK.sub(lambda found: found[1] if scheme == "dark" else "", html)
         assert list(_unreadable(html)) == [], template.name

@@ -9,7 +9,7 @@ from hypothesis import strategies as st
 
 from messages.errors import Invalid
 from messages.mail import MailBounced
-from notifier.delivery_reports import Failure, failures_in
+from notifier.delivery_reports import Failure, parse_delivery_report
 
 REPORT = (Path(__file__).parent / "reports" / "postfix_unknown_user.eml").read_bytes()
 GONE = "gone.example@example.org"
@@ -37,12 +37,15 @@ def changed(old, new, report=REPORT):
 def test_a_report_gives_the_same_message_in_every_form(report):
     at = datetime(2026, 12, 25, 20, 50, 10, tzinfo=UTC)
     bounced = MailBounced(address=GONE, permanence="permanent", bounced_at=at, status="5.1.1")
-    assert failures_in(report) == [Failure(failures_in(REPORT)[0].message_id, bounced)]
+    assert parse_delivery_report(report) == [Failure(parse_delivery_report(REPORT)[0].message_id, bounced)]
 
 
 def test_each_report_and_recipient_has_its_own_id():
     more = "Final-Recipient: rfc822; b@example.org\nAction: failed\nStatus: 5.1.2\n\nFinal-Recipient:"
-    found = [*failures_in(changed("Final-Recipient:", more)), *failures_in(changed("B23CE22400E", "1"))]
+    found = [
+        *parse_delivery_report(changed("Final-Recipient:", more)),
+        *parse_delivery_report(changed("B23CE22400E", "1")),
+    ]
     assert [one.bounced.address for one in found] == ["b@example.org", GONE, GONE]
     assert len({one.message_id for one in found}) == 3
 
@@ -55,7 +58,7 @@ def test_each_report_and_recipient_has_its_own_id():
     ],
 )
 def test_only_a_fault_of_the_address_is_permanent(statuses, permanence):
-    found = {failures_in(changed("5.1.1", status))[0].bounced.permanence for status in statuses.split()}
+    found = {parse_delivery_report(changed("5.1.1", status))[0].bounced.permanence for status in statuses.split()}
     assert found == {permanence}
 
 
@@ -87,23 +90,23 @@ def failed(address, status="5.1.1"):
     ],
 )
 def test_the_reply_comes_before_the_status(status, diagnostic, verdict):
-    (found,) = failures_in(report_of(failed(GONE, status), f"Diagnostic-Code: {diagnostic}"))
+    (found,) = parse_delivery_report(report_of(failed(GONE, status), f"Diagnostic-Code: {diagnostic}"))
     assert (found.bounced.permanence, found.bounced.status) == verdict
 
 
 def test_a_mailbox_that_is_called_full_is_not_gone():
-    (found,) = failures_in(report_of(failed(GONE), text="The mailbox is full."))
+    (found,) = parse_delivery_report(report_of(failed(GONE), text="The mailbox is full."))
     assert found.bounced.permanence == "transient"
 
 
 def test_recipients_need_no_empty_line_between_them():
-    found = failures_in(report_of(failed("a@example.org", "5.2.2"), failed(GONE)))
+    found = parse_delivery_report(report_of(failed("a@example.org", "5.2.2"), failed(GONE)))
     assert [(one.bounced.address, one.bounced.status) for one in found] == [("a@example.org", "5.2.2"), (GONE, "5.1.1")]
 
 
 @pytest.mark.parametrize("action", ["delayed", "delivered", "relayed", "expanded"])
 def test_other_actions_name_nobody(action):
-    assert failures_in(changed("Action: failed", f"Action: {action}")) == []
+    assert parse_delivery_report(changed("Action: failed", f"Action: {action}")) == []
 
 
 @pytest.mark.parametrize(
@@ -115,7 +118,7 @@ def test_other_actions_name_nobody(action):
     ],
 )
 def test_a_quoted_or_forwarded_report_is_none(head):
-    assert failures_in(f"{head}\n\n".encode() + REPORT) is None
+    assert parse_delivery_report(f"{head}\n\n".encode() + REPORT) is None
 
 
 @pytest.mark.parametrize(
@@ -127,12 +130,12 @@ def test_a_quoted_or_forwarded_report_is_none(head):
     ],
 )
 def test_a_damaged_report_names_the_field(old, new, named):
-    (found,) = failures_in(changed(old, new))
+    (found,) = parse_delivery_report(changed(old, new))
     assert isinstance(found, Invalid)
     assert named in str(found)
 
 
 @given(st.integers(0, 2000), st.binary(max_size=20))
 def test_no_damage_stops_the_reader(place, noise):
-    found = failures_in(REPORT[:place] + noise + REPORT[place + 5 :])
+    found = parse_delivery_report(REPORT[:place] + noise + REPORT[place + 5 :])
     assert all(isinstance(one, Failure | Invalid) for one in found or ())

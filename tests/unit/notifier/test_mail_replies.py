@@ -7,7 +7,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from notifier.conversation import Stage, result_of_reply
-from notifier.transport import Accepted, Refused, Sent, ServerMisconfigured, Temporary, Unknown, plain_reply
+from notifier.transport import Accepted, Refused, SendResult, ServerMisconfigured, Temporary, Unknown, sanitize_reply
 
 
 @pytest.mark.parametrize(
@@ -34,7 +34,7 @@ from notifier.transport import Accepted, Refused, Sent, ServerMisconfigured, Tem
         (Stage.CONNECT, 421, Temporary(421, "ok")),
     ],
 )
-def test_a_code_at_a_stage_is_one_outcome(stage: Stage, code: int, outcome: Sent) -> None:
+def test_a_code_at_a_stage_is_one_outcome(stage: Stage, code: int, outcome: SendResult) -> None:
     """A refusal concerns this e-mail only after the server knows the recipient."""
     assert result_of_reply(stage, code, "ok") == outcome
 
@@ -70,7 +70,7 @@ def test_only_an_answer_to_the_content_means_sent(stage: Stage, code: int) -> No
 @given(st.text(max_size=400))
 def test_a_stored_reply_is_short_and_plain(text: str) -> None:
     """No address, no control character, at most 200 characters."""
-    stored = plain_reply(text + " <robin@example.org>: no such user")
+    stored = sanitize_reply(text + " <robin@example.org>: no such user")
     assert "robin@" not in stored
     assert len(stored) <= 200
     assert stored.isascii()

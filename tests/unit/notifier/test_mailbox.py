@@ -7,7 +7,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from messages.errors import RecipientRefused
-from notifier.address import mailbox
+from notifier.address import normalize_mailbox
 
 
 @pytest.mark.parametrize(
@@ -27,7 +27,7 @@ from notifier.address import mailbox
 )
 def test_a_mailbox_is_accepted(address: str, on_the_wire: str) -> None:
     """The domain becomes ASCII in lower case. The part before the @ stays."""
-    assert mailbox(address) == on_the_wire
+    assert normalize_mailbox(address) == on_the_wire
 
 
 @pytest.mark.parametrize(
@@ -74,7 +74,7 @@ def test_a_mailbox_is_accepted(address: str, on_the_wire: str) -> None:
 def test_anything_else_is_refused_without_repeating_it(address: str) -> None:
     """Nobody can add headers or commands. The error does not contain the address."""
     with pytest.raises(RecipientRefused) as caught:
-        mailbox(address)
+        normalize_mailbox(address)
     assert "robin" not in str(caught.value)
 
 
@@ -83,11 +83,11 @@ def test_an_accepted_address_is_safe(text: str) -> None:
     """It has no space, bracket or control character, and a second check changes nothing."""
     for address in (text, f"{text}@example.org", f"robin@{text}"):
         try:
-            parsed = mailbox(address)
+            parsed = normalize_mailbox(address)
         except RecipientRefused:
             continue
         assert parsed.isprintable()
         assert not set(parsed) & set(' <>,;:"\\[]()')
         assert parsed.count("@") == 1
-        assert mailbox(parsed) == parsed
+        assert normalize_mailbox(parsed) == parsed
         assert len(parsed.encode()) <= 254

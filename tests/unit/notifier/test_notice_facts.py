@@ -7,7 +7,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from messages.errors import Invalid
-from notifier.template_variables import SHAPES, Fact, check_facts, one_line, prose
+from notifier.template_variables import SHAPES, Fact, one_line, prose, validate_variables
 
 PORTAL = "https://portal.example.org"
 
@@ -35,17 +35,17 @@ WRONG: list[tuple[str, object]] = [
 def test_a_wrong_shape_is_named_without_its_value(shape: str, value: object) -> None:
     """The error has the path and a code."""
     with pytest.raises(Invalid) as caught:
-        check_facts((Fact("it", shape),), {"it": value}, portal_url=PORTAL)
+        validate_variables((Fact("it", shape),), {"it": value}, portal_url=PORTAL)
     assert caught.value.field == "facts.it"
     assert caught.value.faults[0].code in ("wrong_shape", "too_long")
 
 
 def test_a_row_is_checked_field_by_field() -> None:
     rows = (Fact("rows", "rows", fields=(Fact("label", "text"), Fact("day", "date", optional=True))),)
-    filled = check_facts(rows, {"rows": [{"label": "A\nB"}]}, portal_url=PORTAL)
+    filled = validate_variables(rows, {"rows": [{"label": "A\nB"}]}, portal_url=PORTAL)
     assert filled == {"rows": [{"label": "A B", "day": None}]}
     with pytest.raises(Invalid) as caught:
-        check_facts(rows, {"rows": [{"label": "A", "patient": "x"}]}, portal_url=PORTAL)
+        validate_variables(rows, {"rows": [{"label": "A", "patient": "x"}]}, portal_url=PORTAL)
     assert caught.value.field == "facts.rows.patient"
 
 
@@ -55,11 +55,11 @@ def test_a_row_is_checked_field_by_field() -> None:
 )
 def test_a_date_reads_as_people_write_it(given_text: str, shown: str) -> None:
     """The locale of the machine does not matter. Other text stays as it is."""
-    assert check_facts((Fact("it", "date"),), {"it": given_text}, portal_url=PORTAL) == {"it": shown}
+    assert validate_variables((Fact("it", "date"),), {"it": given_text}, portal_url=PORTAL) == {"it": shown}
 
 
 def test_a_number_can_be_given_as_text() -> None:
-    assert check_facts((Fact("it", "text"),), {"it": 42}, portal_url=PORTAL) == {"it": "42"}
+    assert validate_variables((Fact("it", "text"),), {"it": 42}, portal_url=PORTAL) == {"it": "42"}
 
 
 @given(st.text())
@@ -82,6 +82,6 @@ def test_the_joiners_of_persian_and_indic_names_stay() -> None:
 def test_any_value_is_accepted_or_refused(shape: str, value: object) -> None:
     """No value causes another error."""
     try:
-        check_facts((Fact("it", shape, optional=True),), {"it": value}, portal_url=PORTAL)
+        validate_variables((Fact("it", shape, optional=True),), {"it": value}, portal_url=PORTAL)
     except Invalid as error:
         assert error.field == "facts.it"

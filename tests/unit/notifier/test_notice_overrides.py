@@ -9,7 +9,7 @@ import pytest
 
 from messages.errors import Misconfigured
 from notifier.address import Sender
-from notifier.catalog import TEMPLATES, catalogue
+from notifier.catalog import TEMPLATES, load_catalog
 from notifier.render import Renderer
 
 
@@ -114,7 +114,7 @@ def test_every_notice_of_the_package_passes_the_check(sender: Sender, tmp_path: 
 
 
 def test_every_notice_has_all_entries() -> None:
-    for template in catalogue():
+    for template in load_catalog():
         assert template.purpose.endswith(".")
         assert template.rule > 0
         assert template.deadline_days > 0
@@ -128,4 +128,4 @@ def test_every_notice_has_all_entries() -> None:
 def test_the_error_names_the_notice_with_a_wrong_toml_file(tmp_path: Path, toml: str) -> None:
     override(tmp_path, "account/odd/notice.toml", toml)
     with pytest.raises(Misconfigured, match=r"account\.odd"):
-        catalogue(tmp_path)
+        load_catalog(tmp_path)

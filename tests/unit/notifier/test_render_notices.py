@@ -14,13 +14,13 @@ from hypothesis import strategies as st
 
 from messages.errors import Invalid, Misconfigured, RecipientRefused, UnknownKind
 from notifier.address import Sender
-from notifier.catalog import catalogue
+from notifier.catalog import load_catalog
 from notifier.mime import Attachment
 from notifier.pages import PAGES
 from notifier.render import Mail, Notice, Renderer
 from tests.helpers import mail_parser
 
-NAMES = [template.name for template in catalogue()]
+NAMES = [template.name for template in load_catalog()]
 PLANNED_AT = datetime(2026, 11, 24, 8, 41, 42, tzinfo=UTC)
 
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from notifier.catalog import catalogue
+from notifier.catalog import load_catalog
 from tests.simulation.judge import FULL_DAYS, NOT_IN_A_MONTH, NOT_IN_OUTBOX
 from tests.simulation.model.month import Month
 from tests.simulation.play import _timeline
@@ -49,4 +49,4 @@ def test_the_full_month_has_every_e_mail_that_is_not_listed_as_rare():
         month.turns(at)
 
     told = {notice for _, notice, _ in month.book.notices}
-    assert {notice.name for notice in catalogue()} - NOT_IN_OUTBOX - NOT_IN_A_MONTH - told == set()
+    assert {notice.name for notice in load_catalog()} - NOT_IN_OUTBOX - NOT_IN_A_MONTH - told == set()

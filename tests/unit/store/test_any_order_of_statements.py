@@ -15,11 +15,11 @@ import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
 
-from store.contract import Transaction, as_text
+from store.contract import Transaction, format_db_timestamp
 from store.dispensing import dispensations
 from store.dispensing.dispensations import Content, Counts
 from store.engines.sqlite import SqliteTransaction
-from store.statements import migrations, script_parts
+from store.statements import migrations, split_script
 
 NOW = datetime(2026, 6, 15, 15, 0, tzinfo=UTC)
 
@@ -30,7 +30,7 @@ def tables() -> Iterator[sqlite3.Connection]:
     with closing(sqlite3.connect(":memory:", isolation_level=None)) as connection:
         connection.row_factory = sqlite3.Row
         for _, script in migrations("sqlite"):
-            for part in script_parts(script):
+            for part in split_script(script):
                 connection.execute(part)
         yield connection
 
@@ -55,7 +55,7 @@ def content(said: Statement) -> Content:
     return Content(
         "AB1234563", said.record, "2026-06-11", 0, "30", 0, "active", "2026-06-15", "2026-06-10", said.days, "00093005801",
         "AB1234563", "", "EXAMPLE", "ROBIN", "1980-01-01", "F", "06103", "01", "04", f"DSP~{said.days}", "",
-        said_at=as_text(NOW + timedelta(minutes=said.minute)),
+        said_at=format_db_timestamp(NOW + timedelta(minutes=said.minute)),
     )  # fmt: skip
 
 

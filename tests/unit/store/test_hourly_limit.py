@@ -53,10 +53,10 @@ async def test_many_emails_are_delayed_and_none_is_lost(tmp_path: Path, seed: in
 async def _turn(tx: Transaction, mails: list[OutgoingMessage], now: datetime) -> list[LeasedMessage]:
     await outbox.stage_all(tx, mails, now)
     until = now + timedelta(minutes=2)
-    leased = await lease_mails(tx, RULES, now=now, leased_until=until, leased_by="one", most=3)
+    leased = await lease_mails(tx, RULES, now=now, leased_until=until, leased_by="one", limit=3)
     more = leased
     while more:
-        more = await lease_mails(tx, RULES, now=now, leased_until=until, leased_by="two", most=3)
+        more = await lease_mails(tx, RULES, now=now, leased_until=until, leased_by="two", limit=3)
         leased += more
     for by in ("one", "two"):
         await outbox.settle_all(tx, [SendingOutcome(one.no, "sent", 1, now, "250") for one in leased], by, now)

@@ -4,7 +4,7 @@ import datetime as dt
 from dataclasses import dataclass
 from typing import Optional
 
-from store.contract import as_text
+from store.contract import format_db_timestamp
 from store.fields import read
 
 MOMENT = dt.datetime(2026, 6, 15, 12, tzinfo=dt.UTC)
@@ -19,7 +19,7 @@ class Fill:
 
 
 def test_columns_get_the_types_of_their_fields():
-    row = {"filled_on": "2026-06-15", "sold_on": "2026-06-16", "voided_at": as_text(MOMENT), "is_late": 0}
+    row = {"filled_on": "2026-06-15", "sold_on": "2026-06-16", "voided_at": format_db_timestamp(MOMENT), "is_late": 0}
     fill = read(Fill, row)
     assert fill == Fill(dt.date(2026, 6, 15), dt.date(2026, 6, 16), MOMENT, False)
     assert fill.is_late is False

@@ -7,7 +7,7 @@ from importlib import resources
 
 import pytest
 
-from store.statements import Engine, migrations, script_parts, statements
+from store.statements import Engine, migrations, split_script, statements
 
 ENGINES: list[Engine] = ["sqlite", "postgres"]
 
@@ -79,7 +79,7 @@ def test_migrations_are_sorted_by_number(engine: Engine) -> None:
 def test_a_script_is_split_into_its_statements() -> None:
     """Comments are removed, even if they contain a semicolon."""
     script = "-- one; not a statement\nCREATE TABLE a (b TEXT);\n\n-- two\nCREATE INDEX c ON a (b);\n"
-    assert script_parts(script) == ("CREATE TABLE a (b TEXT)", "CREATE INDEX c ON a (b)")
+    assert split_script(script) == ("CREATE TABLE a (b TEXT)", "CREATE INDEX c ON a (b)")
 
 
 def test_every_statement_is_used() -> None:

@@ -22,7 +22,7 @@ from messages.message import GROUPS, Message
 from messages.registration import Applicant, Consent, RegistrationSubmitted, RegistrationWithdrawn
 from store.engines.sqlite import SqliteStore
 from store.messaging import dead_letters
-from store.messaging.deferred import envelope_of
+from store.messaging.deferred import read_envelope
 from tests.helpers.contexts import quick_vault
 from tests.helpers.databases import sqlite_store
 from tests.helpers.site import Counted, example_ticket
@@ -76,7 +76,7 @@ class Bench:
         """The code of a dead letter, and the message as it was sent."""
         row = await self.store.read(lambda tx: dead_letters.get(tx, no))
         assert row is not None
-        return row["code"], open_body(envelope_of(row), self.processor.programme.vault)
+        return row["code"], open_body(read_envelope(row), self.processor.programme.vault)
 
     def refuse_tickets_like(self, name: str) -> None:
         """From now on the store itself fails on tickets of this name."""

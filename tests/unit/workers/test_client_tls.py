@@ -9,8 +9,8 @@ from io import BytesIO
 import pytest
 
 from messages.errors import PmpError
-from messages.tls import client_context, why_untrusted
-from notifier.oauth import NoToken, OAuthClient, Tokens
+from messages.tls import client_context, explain_certificate_error
+from notifier.oauth import NoToken, OAuthClient, TokenCache
 from notifier.smtp import SmtpSettings, SmtpTransport
 from workers.broker.connection import open_connection
 from workers.broker.management import Management
@@ -56,7 +56,7 @@ async def mail(place):
 
 
 async def token(place):
-    await Tokens(OAuthClient(f"https://{place}/token", "pmp", "made-up", ""), None, 10).get()
+    await TokenCache(OAuthClient(f"https://{place}/token", "pmp", "made-up", ""), None, 10).get()
 
 
 async def directory(place):
@@ -101,4 +101,4 @@ def test_the_flags_do_not_depend_on_the_python():
 def test_an_error_that_is_its_own_cause_is_no_fault_of_a_certificate():
     error = ConnectionResetError()
     error.__cause__ = error
-    assert why_untrusted(error) is None
+    assert explain_certificate_error(error) is None

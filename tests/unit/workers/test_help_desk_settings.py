@@ -7,9 +7,9 @@ from pathlib import Path
 import pytest
 
 from messages.errors import Misconfigured
-from workers.factory import programme_of
+from workers.factory import build_programme
 from workers.settings import load_settings
-from workers.settings.descriptions import described
+from workers.settings.descriptions import describe_settings
 
 
 def test_each_target_is_a_variable_and_the_others_stay(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -18,7 +18,7 @@ def test_each_target_is_a_variable_and_the_others_stay(monkeypatch: pytest.Monke
     settings = load_settings()
     targets = settings.programme.ticket_response
     assert (targets.high, targets.medium) == ("3 hours", "1 business day")
-    shown = {one.name: one.value for one in described(settings)}
+    shown = {one.name: one.value for one in describe_settings(settings)}
     assert shown["PMP_PROGRAMME__TICKET_RESPONSE"].startswith('{"critical": "30 minutes", "high": "3 hours"')
 
 
@@ -29,12 +29,12 @@ def test_a_file_says_the_same(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -
     monkeypatch.setenv("PMP_SETTINGS_FILE", str(file))
     settings = load_settings()
     assert settings.programme.ticket_resolution.low == "20 business days"
-    assert programme_of(settings).critical_ticket_recipients == ("night@example.org",)
+    assert build_programme(settings).critical_ticket_recipients == ("night@example.org",)
 
 
 def test_without_a_watch_the_administrators_keep_it() -> None:
     """Nothing critical is told to nobody."""
-    programme = programme_of(load_settings(administrators=("a@example.org",)))
+    programme = build_programme(load_settings(administrators=("a@example.org",)))
     assert programme.critical_ticket_recipients == programme.administrators == ("a@example.org",)
 
 

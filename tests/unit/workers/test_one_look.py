@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 from starlette.applications import Starlette
 
-from notifier.render import preview_of
+from notifier.render import build_preview
 from notifier.styles import mail_styles, theme
 from tests.helpers.console import site_of
 from tests.helpers.web import Browser
@@ -41,6 +41,6 @@ async def test_each_surface_has_the_theme_and_the_programs_name():
         browser = Browser(app)
         pages.append((await browser.get("/")).text)
         assert (await browser.get("/static/pmp.css")).text.startswith(theme())
-    pages.append(preview_of(factory.renderer_of(settings).preview("account.locked")).html)
+    pages.append(build_preview(factory.build_renderer(settings).preview("account.locked")).html)
     for page in pages:
         assert re.search(r'class="brand"[^>]*>([^<]*)', page)[1] == "Elm &amp; Oak PMP"

@@ -8,7 +8,7 @@ import email.policy
 import pytest
 
 from messages.errors import Misconfigured
-from workers.factory import renderer_of
+from workers.factory import build_renderer
 from workers.settings import load_settings
 
 
@@ -19,7 +19,7 @@ def test_an_e_mail_shows_what_the_site_has_set() -> None:
         mail_domain="mail.example.org", disclaimer="Without warranty.",
     )  # fmt: skip
     shown = email.message_from_bytes(
-        renderer_of(settings).preview("review.due_digest").content, policy=email.policy.default
+        build_renderer(settings).preview("review.due_digest").content, policy=email.policy.default
     )
     assert shown["From"].addresses[0].addr_spec == "pmp@state.example.org"
     assert shown["Reply-To"].addresses[0].addr_spec == "answers@state.example.org"
@@ -33,7 +33,7 @@ def test_an_e_mail_shows_what_the_site_has_set() -> None:
 
 def test_by_default_answers_reach_the_contact() -> None:
     """And the disclaimer is the programme's own."""
-    shown = email.message_from_bytes(renderer_of(load_settings()).preview("submission.failed").content)
+    shown = email.message_from_bytes(build_renderer(load_settings()).preview("submission.failed").content)
     assert shown["Reply-To"] == "<pmp@example.org>"
     assert b"does not warrant" in shown.as_bytes()
 
@@ -42,4 +42,4 @@ def test_by_default_answers_reach_the_contact() -> None:
 def test_a_sender_that_cannot_be_is_refused_at_start(wrong: dict[str, str]) -> None:
     """Not at the first e-mail."""
     with pytest.raises(Misconfigured):
-        renderer_of(load_settings(**wrong))
+        build_renderer(load_settings(**wrong))

@@ -14,22 +14,22 @@ from typing import Annotated, Any
 from cyclopts import App, Parameter, validators
 
 from handlers.program.roles import load_roles
-from handlers.switching.accounts import faults_of_account, warnings_of_account
+from handlers.switching.accounts import find_account_errors, list_account_warnings
 from messages.errors import FieldFault
 from messages.import_ import INVITATIONS_MAX, ImportInvitations, PlannedInvitations
 from messages.sheets import tables
-from messages.sheets.cells import Calendar
+from messages.sheets.cells import DateParser
 from messages.sheets.sheet import Sheet
-from workers.cli.app import AsJson, Seconds, Why, WrongUse, broker_url, site_settings
-from workers.cli.importing.run import Options, run_import, start_of
-from workers.cli.output import print_json, say
+from workers.cli.app import AsJson, ReasonOption, TimeoutOption, WrongUse, load_site_settings, require_broker_url
+from workers.cli.importing.run import Options, build_start_message, run_import
+from workers.cli.output import print_json, print_line
 from workers.client import Publisher
 from workers.command_support.files import APP_ID
 from workers.data_import.batches import SheetReader, load_column_map
-from workers.data_import.fills import FILLS, FillReader, moment_of
+from workers.data_import.fills import FILLS, FillReader, parse_extract_time
 from workers.data_import.missing_fills import MISSING_PERCENT_MAX
-from workers.data_import.sending import ask
-from workers.data_import.snapshot import Snapshot, period_of
+from workers.data_import.sending import send_import_message
+from workers.data_import.snapshot import Snapshot, parse_period
 from workers.factory import now
 from workers.settings import Settings
 
@@ -58,19 +58,19 @@ Files = Annotated[Path, Parameter(help="CSV or Excel files. They may be in a ZIP
 @app.command(sort_key=1)
 async def dispensers(*files: Files, options: Options) -> int:
     """Import pharmacies and other dispensers, with their closing days and exemptions."""
-    return await _import_table(tables.DISPENSERS, files, options, site_settings())
+    return await _import_table(tables.DISPENSERS, files, options, load_site_settings())
 
 
 @app.command(sort_key=2)
 async def licenses(*files: Files, options: Options) -> int:
     """Import the holders of controlled-substance registrations."""
-    return await _import_table(tables.LICENSES, files, options, site_settings())
+    return await _import_table(tables.LICENSES, files, options, load_site_settings())
 
 
 @app.command(sort_key=3)
 async def accounts(*files: Files, options: Options) -> int:
     """Import approved accounts, without passwords. An account that exists is never changed."""
-    settings = site_settings()
+    settings = load_site_settings()
     roles = load_roles(settings.roles_file)
     today = settings.programme.local_date(now())
     return await _import_table(
@@ -78,15 +78,15 @@ async def accounts(*files: Files, options: Options) -> int:
         files,
         options,
         settings,
-        check=lambda row: faults_of_account(row, roles, today),
-        warn=lambda row: warnings_of_account(row, roles, today),
+        check=lambda row: find_account_errors(row, roles, today),
+        warn=lambda row: list_account_warnings(row, roles, today),
     )
 
 
 @app.command(sort_key=4)
 async def delegates(*files: Files, options: Options) -> int:
     """Import the links of delegates to their supervisors."""
-    return await _import_table(tables.DELEGATES, files, options, site_settings())
+    return await _import_table(tables.DELEGATES, files, options, load_site_settings())
 
 
 @app.command(sort_key=5)
@@ -101,15 +101,15 @@ async def fills(
     options: Options,
 ) -> int:
     """Import fills. What a pharmacy has sent here wins over them, and a later extract wins over an earlier one."""
-    settings = site_settings()
+    settings = load_site_settings()
     extract_time = None
     if extracted_at is not None:
         try:
-            extract_time = moment_of(extracted_at, Calendar(zone=settings.programme.zone))
+            extract_time = parse_extract_time(extracted_at, DateParser(zone=settings.programme.zone))
         except ValueError as error:
             raise WrongUse(f"--extracted-at {error}.") from None
     # After the last row, the snapshot finds the fills of older extracts that this one lacks.
-    snapshot = Snapshot(files, extract_time, period=period_of(complete_for), confirmed=confirm_withdrawal)
+    snapshot = Snapshot(files, extract_time, period=parse_period(complete_for), confirmed=confirm_withdrawal)
     column_map = load_column_map(options.columns, FILLS)
     reader = FillReader(column_map, settings.programme, extract_time, checks_rows=options.dry_run)
     return await run_import(
@@ -120,7 +120,7 @@ async def fills(
 @app.command(sort_key=6)
 async def reviews(*files: Files, options: Options) -> int:
     """Import past reviews of patients' records. Import the fills first."""
-    return await _import_table(tables.REVIEWS, files, options, site_settings())
+    return await _import_table(tables.REVIEWS, files, options, load_site_settings())
 
 
 @app.command(sort_key=7)
@@ -130,32 +130,32 @@ async def invite(
         int,
         Parameter(help="The most e-mails a day. 0 stops.", validator=validators.Number(gte=0, lte=INVITATIONS_MAX)),
     ],
-    why: Why = "Invite the imported users.",
-    timeout_seconds: Seconds = 300.0,
+    why: ReasonOption = "Invite the imported users.",
+    timeout_seconds: TimeoutOption = 300.0,
     json: AsJson = False,
 ) -> None:
     """E-mail each imported, active user once how to set a password. The first e-mails leave now, the others on the next days."""
-    settings = site_settings()
-    start_message = start_of("invitations", why, settings)
-    async with Publisher(broker_url(settings), app_id=APP_ID) as publisher:
-        await ask(publisher, start_message, timeout_seconds)
+    settings = load_site_settings()
+    start_message = build_start_message("invitations", why, settings)
+    async with Publisher(require_broker_url(settings), app_id=APP_ID) as publisher:
+        await send_import_message(publisher, start_message, timeout_seconds)
         invitations = await _invite_in_steps(publisher, per_day, timeout_seconds)
     if json:
         print_json(invitations.as_json())
     elif invitations.waiting:
-        say(
+        print_line(
             f"Invited now: {invitations.sent:,}. Waiting: {invitations.waiting:,}, of whom {per_day:,} follow each morning."
         )
     else:
-        say(f"Invited now: {invitations.sent:,}. No further invitations are planned.")
+        print_line(f"Invited now: {invitations.sent:,}. No further invitations are planned.")
 
 
 async def _invite_in_steps(publisher: Publisher, per_day: int, timeout_seconds: float) -> PlannedInvitations:
     """Queue the imported users, then send today's invitations in steps, so that each database transaction stays short."""
-    await ask(publisher, ImportInvitations(per_day=per_day, step="line_up"), timeout_seconds)
+    await send_import_message(publisher, ImportInvitations(per_day=per_day, step="line_up"), timeout_seconds)
     sent = 0
     while True:
-        reply = await ask(publisher, ImportInvitations(per_day=per_day, step="send"), timeout_seconds)
+        reply = await send_import_message(publisher, ImportInvitations(per_day=per_day, step="send"), timeout_seconds)
         step_result = PlannedInvitations.model_validate(reply.result)
         if not step_result.sent:
             return PlannedInvitations(sent=sent, waiting=step_result.waiting)

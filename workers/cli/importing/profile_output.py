@@ -12,13 +12,14 @@ from itertools import groupby
 from math import ceil
 from typing import Final
 
-from workers.cli.output import counted, print_table, say, say_folded
-from workers.data_import.profile import Amount, FillSummary, Summary
+from handlers.program.dates import format_count
+from workers.cli.output import print_line, print_table, print_wrapped
+from workers.data_import.profile import DistinctCount, FillSummary, ProfileSummary
 
 _BAR_WIDTH: Final = 30
 
 
-def print_profile(profile: Summary) -> None:
+def print_profile(profile: ProfileSummary) -> None:
     """Print the columns, the validation errors and warnings, and the totals of the fills."""
     if not profile.rows:
         return
@@ -28,10 +29,10 @@ def print_profile(profile: Summary) -> None:
     _print_validation_errors(profile, vendor_names)
     if profile.fills and profile.fills.months:
         _print_fills(profile.fills)
-    say()
+    print_line()
 
 
-def _print_columns(profile: Summary, vendor_names: Mapping[str, str]) -> None:
+def _print_columns(profile: ProfileSummary, vendor_names: Mapping[str, str]) -> None:
     """Print a table of the columns that have values, and then name those that are empty in every row."""
     table_rows = []
     empty_columns = []
@@ -41,44 +42,44 @@ def _print_columns(profile: Summary, vendor_names: Mapping[str, str]) -> None:
             table_rows.append((name, f"{counts.understood:,}", f"{counts.empty:,}", f"{counts.unusable:,}"))
         elif counts.empty:
             empty_columns.append(name)
-    title = f"Columns of {'a sample of ' if profile.is_sample else ''}{counted(profile.rows, 'row')}"
+    title = f"Columns of {'a sample of ' if profile.is_sample else ''}{format_count(profile.rows, 'row')}"
     print_table(title, ("column", "understood", "empty", "unusable"), table_rows)
     if empty_columns:
-        say_folded(f"Empty in every row: {', '.join(empty_columns)}")
+        print_wrapped(f"Empty in every row: {', '.join(empty_columns)}")
 
 
-def _print_validation_errors(profile: Summary, vendor_names: Mapping[str, str]) -> None:
+def _print_validation_errors(profile: ProfileSummary, vendor_names: Mapping[str, str]) -> None:
     has_several_files = len({error.file for error in profile.faults}) > 1
     for error in profile.faults:
-        heading = f"{'Refused' if error.is_refused else 'Warning'}, {counted(error.rows, 'row')}"
+        heading = f"{'Refused' if error.is_refused else 'Warning'}, {format_count(error.rows, 'row')}"
         location = f"{error.file}, line {error.first_line}" if has_several_files else f"line {error.first_line}"
         column = f"{vendor_names.get(error.column, error.column)}: " if error.column else ""
-        say_folded(_replace_unencodable(f"{heading}, first in {location}: {column}{error.text}"))
+        print_wrapped(_replace_unencodable(f"{heading}, first in {location}: {column}{error.text}"))
 
 
 def _print_ignored_columns(ignored: Mapping[str, str | None]) -> None:
     """List the ignored columns together. One that resembles a missing column of ours gets its own line, with advice."""
     if unrelated := [name for name, similar_column in ignored.items() if similar_column is None]:
-        say_folded(_replace_unencodable(f"Ignored: {', '.join(unrelated)}. --columns can map them."))
+        print_wrapped(_replace_unencodable(f"Ignored: {', '.join(unrelated)}. --columns can map them."))
     for name, similar_column in ignored.items():
         if similar_column is not None:
             advice = f'If it is our {similar_column}, which is missing, write `"{similar_column}" = "{name}"` under `[columns]`.'
-            say_folded(_replace_unencodable(f"Ignored: {name}. {advice}"))
+            print_wrapped(_replace_unencodable(f"Ignored: {name}. {advice}"))
 
 
 def _print_fills(fills: FillSummary) -> None:
     unknown_drugs = "not checked (only an import with a loaded drug table does that)"
     if fills.unknown_drugs is not None:
-        unknown_drugs = f"{counted(fills.unknown_drugs, 'fill')} with an NDC that the drug table lacks"
-    say()
-    say_folded(f"Filled: {fills.first_day} to {fills.last_day}")
-    say_folded(f"Pharmacies: {_format_count(fills.pharmacies)}")
-    say_folded(f"Patients: {_format_count(fills.patients)}, by name and date of birth")
-    say_folded(f"Animals: {counted(fills.for_animals, 'fill')}")
-    say_folded(f"Unknown drugs: {unknown_drugs}")
-    say("Fills per month")
+        unknown_drugs = f"{format_count(fills.unknown_drugs, 'fill')} with an NDC that the drug table lacks"
+    print_line()
+    print_wrapped(f"Filled: {fills.first_day} to {fills.last_day}")
+    print_wrapped(f"Pharmacies: {_format_count(fills.pharmacies)}")
+    print_wrapped(f"Patients: {_format_count(fills.patients)}, by name and date of birth")
+    print_wrapped(f"Animals: {format_count(fills.for_animals, 'fill')}")
+    print_wrapped(f"Unknown drugs: {unknown_drugs}")
+    print_line("Fills per month")
     for line in _draw_bar_chart(fills.months, shutil.get_terminal_size().columns):
-        say(line)
+        print_line(line)
 
 
 def _draw_bar_chart(months: Mapping[str, int], screen_width: int) -> Iterator[str]:
@@ -98,7 +99,7 @@ def _draw_bar_chart(months: Mapping[str, int], screen_width: int) -> Iterator[st
             yield f"{consecutive_months[0]} no fills"
 
 
-def _format_count(amount: Amount) -> str:
+def _format_count(amount: DistinctCount) -> str:
     return f"about {amount.number:,} (estimated)" if amount.is_estimate else f"{amount.number:,}"
 
 

@@ -18,12 +18,22 @@ from cyclopts import Parameter
 from pydantic import ValidationError
 
 from messages.import_ import ImportStarted
-from workers.cli.app import AT_FAULT, GOOD, AsJson, Seconds, Why, WrongUse, broker_url, decision
+from workers.cli.app import (
+    EXIT_FAILURE,
+    EXIT_OK,
+    AsJson,
+    ReasonOption,
+    TimeoutOption,
+    WrongUse,
+    build_decision,
+    require_broker_url,
+)
 from workers.cli.importing.profile_output import print_profile
-from workers.cli.output import Bar, hint, print_json, progress_bar, say
+from workers.cli.output import ProgressBar, print_json, print_line, progress_bar
 from workers.client import Publisher
 from workers.command_support.files import APP_ID
-from workers.data_import.batches import ReadBatch, Survey
+from workers.command_support.terminal import print_notice
+from workers.data_import.batches import FileSurvey, ReadBatch
 from workers.data_import.job import ImportJob
 from workers.data_import.sending import BatchSender
 from workers.data_import.snapshot import Snapshot
@@ -38,13 +48,13 @@ _PROGRESS_SECONDS: Final = 30.0
 class Options:
     """The options of every import."""
 
-    why: Why
+    why: ReasonOption
     columns: Annotated[Path | None, Parameter(help="A TOML file with the vendor's columns, dates and words.")] = None
     dry_run: Annotated[bool, Parameter(negative="", help="Only check the rows. This needs no RabbitMQ.")] = False
     refused_to: Annotated[
         Path | None, Parameter(help="The folder for the file of refused rows. Default: that of the first file.")
     ] = None
-    timeout_seconds: Seconds = 300.0
+    timeout_seconds: TimeoutOption = 300.0
     json: AsJson = False
     accept_column: Annotated[
         tuple[str, ...],
@@ -61,7 +71,7 @@ async def run_import(
     check_header: Callable[[Path], None] = lambda _: None,
     batches: Callable[[Path], Iterable[ReadBatch]],
     snapshot: Snapshot | None = None,
-    survey: Callable[[Path], Survey] | None = None,
+    survey: Callable[[Path], FileSurvey] | None = None,
 ) -> int:
     """Import some files, print their profile and the row counts, and return the exit code.
 
@@ -77,15 +87,15 @@ async def run_import(
     """
     if not files:
         raise WrongUse("Name at least one file.")
-    start_message = start_of(what, options.why, settings)
+    start_message = build_start_message(what, options.why, settings)
     output_folder = options.refused_to or files[0].parent
     job = ImportJob(what, output_folder, dry_run=options.dry_run, snapshot=snapshot)
     job.check_files(files, check_header=check_header, survey_file=survey, accepted_columns=options.accept_column)
     if job.is_blocked:
         _print_results(job, json=options.json)
-        return AT_FAULT
+        return EXIT_FAILURE
     if settings.programme.begins_on is None:
-        hint(
+        print_notice(
             "warning: PMP_PROGRAMME__BEGINS_ON is not set for this command. "
             "If the workers lack it too, imported data leads to reminders and missed duties."
         )
@@ -98,21 +108,21 @@ async def run_import(
             await job.finish(sender)
         except BaseException:
             if not options.dry_run:
-                hint(f"Stopped after {job.counts}. The same command continues, and doubles nothing.")
+                print_notice(f"Stopped after {job.counts}. The same command continues, and doubles nothing.")
             raise
     _print_results(job, json=options.json)
-    return AT_FAULT if job.has_problems else GOOD
+    return EXIT_FAILURE if job.has_problems else EXIT_OK
 
 
-def start_of(what: str, why: str, settings: Settings) -> ImportStarted:
+def build_start_message(table_name: str, reason: str, settings: Settings) -> ImportStarted:
     """Return the message that records the start of an import, with the table, the operator and the reason.
 
     Raises:
         WrongUse: The reason is empty or cannot be stored.
     """
-    operator = decision(settings, why).operator
+    operator = build_decision(settings, reason).operator
     try:
-        return ImportStarted(what=what, operator=f"{operator.name} ({operator.system_user})", why=why)
+        return ImportStarted(what=table_name, operator=f"{operator.name} ({operator.system_user})", why=reason)
     except ValidationError:
         raise WrongUse("--why takes up to 4,000 characters and PMP_OPERATOR 180, without control characters.") from None
 
@@ -125,7 +135,7 @@ async def _open_sender(
     if options.dry_run:
         yield None
         return
-    async with Publisher(broker_url(settings), app_id=APP_ID) as publisher:
+    async with Publisher(require_broker_url(settings), app_id=APP_ID) as publisher:
         sender = BatchSender(publisher, options.timeout_seconds)
         await sender.start(started)
         yield sender
@@ -134,7 +144,7 @@ async def _open_sender(
 class _ProgressDisplay:
     """Moves the progress bar on a terminal, or prints a line at intervals if standard error goes to a log."""
 
-    def __init__(self, job: ImportJob, file_sizes: Sequence[int], bar: Bar) -> None:
+    def __init__(self, job: ImportJob, file_sizes: Sequence[int], bar: ProgressBar) -> None:
         self._job = job
         self._file_sizes = file_sizes
         self._bar = bar
@@ -145,7 +155,7 @@ class _ProgressDisplay:
         self._bar.move_to(bytes_done)
         if not sys.stderr.isatty() and time.monotonic() - self._logged_at >= _PROGRESS_SECONDS:
             self._logged_at = time.monotonic()
-            hint(f"{bytes_done / sum(self._file_sizes):.0%}: {self._job.counts.read:,} rows read")
+            print_notice(f"{bytes_done / sum(self._file_sizes):.0%}: {self._job.counts.read:,} rows read")
 
 
 def _print_results(job: ImportJob, *, json: bool) -> None:
@@ -154,18 +164,18 @@ def _print_results(job: ImportJob, *, json: bool) -> None:
         return
     print_profile(job.profile.summary())
     for stop in job.stops:
-        hint(f"{'The import would stop' if job.dry_run else 'Stopped'}: {stop}")
+        print_notice(f"{'The import would stop' if job.dry_run else 'Stopped'}: {stop}")
     if job.is_blocked:
-        say("Nothing was sent. --dry-run shows the profile of all rows.")
+        print_line("Nothing was sent. --dry-run shows the profile of all rows.")
         return
     for file in job.warned_rows.files:
-        say(f"Rows with a warning: {file}.")
+        print_line(f"Rows with a warning: {file}.")
     for file in job.refused_rows.files:
-        say(f"Refused rows, with line and reason: {file}. {_choose_repair_advice(job)}.")
+        print_line(f"Refused rows, with line and reason: {file}. {_choose_repair_advice(job)}.")
     if job.dry_run:
         _print_dry_run_counts(job)
     else:
-        say(str(job.counts))
+        print_line(str(job.counts))
 
 
 def _build_json(job: ImportJob) -> dict[str, object]:
@@ -197,5 +207,5 @@ def _print_dry_run_counts(job: ImportJob) -> None:
     accepted = f"{counts.stored - warned_count:,} without a fault"
     if warned_count:
         accepted += f" + {warned_count:,} with warnings"
-    say("Nothing was sent. Conflicts with other rows and with stored data show only in the import.")
-    say(f"{counts.read:,} read = {accepted} + {counts.refused:,} refused")
+    print_line("Nothing was sent. Conflicts with other rows and with stored data show only in the import.")
+    print_line(f"{counts.read:,} read = {accepted} + {counts.refused:,} refused")

@@ -15,10 +15,19 @@ from handlers.program.roles import load_roles
 from messages.approval import ApprovalAdminAuthorised, ApprovalAdministratorDecided
 from messages.errors import Permanent
 from messages.list import ListedRegistration, ListPage, ListRequested
-from messages.message import Message, normalise_address
-from workers.cli.app import AT_FAULT, GOOD, AsJson, Why, WrongUse, broker_url, decision, site_settings
-from workers.cli.output import print_json, say_folded
-from workers.cli.program_staff.submissions import show_answer
+from messages.message import Message, normalize_address
+from workers.cli.app import (
+    EXIT_FAILURE,
+    EXIT_OK,
+    AsJson,
+    ReasonOption,
+    WrongUse,
+    build_decision,
+    load_site_settings,
+    require_broker_url,
+)
+from workers.cli.output import print_json, print_wrapped
+from workers.cli.program_staff.submissions import print_reply
 from workers.client import Publisher
 from workers.command_support.files import APP_ID
 from workers.history_client import NotAnswered, ask_privately
@@ -32,7 +41,7 @@ async def approve(
     address: Annotated[str, Parameter(help="The e-mail address of someone who registered as Admin and confirmed it.")],
     /,
     *,
-    why: Why,
+    why: ReasonOption,
     by: Annotated[
         str,
         Parameter(
@@ -45,13 +54,13 @@ async def approve(
 
     Exit code 1: there is no such registration, or it was refused.
     """
-    settings = site_settings()
-    decision(settings, why)  # This raises an error if the reason is empty.
+    settings = load_site_settings()
+    build_decision(settings, why)  # This raises an error if the reason is empty.
     approver = by or _choose_approver(settings, address)
     if not approver:
         raise WrongUse("Nobody approves their own registration. Add another address to PMP_ADMINISTRATORS.")
     try:
-        async with Publisher(broker_url(settings), app_id=APP_ID) as publisher:
+        async with Publisher(require_broker_url(settings), app_id=APP_ID) as publisher:
             registration = await _find_registration(publisher, settings, address, approver)
             reason = f"{why} (pmp admin approve, by {settings.operator})"
             await _send_all(publisher, _build_approval_messages(registration, settings, approver, reason))
@@ -61,19 +70,19 @@ async def approve(
         if json:
             print_json(refused.answer.model_dump(mode="json", exclude_none=True))
         else:
-            show_answer("Approval", refused.answer)
-        return AT_FAULT
+            print_reply("Approval", refused.answer)
+        return EXIT_FAILURE
     if json:
         print_json({"status": "accepted", "account_id": registration.registration_id})
     else:
-        say_folded(f"{registration.email} is an administrator now, and can sign in.")
-    return GOOD
+        print_wrapped(f"{registration.email} is an administrator now, and can sign in.")
+    return EXIT_OK
 
 
 def _choose_approver(settings: Settings, applicant_address: str) -> str:
     """Return the first administrator in the settings who is not the applicant, or an empty string."""
     for administrator in settings.administrators:
-        if normalise_address(administrator) != normalise_address(applicant_address):
+        if normalize_address(administrator) != normalize_address(applicant_address):
             return administrator
     return ""
 
@@ -98,7 +107,7 @@ async def _find_registration(
         search=address,
     )
     for item in page.items:
-        if isinstance(item, ListedRegistration) and normalise_address(item.email) == normalise_address(address):
+        if isinstance(item, ListedRegistration) and normalize_address(item.email) == normalize_address(address):
             if not load_roles(settings.roles_file).named(item.role).is_admin:
                 raise Permanent(
                     f"This registration is for the role {item.role}. An administrator decides it in the portal."

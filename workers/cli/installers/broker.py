@@ -17,18 +17,19 @@ from urllib.parse import unquote, urlsplit
 
 from cyclopts import App, Parameter
 
+from handlers.program.dates import format_count
 from handlers.program.publishers import Publishers, added_kinds
 from messages.message import kinds as all_kinds
 from workers.broker import declare as declaring
-from workers.broker.definitions import VHOST, permissions_of
+from workers.broker.definitions import VHOST, build_permissions
 from workers.broker.findings import remedy
-from workers.broker.management import vhost_of
+from workers.broker.management import parse_vhost
 from workers.broker.topology import Plan, plan
-from workers.cli.app import AT_FAULT, GOOD, AsJson, DryRun, broker_url, site_settings
+from workers.cli.app import EXIT_FAILURE, EXIT_OK, AsJson, DryRun, load_site_settings, require_broker_url
 from workers.cli.installers.claim import claim
-from workers.cli.installers.publishers import add, added_publishers, password, remove
-from workers.cli.output import counted, print_json, print_list, print_table, say, say_folded
-from workers.factory import examine_broker, management_of, renderer_of
+from workers.cli.installers.publishers import add, load_added_publishers, password, remove
+from workers.cli.output import print_json, print_line, print_list, print_table, print_wrapped
+from workers.factory import build_management_client, build_renderer, examine_broker
 
 topology_app = App(name="topology", help="Show the queues, exchanges and policies that RabbitMQ needs, or create them.")
 publishers_app = App(name="publishers", help="Show who may send which messages. Add or remove a pharmacy's login.")
@@ -43,22 +44,22 @@ async def doctor(*, json: AsJson = False) -> int:
 
     Exit code 1: something must be corrected. Exit code 78: one of this site's e-mail templates is wrong.
     """
-    settings = site_settings()
-    renderer_of(settings).check()  # This raises an error if an email template is invalid.
-    broker_url(settings)  # This raises an error if no broker is set.
+    settings = load_site_settings()
+    build_renderer(settings).check()  # This raises an error if an email template is invalid.
+    require_broker_url(settings)  # This raises an error if no broker is set.
     findings = await examine_broker(settings)
     problems = [finding for finding in findings if finding.severity != "good"]
     if json:
         print_json(findings)
     else:
         for finding in problems:
-            say(f"{finding.severity.replace('_', ' ').upper()}  {finding.subject} ({finding.id})")
-            say_folded(finding.sentence, indent="    ")
+            print_line(f"{finding.severity.replace('_', ' ').upper()}  {finding.subject} ({finding.id})")
+            print_wrapped(finding.sentence, indent="    ")
         if advice := remedy(findings):
-            say_folded(advice)
+            print_wrapped(advice)
         passed = len(findings) - len(problems)
-        say(f"{passed} checks passed, {len(problems)} did not." if problems else f"All {passed} checks passed.")
-    return AT_FAULT if any(problem.severity in ("loses_messages", "fault") for problem in problems) else GOOD
+        print_line(f"{passed} checks passed, {len(problems)} did not." if problems else f"All {passed} checks passed.")
+    return EXIT_FAILURE if any(problem.severity in ("loses_messages", "fault") for problem in problems) else EXIT_OK
 
 
 @topology_app.command
@@ -107,10 +108,10 @@ async def declare(
     json: AsJson = False,
 ) -> None:
     """Create the queues, exchanges and policies that are missing or different. Nothing is removed."""
-    settings = site_settings()
-    url = broker_url(settings)
+    settings = load_site_settings()
+    url = require_broker_url(settings)
     topology = plan()
-    management = management_of(settings)
+    management = build_management_client(settings)
     if dry_run:
         changes = await declaring.changes(management, topology, journal=journal)
     else:
@@ -119,8 +120,10 @@ async def declare(
         print_json({"dry_run": dry_run, "changes": changes})
         return
     for change in changes:
-        say(f"{'would ' if dry_run else ''}{change}")
-    say(f"{counted(len(changes), 'change')}." if changes else "Nothing to change: everything exists already.")
+        print_line(f"{'would ' if dry_run else ''}{change}")
+    print_line(
+        f"{format_count(len(changes), 'change')}." if changes else "Nothing to change: everything exists already."
+    )
 
 
 @publishers_app.command(name="list")
@@ -132,10 +135,10 @@ def list_(
     json: AsJson = False,
 ) -> None:
     """List each broker user with the kinds of messages that it may send."""
-    settings = site_settings()
+    settings = load_site_settings()
     publishers = Publishers(settings.publishers, settings.speaks_for)
     kinds_by_user = {user: publishers.kinds_of(user) for user in publishers}
-    stored_logins = asyncio.run(added_publishers(settings))
+    stored_logins = asyncio.run(load_added_publishers(settings))
     # The settings take precedence over an added login of the same name.
     dispensers_by_login = {user: numbers for user, numbers in stored_logins.items() if user not in kinds_by_user}
     if json and dispensers:
@@ -174,10 +177,10 @@ def permissions(
 
     The user of PMP_AMQP_URL is left out, because the workers need all its permissions.
     """
-    settings = site_settings()
+    settings = load_site_settings()
     publishers = Publishers(settings.publishers, settings.speaks_for)
     url = settings.amqp_url.get_secret_value()
-    vhost = vhost or (vhost_of(url) if url else VHOST)
+    vhost = vhost or (parse_vhost(url) if url else VHOST)
     own_user = unquote(urlsplit(url).username or "")
     kinds_by_user = {user: publishers.kinds_of(user) for user in publishers if user != own_user}
-    print_json(permissions_of(kinds_by_user, vhost=vhost))
+    print_json(build_permissions(kinds_by_user, vhost=vhost))

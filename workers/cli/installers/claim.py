@@ -8,18 +8,28 @@ from __future__ import annotations
 from contextlib import nullcontext
 from functools import partial
 
+from handlers.program.dates import format_count
 from workers.broker.queue_depths import depths
-from workers.cli.app import AT_FAULT, GOOD, AsJson, Why, broker_url, decision, site_settings
-from workers.cli.output import counted, hint, print_result
+from workers.cli.app import (
+    EXIT_FAILURE,
+    EXIT_OK,
+    AsJson,
+    ReasonOption,
+    build_decision,
+    load_site_settings,
+    require_broker_url,
+)
+from workers.cli.output import print_result
+from workers.command_support.terminal import print_notice
 from workers.factory import open_store
-from workers.infrastructure.process import migrated
+from workers.infrastructure.process import open_migrated_store
 from workers.local.site_file import LOCAL
 from workers.operator_tools.operator_actions import Decision
 from workers.recovery.ownership import move_host
 from workers.settings import Settings
 
 
-async def claim(*, why: Why, json: AsJson = False) -> int:
+async def claim(*, why: ReasonOption, json: AsJson = False) -> int:
     """Give the virtual host to the database of PMP_STORE, and create that if it is missing. Stop all processes first.
 
     This database then gets the waiting messages, and the earlier one no longer starts here. After the loss of a database,
@@ -29,26 +39,28 @@ async def claim(*, why: Why, json: AsJson = False) -> int:
     """
     from workers.local.up import with_broker  # noqa: PLC0415 - it loads every role
 
-    settings = site_settings()
+    settings = load_site_settings()
     broker_folder = LOCAL / "rabbitmq"
-    operator_decision = decision(settings, why)
+    operator_decision = build_decision(settings, why)
     # If `pmp up` refused to start, its local broker stopped with it and must be started again.
-    broker = with_broker(settings, hint, kept=broker_folder) if broker_folder.is_dir() else nullcontext(settings)
+    broker = (
+        with_broker(settings, print_notice, data_dir=broker_folder) if broker_folder.is_dir() else nullcontext(settings)
+    )
     async with broker as broker_settings:
         return await _assign_virtual_host(broker_settings, operator_decision, json=json)
 
 
 async def _assign_virtual_host(settings: Settings, operator_decision: Decision, *, json: bool) -> int:
-    url = broker_url(settings)
+    url = require_broker_url(settings)
     queues = await depths(url, None)
     if any(queue.consumers for queue in queues):
-        hint("Workers still take messages from this virtual host. Stop all processes first.")
-        return AT_FAULT
+        print_notice("Workers still take messages from this virtual host. Stop all processes first.")
+        return EXIT_FAILURE
     waiting_count = sum(queue.depth or 0 for queue in queues)
-    async with migrated(partial(open_store, settings), settings.store_patience_seconds) as store:
+    async with open_migrated_store(partial(open_store, settings), settings.store_patience_seconds) as store:
         store_id = await move_host(
-            store, url, operator=operator_decision.operator, why=operator_decision.why, now=operator_decision.now()
+            store, url, operator=operator_decision.operator, reason=operator_decision.why, now=operator_decision.now()
         )
-    text = f"The virtual host now belongs to this database, {store_id}. It gets {counted(waiting_count, 'waiting message')}."
+    text = f"The virtual host now belongs to this database, {store_id}. It gets {format_count(waiting_count, 'waiting message')}."
     print_result({"database": store_id, "waiting": waiting_count}, text, json=json)
-    return GOOD
+    return EXIT_OK

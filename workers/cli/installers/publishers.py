@@ -17,14 +17,24 @@ from cyclopts import Parameter
 
 from handlers.program.publishers import ADDED_NAME, added_kinds
 from messages.errors import Invalid, Misconfigured, Transient
-from messages.values.typed import plain_number
+from messages.values.typed import normalize_identifier
 from store.contract import Store, Transaction
 from store.dispensing import dispensers, publishers
 from workers.broker import users
 from workers.broker.management import Management
-from workers.cli.app import AsJson, Why, WrongUse, broker_url, decision, existing_store, site_settings, store_to_change
-from workers.cli.output import hint, print_json, print_result, say
-from workers.factory import management_of
+from workers.cli.app import (
+    AsJson,
+    ReasonOption,
+    WrongUse,
+    build_decision,
+    load_site_settings,
+    open_existing_store,
+    require_broker_url,
+    store_to_change,
+)
+from workers.cli.output import print_json, print_line, print_result
+from workers.command_support.terminal import print_notice
+from workers.factory import build_management_client
 from workers.operator_tools.operator_actions import Decision
 from workers.settings import Settings
 
@@ -44,7 +54,7 @@ async def add(
             help="The DEA, NPI or NCPDP numbers of the dispensers that it reports for.",
         ),
     ],
-    why: Why,
+    why: ReasonOption,
     json: AsJson = False,
 ) -> None:
     """Create the login of a pharmacy or gateway, and print its password once. It works at once over AMQP, HTTP and SFTP.
@@ -53,11 +63,11 @@ async def add(
     """
     if not dispenser:
         raise WrongUse("--dispenser needs at least one number.")
-    settings = site_settings()
-    operator_decision = decision(settings, why)
+    settings = load_site_settings()
+    operator_decision = build_decision(settings, why)
     management = _get_management_api(settings, name)
     async with store_to_change(settings) as store:
-        state = await store.read(lambda tx: publishers.state_of(tx, name))
+        state = await store.read(lambda tx: publishers.load_state(tx, name))
         has_login = await users.has_user(management, name)
         if has_login and state == "unknown":
             raise Invalid(f"RabbitMQ has a user {name} that `pmp publishers add` did not create. Choose another name.")
@@ -69,7 +79,7 @@ async def add(
             dispenser_ids = await _resolve_dispenser_numbers(tx, dispenser)
             await publishers.add(tx, name, dispenser_ids)
             await operator_decision.record(tx, "publisher added", f"{name} for {' '.join(dispenser_ids)}")
-            return await publishers.dispensers_of(tx, name)
+            return await publishers.load_dispensers(tx, name)
 
         current_dispensers = await store.write(store_login)
         new_password = None if has_login else secrets.token_hex(_PASSWORD_BYTES)
@@ -77,17 +87,17 @@ async def add(
     if json:
         print_json({"name": name, "dispensers": current_dispensers, "password": new_password})
         return
-    say(f"{name} may report for {', '.join(current_dispensers)}.")
+    print_line(f"{name} may report for {', '.join(current_dispensers)}.")
     if new_password is None:
-        say(f"Its password stays. `pmp publishers password {name}` makes a new one.")
+        print_line(f"Its password stays. `pmp publishers password {name}` makes a new one.")
     else:
         _print_password(new_password)
 
 
-async def password(name: Name, /, *, why: Why, json: AsJson = False) -> None:
+async def password(name: Name, /, *, why: ReasonOption, json: AsJson = False) -> None:
     """Give an added login a new password, and print it once. The old one stops working, also on open connections."""
-    settings = site_settings()
-    operator_decision = decision(settings, why)
+    settings = load_site_settings()
+    operator_decision = build_decision(settings, why)
     management = _get_management_api(settings, name)
     new_password = secrets.token_hex(_PASSWORD_BYTES)
     async with store_to_change(settings) as store:
@@ -105,7 +115,7 @@ async def remove(
     name: Name,
     /,
     *,
-    why: Why,
+    why: ReasonOption,
     dispenser: Annotated[
         list[str] | None,
         Parameter(negative="", consume_multiple=True, help="Keep the login, and take only these dispensers from it."),
@@ -113,11 +123,11 @@ async def remove(
     json: AsJson = False,
 ) -> None:
     """Delete an added login. Its stored fills stay. Its messages that still wait become dead letters."""
-    settings = site_settings()
+    settings = load_site_settings()
     if dispenser is not None:
-        await _remove_dispensers(settings, name, dispenser, decision(settings, why), json=json)
+        await _remove_dispensers(settings, name, dispenser, build_decision(settings, why), json=json)
         return
-    operator_decision = decision(settings, why)
+    operator_decision = build_decision(settings, why)
     management = _get_management_api(settings, name)
 
     async def mark_removed(tx: Transaction) -> None:
@@ -130,9 +140,9 @@ async def remove(
         try:
             await users.delete_user(management, name)
         except (Transient, Misconfigured):
-            hint(f"The workers now refuse {name}, but RabbitMQ still has its login. Repeat this command.")
+            print_notice(f"The workers now refuse {name}, but RabbitMQ still has its login. Repeat this command.")
             raise
-        await store.write(lambda tx: publishers.forget(tx, name))
+        await store.write(lambda tx: publishers.delete(tx, name))
     print_result({"name": name, "removed": True}, f"{name} is removed.", json=json)
 
 
@@ -144,9 +154,9 @@ async def _remove_dispensers(
 
     async def store_change(tx: Transaction) -> Sequence[str]:
         dispenser_ids = await _resolve_dispenser_numbers(tx, numbers)
-        await publishers.take_from(tx, name, dispenser_ids)
+        await publishers.disallow(tx, name, dispenser_ids)
         await operator_decision.record(tx, "publisher limited", f"{name} not for {' '.join(dispenser_ids)}")
-        return await publishers.dispensers_of(tx, name)
+        return await publishers.load_dispensers(tx, name)
 
     async with store_to_change(settings) as store:
         await _require_state(store, name, ("active",))
@@ -154,16 +164,16 @@ async def _remove_dispensers(
     if json:
         print_json({"name": name, "removed": False, "dispensers": current_dispensers})
     else:
-        say(f"{name} may report for {', '.join(current_dispensers) or 'no dispenser'}.")
+        print_line(f"{name} may report for {', '.join(current_dispensers) or 'no dispenser'}.")
 
 
-async def added_publishers(settings: Settings) -> Mapping[str, Sequence[str]]:
+async def load_added_publishers(settings: Settings) -> Mapping[str, Sequence[str]]:
     """Return the added logins with their dispensers. If the store cannot be read, warn and return none."""
     try:
-        async with existing_store(settings) as store:
-            return await store.read(publishers.with_dispensers)
+        async with open_existing_store(settings) as store:
+            return await store.read(publishers.load_active)
     except (Misconfigured, Transient) as error:
-        hint(f"warning: Logins from `pmp publishers add` are left out. {error}")
+        print_notice(f"warning: Logins from `pmp publishers add` are left out. {error}")
         return {}
 
 
@@ -173,25 +183,25 @@ def _get_management_api(settings: Settings, name: str) -> Management:
         raise WrongUse("A name has up to 64 letters, digits, - and _, and begins with a letter or a digit.")
     if name in settings.publishers or name == _get_workers_user(settings):
         raise WrongUse(f"{name} is in the settings (PMP_PUBLISHERS or PMP_AMQP_URL). This command does not change it.")
-    management = management_of(settings)
+    management = build_management_client(settings)
     if management is None:
         raise Misconfigured("Set PMP_MANAGEMENT_URL, with a RabbitMQ user that has the tag administrator.")
     return management
 
 
 def _get_workers_user(settings: Settings) -> str:
-    return unquote(urlsplit(broker_url(settings)).username or "")
+    return unquote(urlsplit(require_broker_url(settings)).username or "")
 
 
 async def _require_state(store: Store, name: str, states: Sequence[publishers.State]) -> None:
-    if await store.read(lambda tx: publishers.state_of(tx, name)) not in states:
+    if await store.read(lambda tx: publishers.load_state(tx, name)) not in states:
         raise Invalid(f"No login {name} was added. `pmp publishers list` shows all.")
 
 
 async def _resolve_dispenser_numbers(tx: Transaction, typed_numbers: Sequence[str]) -> Sequence[str]:
     """Return the main number of each dispenser that the operator named by its DEA, NPI or NCPDP number."""
-    numbers = [plain_number(number) for number in typed_numbers]
-    registered = await dispensers.by_number(tx, numbers) or {}
+    numbers = [normalize_identifier(number) for number in typed_numbers]
+    registered = await dispensers.load_by_number(tx, numbers) or {}
     if unknown := [number for number in numbers if number not in registered]:
         raise Invalid(
             f"No dispenser is registered as {', '.join(unknown)}. Nothing was changed. "
@@ -208,5 +218,5 @@ async def _set_login(management: Management, settings: Settings, name: str, new_
 
 
 def _print_password(new_password: str) -> None:
-    say(f"Password: {new_password}")
-    say("It is shown only now. Give it to the sender by a safe way.")
+    print_line(f"Password: {new_password}")
+    print_line("It is shown only now. Give it to the sender by a safe way.")

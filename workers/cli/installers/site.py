@@ -24,13 +24,23 @@ from handlers.program import roles as site_roles
 from handlers.program.roles import Role
 from handlers.secrets import Vault, new_private_key
 from messages.errors import Misconfigured, PmpError
-from workers.cli.app import AT_FAULT, GOOD, AsJson, WrongUse, existing_store, own_settings, site_settings, warn
-from workers.cli.output import hint, print_json, print_list, print_result, say
+from workers.cli.app import (
+    EXIT_FAILURE,
+    EXIT_OK,
+    AsJson,
+    WrongUse,
+    load_environment_settings,
+    load_site_settings,
+    open_existing_store,
+    warn_about_settings,
+)
+from workers.cli.output import print_json, print_line, print_list, print_result
+from workers.command_support.terminal import print_notice
 from workers.factory import now
-from workers.local.site_file import running_site
+from workers.local.site_file import with_running_site_settings
 from workers.operator_tools import key_uses
 from workers.settings import Settings
-from workers.settings.descriptions import described
+from workers.settings.descriptions import describe_settings
 
 
 def settings(*, json: AsJson = False) -> None:
@@ -38,10 +48,10 @@ def settings(*, json: AsJson = False) -> None:
 
     Exit code 78: a setting is wrong.
     """
-    loaded_settings = own_settings()
+    loaded_settings = load_environment_settings()
     columns = {"variable": "name", "from": "source", "value": "value", "meaning": "meaning"}
-    print_list("Settings", described(loaded_settings), columns, json=json)
-    warn(running_site(loaded_settings))
+    print_list("Settings", describe_settings(loaded_settings), columns, json=json)
+    warn_about_settings(with_running_site_settings(loaded_settings))
 
 
 app = App(name="keys", help="Create, list and retire the keys that protect passwords and stored reports.")
@@ -58,7 +68,7 @@ def new(
     if reports:
         _print_new_report_key(key_id, json=json)
         return
-    existing_keys = site_settings().sealing_keys
+    existing_keys = load_site_settings().sealing_keys
     key_id = _choose_key_id(key_id, "k", existing_keys)
     private_key = new_private_key()
     encoded_key = base64.b64encode(private_key).decode()
@@ -67,23 +77,27 @@ def new(
         print_json({"key_id": key_id, "private_key": encoded_key, "public_key": public_key})
         return
     entries = {key_id: encoded_key} | {older_id: key.get_secret_value() for older_id, key in existing_keys.items()}
-    say(f"PMP_SEALING_KEYS={jsonlib.dumps(entries)}")
-    hint(f"For portals: {key_id} {public_key}")
+    print_line(f"PMP_SEALING_KEYS={jsonlib.dumps(entries)}")
+    print_notice(f"For portals: {key_id} {public_key}")
     if existing_keys:
-        hint("Set this for every worker first. Then give the new public key to the portals.")
-        hint(f"Keep the older keys ({', '.join(existing_keys)}) until `pmp keys retire` allows you to remove them.")
+        print_notice("Set this for every worker first. Then give the new public key to the portals.")
+        print_notice(
+            f"Keep the older keys ({', '.join(existing_keys)}) until `pmp keys retire` allows you to remove them."
+        )
 
 
 def _print_new_report_key(key_id: str, *, json: bool) -> None:
-    existing_keys = _reveal_keys(site_settings().report_keys)
+    existing_keys = _reveal_keys(load_site_settings().report_keys)
     key_id = _choose_key_id(key_id, "r", existing_keys)
-    if key_id.startswith(key_uses.DERIVED):
-        raise WrongUse(f"Ids that begin with {key_uses.DERIVED} belong to the report keys of sealing keys.")
+    if key_id.startswith(key_uses.DERIVED_KEY_PREFIX):
+        raise WrongUse(f"Ids that begin with {key_uses.DERIVED_KEY_PREFIX} belong to the report keys of sealing keys.")
     if json:
         print_json({"key_id": key_id, "private_key": _generate_key()})
         return
-    say(f"{key_uses.REPORT}={jsonlib.dumps({key_id: _generate_key()} | existing_keys)}")
-    hint("Set this on every machine, and keep a copy in a safe place. Stored reports still need the older keys.")
+    print_line(f"{key_uses.REPORT_SETTING}={jsonlib.dumps({key_id: _generate_key()} | existing_keys)}")
+    print_notice(
+        "Set this on every machine, and keep a copy in a safe place. Stored reports still need the older keys."
+    )
 
 
 def _choose_key_id(requested_id: str, prefix: str, existing_ids: Container[str]) -> str:
@@ -109,14 +123,14 @@ async def list_(
     json: AsJson = False,
 ) -> None:
     """List the keys, what in the database still needs each, and whether it opens that. A setting's first key is for new data."""
-    site = site_settings()
+    site = load_site_settings()
     try:
         keys = await _load_key_uses(site)
     except PmpError as error:
-        keys = key_uses.configured(site)
-        hint(f"What needs the keys is unknown. {error}")
+        keys = key_uses.list_configured_keys(site)
+        print_notice(f"What needs the keys is unknown. {error}")
     public_keys = _derive_public_keys(site.private_keys())
-    sealing_keys = [key for key in keys if key.setting == key_uses.SEALING and key.is_set]
+    sealing_keys = [key for key in keys if key.setting == key_uses.SEALING_SETTING and key.is_set]
     if json:
         documents = []
         for key in keys if all_ else sealing_keys:
@@ -135,10 +149,10 @@ async def list_(
     )
     for key_id, public_key in public_keys.items():
         purpose = "for new" if key_id == sealing_keys[0].key_id else "only for older"
-        say(f"Public key of {key_id}, {purpose} messages: {public_key}")
+        print_line(f"Public key of {key_id}, {purpose} messages: {public_key}")
     for key in keys:
         if key.fault:  # The key is missing, or does not decrypt its data.
-            hint(f"warning: {key.fault}")
+            print_notice(f"warning: {key.fault}")
 
 
 def _format_key_id(use: key_uses.KeyUse) -> str:
@@ -157,37 +171,43 @@ async def retire(key_id: Annotated[str, Parameter(help="An older sealing key.")]
 
     Exit code 1: dead letters, waiting messages, unsent e-mails or second factors still need the key.
     """
-    site = site_settings()
+    site = load_site_settings()
     sealing_keys = _reveal_keys(site.sealing_keys)
     report_keys = _reveal_keys(site.report_keys)
     older_ids = list(sealing_keys)[1:]
     if key_id not in older_ids:
-        raise WrongUse(f"{key_id} is not one of the older keys in {key_uses.SEALING}. `pmp keys list` shows them.")
+        raise WrongUse(
+            f"{key_id} is not one of the older keys in {key_uses.SEALING_SETTING}. `pmp keys list` shows them."
+        )
     all_uses = await _load_key_uses(site)
-    use = next(use for use in all_uses if use.setting == key_uses.SEALING and use.key_id == key_id)
+    use = next(use for use in all_uses if use.setting == key_uses.SEALING_SETTING and use.key_id == key_id)
     needed_by = set(use.needed_by or ())  # the kinds of stored data that are encrypted with this key
     if use.does_not_open and use.fault:  # the report key that is derived from it would be wrong, too
-        hint(use.fault)
-        return AT_FAULT
+        print_notice(use.fault)
+        return EXIT_FAILURE
     if needed_by - {key_uses.REPORTS}:
-        hint(f"The key {key_id} is still needed by {use.needs}. Finish or discard the messages and e-mails first.")
+        print_notice(
+            f"The key {key_id} is still needed by {use.needs}. Finish or discard the messages and e-mails first."
+        )
         if key_uses.FACTORS in needed_by:
-            hint("The nightly sweep `factor_seeds` moves second factors to the newest key.")
-        return AT_FAULT
+            print_notice("The nightly sweep `factor_seeds` moves second factors to the newest key.")
+        return EXIT_FAILURE
     if needed_by:  # Only stored reports remain. Keep their derived key as an ordinary report key.
-        derived_id = key_uses.DERIVED + key_id
+        derived_id = key_uses.DERIVED_KEY_PREFIX + key_id
         report_keys = report_keys or {f"r{now():%Y%m%d}": _generate_key()}  # new reports must not use the old key
         report_keys[derived_id] = base64.b64encode(site.keys_of_reports()[derived_id]).decode()
-        say(f"{key_uses.REPORT}={jsonlib.dumps(report_keys)}")
+        print_line(f"{key_uses.REPORT_SETTING}={jsonlib.dumps(report_keys)}")
     del sealing_keys[key_id]
-    say(f"{key_uses.SEALING}={jsonlib.dumps(sealing_keys)}")
-    hint("Set all of this on every machine, restart, and run `pmp prove`. Keep a copy of the old key for your backups.")
-    return GOOD
+    print_line(f"{key_uses.SEALING_SETTING}={jsonlib.dumps(sealing_keys)}")
+    print_notice(
+        "Set all of this on every machine, restart, and run `pmp prove`. Keep a copy of the old key for your backups."
+    )
+    return EXIT_OK
 
 
 async def _load_key_uses(site: Settings) -> list[key_uses.KeyUse]:
-    async with existing_store(site) as store:
-        return await store.read(lambda tx: key_uses.uses(tx, site))
+    async with open_existing_store(site) as store:
+        return await store.read(lambda tx: key_uses.load_key_uses(tx, site))
 
 
 @app.command
@@ -206,7 +226,7 @@ def public(*, json: AsJson = False) -> None:
 
     Exit code 78: no key is set.
     """
-    for key_id, key in _derive_public_keys(site_settings().private_keys()).items():
+    for key_id, key in _derive_public_keys(load_site_settings().private_keys()).items():
         print_result({"key_id": key_id, "public_key": key}, f"{key_id} {key}", json=json)
         return
     raise Misconfigured("No sealing key is set (PMP_SEALING_KEYS). `pmp keys new` creates one.")
@@ -227,7 +247,7 @@ def _make_id_unique(key_id: str, existing_ids: Container[str]) -> str:
 
 def roles(*, json: AsJson = False) -> None:
     """List every role: what an applicant needs before the approval, and what the role may do (rules 3–10)."""
-    all_roles = list(site_roles.load_roles(site_settings().roles_file))
+    all_roles = list(site_roles.load_roles(load_site_settings().roles_file))
     if json:
         print_json([role.model_dump(mode="json") | {"credentials": sorted(role.credentials)} for role in all_roles])
         return

@@ -15,11 +15,22 @@ from typing import Annotated, Any
 
 from cyclopts import App, Parameter
 
-from store.contract import Row, Transaction, as_text
+from handlers.program.dates import format_count
+from store.contract import Row, Transaction, format_db_timestamp
 from store.operations import audit
-from store.operations.audit import Head, Verified
-from workers.cli.app import AT_FAULT, GOOD, AsJson, Most, WrongUse, existing_store, moment_of, site_settings
-from workers.cli.output import counted, hint, moment, print_json, print_table, say, say_folded
+from store.operations.audit import ChainHead, Verified
+from workers.cli.app import (
+    EXIT_FAILURE,
+    EXIT_OK,
+    AsJson,
+    LimitOption,
+    WrongUse,
+    load_site_settings,
+    open_existing_store,
+    parse_time_option,
+)
+from workers.cli.output import format_timestamp, print_json, print_line, print_table, print_wrapped
+from workers.command_support.terminal import print_notice
 
 app = App(name="audit", help="Verify the audit trail. Show what was done to a record, or by whom.")
 
@@ -39,15 +50,15 @@ async def verify(
 
     Exit code 1: something was changed.
     """
-    settings = site_settings()
+    settings = load_site_settings()
     keys = settings.keys_of_audit()
     expected_heads = [head for text in expect for head in _parse_heads(text)]
     if not keys.first:
-        hint("PMP_AUDIT_KEY is not set. Anyone who can write to the database could forge the whole trail.")
+        print_notice("PMP_AUDIT_KEY is not set. Anyone who can write to the database could forge the whole trail.")
     if keys.lost:
-        hint("The entries up to the last one of a key in PMP_LOST_KEYS cannot be verified.")
+        print_notice("The entries up to the last one of a key in PMP_LOST_KEYS cannot be verified.")
     if not expected_heads:
-        hint(
+        print_notice(
             "Entries removed at the end are found only with --expect and the heads from an e-mail to the administrators."
         )
 
@@ -55,32 +66,32 @@ async def verify(
         running_totals = [total async for total in audit.verify(tx, keys=keys, expected=expected_heads)]
         return running_totals[-1]
 
-    async with existing_store(settings) as store:
+    async with open_existing_store(settings) as store:
         result = await store.read(verify_trail)
     if json:
         print_json({"rows": result.rows, "breaks": result.breaks})
     elif result.breaks:
         print_table(
-            f"WRONG: the audit trail was changed ({counted(result.rows, 'entry', 'entries')} checked)",
+            f"WRONG: the audit trail was changed ({format_count(result.rows, 'entry', 'entries')} checked)",
             ["chain", "place", "problem"],
             [(chain_break.chain, chain_break.place, chain_break.what) for chain_break in result.breaks],
         )
     else:
-        matches = f", and {counted(len(expected_heads), 'head')} as expected" if expected_heads else ""
-        say(f"{counted(result.rows, 'entry', 'entries')} checked: the audit trail is OK{matches}.")
-    return AT_FAULT if result.breaks else GOOD
+        matches = f", and {format_count(len(expected_heads), 'head')} as expected" if expected_heads else ""
+        print_line(f"{format_count(result.rows, 'entry', 'entries')} checked: the audit trail is OK{matches}.")
+    return EXIT_FAILURE if result.breaks else EXIT_OK
 
 
 @app.command
 async def heads(*, json: AsJson = False) -> None:
     """Print the heads: the last entry of each chain. Keep them elsewhere for `verify --expect`."""
-    async with existing_store(site_settings()) as store:
+    async with open_existing_store(load_site_settings()) as store:
         chain_heads = await store.read(audit.heads)
     if json:
         print_json(chain_heads)
         return
     if chain_heads:
-        say(audit.as_short_text(chain_heads))
+        print_line(audit.format_heads(chain_heads))
 
 
 @app.command
@@ -94,34 +105,36 @@ async def show(
         str,
         Parameter(help="From this day or moment on: 2026-11-24, 2026-11-24T08:00 (the program's time) or …T13:00Z."),
     ] = "",
-    most: Most = 100,
+    most: LimitOption = 100,
     json: AsJson = False,
 ) -> None:
     """Show what was done to a record, by someone, or since a moment. Values are never shown."""
     if not (record or actor or since):
         raise WrongUse("Give --record, --actor or --since.")
-    settings = site_settings()
-    start_time = as_text(moment_of(since, settings.programme.zone, option="--since")) if since else ""
+    settings = load_site_settings()
+    start_time = (
+        format_db_timestamp(parse_time_option(since, settings.programme.zone, option="--since")) if since else ""
+    )
 
     async def read_entries(tx: Transaction) -> Sequence[Row]:
         if record:
-            return await audit.of_record(tx, record, actor=actor, since=start_time, most=most)
+            return await audit.list_for_record(tx, record, actor=actor, since=start_time, limit=most)
         if actor:
-            return await audit.of_actor(tx, actor, since=start_time, most=most)
-        return await audit.since(tx, start_time, most=most)
+            return await audit.list_for_actor(tx, actor, since=start_time, limit=most)
+        return await audit.list_recent(tx, start_time, limit=most)
 
-    async with existing_store(settings) as store:
+    async with open_existing_store(settings) as store:
         entries = [_parse_entry(row) for row in await store.read(read_entries)]
     _add_previous_hashes(entries)
     if json:
         print_json(entries)
         return
     if not entries:
-        say("Nothing was found.")
+        print_line("Nothing was found.")
     for entry in entries:
         _print_entry(entry)
     if len(entries) == most:
-        hint(f"Only the newest {most} are shown. --most N shows more.")
+        print_notice(f"Only the newest {most} are shown. --most N shows more.")
 
 
 def _parse_entry(row: Row) -> dict[str, Any]:
@@ -150,8 +163,8 @@ def _add_previous_hashes(entries: Sequence[dict[str, Any]]) -> None:
 def _print_entry(entry: dict[str, Any]) -> None:
     """Print who did what with which outcome, and the names of the changed fields."""
     who = f"{entry['actor']} ({entry['on_behalf']})" if entry["on_behalf"] else entry["actor"]
-    cells = (moment(entry["acted_at"]), who, entry["act"], entry["record"], entry["outcome"])
-    say_folded("  ".join(cell for cell in cells if cell))
+    cells = (format_timestamp(entry["acted_at"]), who, entry["act"], entry["record"], entry["outcome"])
+    print_wrapped("  ".join(cell for cell in cells if cell))
     fields_by_table: dict[str, list[str]] = {}
     for change in entry["changes"]:
         names = [name for name, hashes in change["fields"].items() if hashes["before"] != hashes["after"]]
@@ -159,15 +172,15 @@ def _print_entry(entry: dict[str, Any]) -> None:
         fields_by_table.setdefault(table, []).extend(names)
     tables = [f"{table}: {', '.join(dict.fromkeys(names))}" for table, names in fields_by_table.items() if names]
     if tables:
-        say_folded("; ".join(tables), indent="    ")
+        print_wrapped("; ".join(tables), indent="    ")
 
 
-def _parse_heads(text: str) -> list[Head]:
+def _parse_heads(text: str) -> list[ChainHead]:
     parsed = []
     for word in re.split(r"[\s,]+", text.strip(" ,")):
         match = re.fullmatch(r"([0-9]+):([0-9]+):([0-9a-f]{16,64})", word)
         if match is None:
             raise WrongUse("--expect takes CHAIN:PLACE:HASH,CHAIN:PLACE:HASH,… as `pmp audit heads` prints it.")
         chain, position, entry_hash = match.groups()
-        parsed.append(Head(int(chain), int(position), entry_hash))
+        parsed.append(ChainHead(int(chain), int(position), entry_hash))
     return parsed

@@ -11,12 +11,13 @@ from typing import Annotated
 from cyclopts import Parameter
 
 from messages.errors import Invalid, Malformed
-from notifier.delivery_reports import failures_in, files_in
+from notifier.delivery_reports import list_email_files, parse_delivery_report
 from notifier.mailboxes import Mailbox, open_mailbox
-from workers.cli.app import AT_FAULT, GOOD, AsJson, WrongUse, broker_url, site_settings
-from workers.cli.output import hint, print_json, say
+from workers.cli.app import EXIT_FAILURE, EXIT_OK, AsJson, WrongUse, load_site_settings, require_broker_url
+from workers.cli.output import print_json, print_line
 from workers.client import Publisher
-from workers.command_support.files import APP_ID, explaining
+from workers.command_support.files import APP_ID, translate_os_errors
+from workers.command_support.terminal import print_notice
 
 _COUNT_LABELS = {
     "published": "Bounces published",
@@ -47,21 +48,21 @@ async def bounce(
     """
     files = _list_files(source)
     counts = Counter[str]()
-    publisher = Publisher(broker_url(site_settings()), app_id=APP_ID)
+    publisher = Publisher(require_broker_url(load_site_settings()), app_id=APP_ID)
     try:
         for file in files:
             try:
                 counts += await _process_file(file, publisher, delete=delete)
             except Malformed as error:
-                hint(error.text)
+                print_notice(error.text)
                 counts["unreadable"] += 1
     finally:
         await publisher.close()
     if json:
         print_json({name: counts[name] for name in _COUNT_LABELS})
     else:
-        say(" ".join(f"{label}: {counts[name]:,}." for name, label in _COUNT_LABELS.items()))
-    return AT_FAULT if counts["unreadable"] else GOOD
+        print_line(" ".join(f"{label}: {counts[name]:,}." for name, label in _COUNT_LABELS.items()))
+    return EXIT_FAILURE if counts["unreadable"] else EXIT_OK
 
 
 def _list_files(source: Path | None) -> list[Path | None]:
@@ -70,8 +71,8 @@ def _list_files(source: Path | None) -> list[Path | None]:
         raise WrongUse("Name a file or a folder, or pipe an e-mail into this command.")
     if source is None or str(source) == "-":
         return [None]
-    with explaining(source):
-        return [*files_in(source)] if source.is_dir() else [source]
+    with translate_os_errors(source):
+        return [*list_email_files(source)] if source.is_dir() else [source]
 
 
 async def _process_file(file: Path | None, publisher: Publisher, *, delete: bool) -> Counter[str]:
@@ -79,7 +80,7 @@ async def _process_file(file: Path | None, publisher: Publisher, *, delete: bool
     name = str(file or "Standard input")
     counts = Counter[str]()
     handled_ranges = []  # the byte ranges of the emails that may be deleted
-    with explaining(name):
+    with translate_os_errors(name):
         opened = nullcontext(Mailbox(sys.stdin.buffer)) if file is None else open_mailbox(file, to_change=delete)
         with opened as mailbox:
             for number, mail in enumerate(mailbox.mails(), 1):
@@ -90,13 +91,13 @@ async def _process_file(file: Path | None, publisher: Publisher, *, delete: bool
                 if not (mail_counts["unreadable"] or mail_counts["not_reports"]):
                     handled_ranges.append(mail.span)
             if delete and file is not None and handled_ranges:
-                with explaining(file, "deleted"):
+                with translate_os_errors(file, "deleted"):
                     mailbox.remove(handled_ranges, file)
     return counts
 
 
 async def _publish_bounces(content: bytes, location: str, publisher: Publisher) -> Counter[str]:
-    failures = failures_in(content)
+    failures = parse_delivery_report(content)
     if failures is None:
         return Counter(not_reports=1)
     if not failures:
@@ -104,7 +105,7 @@ async def _publish_bounces(content: bytes, location: str, publisher: Publisher) 
     counts = Counter[str]()
     for failure in failures:
         if isinstance(failure, Invalid):
-            hint(f"{location}: {failure}")
+            print_notice(f"{location}: {failure}")
             counts["unreadable"] = 1
         else:
             await publisher.connect()

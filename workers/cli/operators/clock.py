@@ -4,26 +4,26 @@ from __future__ import annotations
 
 from store.contract import Transaction
 from store.operations import clocks
-from workers.cli.app import AsJson, Why, decision, site_settings, store_to_change
-from workers.cli.output import print_json, say
+from workers.cli.app import AsJson, ReasonOption, build_decision, load_site_settings, store_to_change
+from workers.cli.output import print_json, print_line
 
 
-async def clock(*, why: Why, json: AsJson = False) -> None:
+async def clock(*, why: ReasonOption, json: AsJson = False) -> None:
     """Confirm that the clock is right now. Sweeps that ran for future dates will run again on those dates.
 
     What they have changed and sent stays as it is.
     """
-    settings = site_settings()
-    operator_decision = decision(settings, why)
+    settings = load_site_settings()
+    operator_decision = build_decision(settings, why)
     today = settings.programme.local_date(operator_decision.now())
 
     async def delete_future_runs(tx: Transaction) -> int:
         await operator_decision.record(tx, "clock.confirm", today.isoformat())
-        return await clocks.forget_future_runs(tx, today)
+        return await clocks.delete_future_runs(tx, today)
 
     async with store_to_change(settings) as store:
         deleted_count = await store.write(delete_future_runs)
     if json:
         print_json({"today": today.isoformat(), "runs_forgotten": deleted_count})
     else:
-        say(f"Today is {today}. Runs of sweeps for later dates that no longer count: {deleted_count}.")
+        print_line(f"Today is {today}. Runs of sweeps for later dates that no longer count: {deleted_count}.")

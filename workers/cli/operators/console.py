@@ -7,10 +7,11 @@ from typing import Annotated
 from cyclopts import Parameter
 
 from messages.errors import Misconfigured
-from workers.cli.app import AsJson, existing_store, site_settings
-from workers.cli.output import hint, print_json, say
+from workers.cli.app import AsJson, load_site_settings, open_existing_store
+from workers.cli.output import print_json, print_line
+from workers.command_support.terminal import print_notice
 from workers.web.console.sessions import RIGHTS
-from workers.web.role import new_link
+from workers.web.role import create_sign_in_link
 
 
 async def console(
@@ -22,13 +23,13 @@ async def console(
 
     The role `pmp web` must run on this machine. `pmp up` and `pmp run` include it.
     """
-    settings = site_settings()
+    settings = load_site_settings()
     if not settings.console_listen:
         raise Misconfigured("There is no console, because PMP_CONSOLE_LISTEN is empty.")
-    async with existing_store(settings) as store:
-        link = await new_link(store, settings, ("look",) if only_look else RIGHTS)
+    async with open_existing_store(settings) as store:
+        link = await create_sign_in_link(store, settings, ("look",) if only_look else RIGHTS)
     if json:
         print_json({"link": link})
         return
-    say(link)
-    hint("It works once, within 10 minutes.")
+    print_line(link)
+    print_notice("It works once, within 10 minutes.")

@@ -20,34 +20,35 @@ from typing import Annotated, Literal
 
 from cyclopts import App, Parameter, validators
 
+from handlers.program.dates import format_age, format_duration
 from messages.codec import Limits
 from messages.errors import Permanent
-from store.contract import Row, Store, as_moment
+from store.contract import Row, Store, parse_timestamp
 from store.messaging.dead_letters import Filter, numbers_of_cause
 from workers.cli.app import (
-    AT_FAULT,
-    EVERYTHING,
-    GOOD,
+    EXIT_FAILURE,
+    EXIT_OK,
+    NO_LIMIT,
     POSITIVE,
     AllMatching,
     AsJson,
     DryRun,
-    Why,
+    ReasonOption,
     WrongUse,
-    act,
-    decision,
-    existing_store,
-    site_settings,
+    apply_operator_action,
+    build_decision,
+    load_site_settings,
+    open_existing_store,
 )
-from workers.cli.output import age, pointer, print_fields, print_json, print_list, say, span
-from workers.factory import now, programme_of
+from workers.cli.output import print_fields, print_json, print_line, print_list, print_next_step
+from workers.factory import build_programme, now
 from workers.operator_tools.operator_actions import (
     DISCARD,
     REPLAY,
-    matching_dead_letters,
+    build_replay_schedule,
+    find_dead_letters,
     open_dead_letter,
     read_dead_letter,
-    spaced,
 )
 
 app = App(name="dead-letters", help="List messages that failed for good. Replay or discard them.")
@@ -83,12 +84,12 @@ async def list_(
 
     Messages in the state "refused" need no operator: their senders were told what to correct.
     """
-    async with existing_store(site_settings()) as store:
-        rows = await matching_dead_letters(store, Filter("" if state == "any" else state, kind, code, sender))
+    async with open_existing_store(load_site_settings()) as store:
+        rows = await find_dead_letters(store, Filter("" if state == "any" else state, kind, code, sender))
     current_time = now()
     columns: dict[str, str | Callable[[Row], object]] = {
         "no": "no",
-        "age": lambda row: age(as_moment(row["died_at"]), current_time),
+        "age": lambda row: format_age(parse_timestamp(row["died_at"]), current_time),
         "state": "state",
         "kind": "kind",
         "sender": "sender",
@@ -105,7 +106,7 @@ async def list_(
     if state == "refused" and not json:
         refusals = Counter((row["sender"], row["code"]) for row in rows)
         for (sender_name, error_code), count in refusals.most_common():
-            say(f"{sender_name}: {count} {error_code}")
+            print_line(f"{sender_name}: {count} {error_code}")
 
 
 def _format_reason(row: Row) -> str:
@@ -119,15 +120,15 @@ async def show(
     /,
     *,
     reveal: Annotated[bool, Parameter(negative="", help="Show the whole body. Needs --why, and is recorded.")] = False,
-    why: Why = "",
+    why: ReasonOption = "",
     json: AsJson = False,
 ) -> None:
     """Show one dead letter: the error, the names of the fields, and the shapes of their values."""
     if reveal and not why.strip():
         raise WrongUse("--reveal shows personal data and needs a reason: --why …")
-    settings = site_settings()
-    async with existing_store(settings) as store:
-        row = await read_dead_letter(store, no, decision(settings, why) if reveal else None)
+    settings = load_site_settings()
+    async with open_existing_store(settings) as store:
+        row = await read_dead_letter(store, no, build_decision(settings, why) if reveal else None)
     if row is None:
         raise Permanent(f"There is no dead letter {no}.")
     body, shapes = open_dead_letter(row, settings.private_keys(), is_needed=reveal)
@@ -143,14 +144,14 @@ async def show(
         return
     print_fields(details)
     for field, code, text in validation_errors:
-        say(f"  {field}: {text} ({code})")
-    say("body:")
+        print_line(f"  {field}: {text} ({code})")
+    print_line("body:")
     if reveal:
-        say(body.decode("utf-8", "replace"))
+        print_line(body.decode("utf-8", "replace"))
         return
     for field, shape in shapes.items():
-        say(f"  {field:<30} {shape}")
-    say("→ Values are hidden. `--reveal --why …` shows them, and records that you saw them.")
+        print_line(f"  {field:<30} {shape}")
+    print_line("→ Values are hidden. `--reveal --why …` shows them, and records that you saw them.")
 
 
 def _build_body_json(body: bytes) -> dict[str, object]:
@@ -178,26 +179,26 @@ async def rehearse_(
     from workers.consumer.processor import Processor  # noqa: PLC0415 - only this command needs all handlers
     from workers.operator_tools.rehearsal import rehearse  # noqa: PLC0415
 
-    settings = site_settings()
+    settings = load_site_settings()
     limits = Limits(json_bytes_max=settings.json_bytes_max, file_bytes_max=settings.file_bytes_max)
     with ThreadPoolExecutor(1) as threads:
-        async with existing_store(settings) as store:
+        async with open_existing_store(settings) as store:
             if cause:
                 selected = await store.read(lambda tx: numbers_of_cause(tx, cause))
             else:
                 selected = await _require_open(store, numbers)
-            outcome = await rehearse(Processor(store, programme_of(settings), now, threads, limits), selected[:most])
+            outcome = await rehearse(Processor(store, build_programme(settings), now, threads, limits), selected[:most])
     if json:
         counts = {"refused": outcome.refused, "waiting": outcome.waiting, "failed": outcome.failed}
         print_json(
             {"done": outcome.done, "mails": outcome.mails} | {name: dict(by_code) for name, by_code in counts.items()}
         )
     else:
-        say(f"Would succeed: {outcome.done}, with {outcome.mails} e-mails. Nothing was changed.")
+        print_line(f"Would succeed: {outcome.done}, with {outcome.mails} e-mails. Nothing was changed.")
         for verb, codes in (("be refused", outcome.refused), ("wait", outcome.waiting), ("fail again", outcome.failed)):
             for code, count in codes.most_common():
-                say(f"Would {verb}: {count} ({code}).")
-    return GOOD if outcome.done and not (outcome.refused or outcome.waiting or outcome.failed) else AT_FAULT
+                print_line(f"Would {verb}: {count} ({code}).")
+    return EXIT_OK if outcome.done and not (outcome.refused or outcome.waiting or outcome.failed) else EXIT_FAILURE
 
 
 async def _require_open(store: Store, numbers: Sequence[int]) -> list[int]:
@@ -206,7 +207,7 @@ async def _require_open(store: Store, numbers: Sequence[int]) -> list[int]:
     Raises:
         Permanent: a number is not that of an open dead letter.
     """
-    open_numbers = await REPLAY.possible(store, sorted(set(numbers)))
+    open_numbers = await REPLAY.find_eligible(store, sorted(set(numbers)))
     for number in numbers:
         if number not in open_numbers:
             raise Permanent(f"There is no open dead letter {number}. Nothing was rehearsed.")
@@ -220,39 +221,39 @@ async def replay(
     code: Code = "",
     sender: From = "",
     cause: OfCause = "",
-    upto: Upto = EVERYTHING,
+    upto: Upto = NO_LIMIT,
     all_matching: AllMatching = False,
     per_second: PerSecond = _PER_SECOND,
     dry_run: DryRun = False,
-    why: Why,
+    why: ReasonOption,
     json: AsJson = False,
 ) -> int:
     """Handle dead letters again. Correct the cause first.
 
     Exit code 1: one of them is not open any more.
     """
-    settings = site_settings()
+    settings = load_site_settings()
     select_matching = _build_selector(kind, code, sender, cause, upto) if all_matching else None
-    exit_code, replayed = await act(
+    exit_code, replayed = await apply_operator_action(
         REPLAY,
         numbers,
         select_matching,
         words=("replayed", "not_open"),
         has_filters=any((kind, code, sender, cause)),
-        why=why,
+        reason=why,
         dry_run=dry_run,
         json=json,
-        extra=spaced(now(), per_second=per_second, defer_days=settings.programme.defer_days),
+        extra=build_replay_schedule(now(), per_second=per_second, defer_days=settings.programme.defer_days),
     )
     duration = timedelta(seconds=len(replayed) / per_second)
     if not json and duration > timedelta(seconds=2):
-        say(f"The last one starts in {span(duration)}, at {per_second:g} a second (--per-second).")
+        print_line(f"The last one starts in {format_duration(duration)}, at {per_second:g} a second (--per-second).")
     if replayed and not dry_run:
-        async with existing_store(settings) as store:
+        async with open_existing_store(settings) as store:
             row = await read_dead_letter(store, replayed[0])
         if row is not None:
             subject = "it" if len(replayed) == 1 else "the first one"
-            pointer(f"`pmp trace {shlex.quote(row['message_id'])}` shows what happens to {subject}")
+            print_next_step(f"`pmp trace {shlex.quote(row['message_id'])}` shows what happens to {subject}")
     return exit_code
 
 
@@ -263,10 +264,10 @@ async def discard(
     code: Code = "",
     sender: From = "",
     cause: OfCause = "",
-    upto: Upto = EVERYTHING,
+    upto: Upto = NO_LIMIT,
     all_matching: AllMatching = False,
     dry_run: DryRun = False,
-    why: Why,
+    why: ReasonOption,
     json: AsJson = False,
 ) -> int:
     """Close dead letters. They are kept, with your reason.
@@ -274,13 +275,13 @@ async def discard(
     Exit code 1: one of them is not open any more.
     """
     select_matching = _build_selector(kind, code, sender, cause, upto) if all_matching else None
-    exit_code, _ = await act(
+    exit_code, _ = await apply_operator_action(
         DISCARD,
         numbers,
         select_matching,
         words=("discarded", "not_open"),
         has_filters=any((kind, code, sender, cause)),
-        why=why,
+        reason=why,
         dry_run=dry_run,
         json=json,
     )
@@ -297,7 +298,7 @@ def _build_selector(
     async def select_numbers(store: Store) -> Sequence[int]:
         if cause:
             return await store.read(lambda tx: numbers_of_cause(tx, cause, upto=upto))
-        rows = await matching_dead_letters(store, Filter(kind=kind, code=code, sender=sender))
+        rows = await find_dead_letters(store, Filter(kind=kind, code=code, sender=sender))
         return [row["no"] for row in rows if row["no"] <= upto]
 
     return select_numbers

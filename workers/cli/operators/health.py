@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from handlers.operations import operator_alerts
 from messages.errors import PmpError, StoreFull
-from workers.cli.app import AsJson, existing_store, site_settings
-from workers.cli.output import print_json, say
+from workers.cli.app import AsJson, load_site_settings, open_existing_store
+from workers.cli.output import print_json, print_line
 from workers.factory import now
 from workers.operator_tools.write_probe import WriteProbe
 
@@ -20,9 +20,9 @@ async def health(*, json: AsJson = False) -> int:
     does not answer.
     """
     try:
-        settings = site_settings()
-        async with existing_store(settings) as store:
-            snapshot = await store.read(lambda tx: operator_alerts.look(tx, settings.programme, now()))
+        settings = load_site_settings()
+        async with open_existing_store(settings) as store:
+            snapshot = await store.read(lambda tx: operator_alerts.take_snapshot(tx, settings.programme, now()))
             snapshot = await WriteProbe(store).complete(snapshot)  # A database that takes no writes stores no alerts.
     except StoreFull as error:
         code = _CRITICAL
@@ -39,5 +39,5 @@ async def health(*, json: AsJson = False) -> int:
     if json:
         print_json({"code": code, "state": _STATE_NAMES[code].lower(), "text": text})
     else:
-        say(f"{_STATE_NAMES[code]}: {' '.join(text.split())}")
+        print_line(f"{_STATE_NAMES[code]}: {' '.join(text.split())}")
     return code

@@ -17,29 +17,31 @@ from typing import Annotated
 from cyclopts import Parameter
 
 from handlers.operations import recoverability
+from handlers.program.dates import format_count
 from messages.errors import BrokerAway, Misconfigured, Permanent, PmpError
 from store.contract import Store, Transaction, is_postgres
 from store.engines.sqlite import SqliteStore
 from store.operations import audit, integrity_checks, overview
-from store.operations.audit import Head, Verified
-from store.operations.integrity_checks import Proof
+from store.operations.audit import ChainHead, Verified
+from store.operations.integrity_checks import IntegrityResult
 from store.operations.overview import Reconciliation
 from store.recovery import coverage
 from workers.broker.queue_depths import Depth
 from workers.cli.app import (
-    AT_FAULT,
-    GOOD,
+    EXIT_FAILURE,
+    EXIT_OK,
     AsJson,
     WrongUse,
-    broker_url,
-    existing_store,
     exit_code,
-    site_settings,
-    store_of_any_age,
+    load_site_settings,
+    open_existing_store,
+    open_store_of_any_version,
+    require_broker_url,
 )
-from workers.cli.operators.status import queues_of, show_reconciliation
-from workers.cli.output import counted, hint, print_json, progress_bar, say, say_folded
-from workers.command_support.files import refuse_unwritable
+from workers.cli.operators.status import print_reconciliation, read_queue_depths
+from workers.cli.output import print_json, print_line, print_wrapped, progress_bar
+from workers.command_support.files import check_writable
+from workers.command_support.terminal import print_notice
 from workers.factory import now
 from workers.operator_tools import key_uses
 from workers.settings import Settings
@@ -81,19 +83,19 @@ async def prove(*, json: AsJson = False) -> int:
 
     Exit code 1: something is wrong.
     """
-    settings = site_settings()
+    settings = load_site_settings()
     audit_keys = settings.keys_of_audit()
-    async with existing_store(settings) as store:
+    async with open_existing_store(settings) as store:
         with progress_bar("Checking every message", quiet=json):
             reconciliation = await store.read(lambda tx: overview.reconcile(tx, audit_keys))
         with progress_bar("Checking the audit trail", quiet=json):
             trail, heads = await store.read(lambda tx: _verify_trail(tx, settings))
         with progress_bar("Checking the keys", quiet=json):
-            key_problems = await store.read(lambda tx: key_uses.faults(tx, settings, now()))
+            key_problems = await store.read(lambda tx: key_uses.verify_encrypted_data(tx, settings, now()))
         queues, broker_error = await _read_settled_queues(settings)
         stuck_count = sum(queue.hidden or 0 for queue in queues)
         problem_count = _count_violations(reconciliation) + stuck_count + len(trail.breaks) + len(key_problems)
-        proof = Proof(ended_at=now(), faults=problem_count, heads=heads)
+        proof = IntegrityResult(ended_at=now(), faults=problem_count, heads=heads)
         await store.write(lambda tx: integrity_checks.record(tx, proof))
         journal_gap, journal_error = await _find_journal_gap(settings, store, is_broker_available=bool(queues))
     if journal_gap:  # The stored result leaves this out, because a gap has its own alert, which the next backup clears.
@@ -104,12 +106,12 @@ async def prove(*, json: AsJson = False) -> int:
     else:
         _print_results(results, settings, is_journal_checked=journal_error is None)
     if problem_count:
-        return AT_FAULT
+        return EXIT_FAILURE
     error = broker_error or journal_error
-    return GOOD if error is None else exit_code(error)
+    return EXIT_OK if error is None else exit_code(error)
 
 
-async def _verify_trail(tx: Transaction, settings: Settings) -> tuple[Verified, list[Head]]:
+async def _verify_trail(tx: Transaction, settings: Settings) -> tuple[Verified, list[ChainHead]]:
     """Verify the audit trail, including the heads that the last check saw. Return the result and the current heads."""
     last_check = await integrity_checks.last(tx)
     expected_heads = last_check.heads if last_check else ()
@@ -119,11 +121,11 @@ async def _verify_trail(tx: Transaction, settings: Settings) -> tuple[Verified, 
 
 async def _read_settled_queues(settings: Settings) -> tuple[Sequence[Depth], PmpError | None]:
     """Read the queues' counts. If dead letters seem stuck, wait and read again, because they may be on their way."""
-    queues, error = await queues_of(settings)
+    queues, error = await read_queue_depths(settings)
     if not any(queue.hidden for queue in queues):
         return queues, error
     await asyncio.sleep(_DEAD_LETTERS_MOVE_SECONDS)
-    return await queues_of(settings)
+    return await read_queue_depths(settings)
 
 
 def _count_violations(reconciliation: Reconciliation) -> int:
@@ -154,20 +156,20 @@ def _build_json(results: _CheckResults, settings: Settings) -> dict[str, object]
 
 def _print_results(results: _CheckResults, settings: Settings, *, is_journal_checked: bool) -> None:
     is_reconciled = results.reconciliation.is_clean and not results.stuck_count
-    show_reconciliation(results.reconciliation, results.queues, is_clean=is_reconciled)
+    print_reconciliation(results.reconciliation, results.queues, is_clean=is_reconciled)
     _show_trail(results.trail)
     for problem in results.key_problems:
-        say_folded(f"WRONG: {problem}")
+        print_wrapped(f"WRONG: {problem}")
     if results.journal_gap:
-        say_folded(f"WRONG: {results.journal_gap}")
+        print_wrapped(f"WRONG: {results.journal_gap}")
     if settings.lost_keys:
-        say_folded(f"Not checked: the data of {', '.join(settings.lost_keys)} (PMP_LOST_KEYS).")
+        print_wrapped(f"Not checked: the data of {', '.join(settings.lost_keys)} (PMP_LOST_KEYS).")
     if results.problem_count:
-        say(f"NOT PROVED: {counted(results.problem_count, 'fault')}.")
+        print_line(f"NOT PROVED: {format_count(results.problem_count, 'fault')}.")
     elif not is_journal_checked:
-        say("NOT PROVED: the journal was not checked.")
+        print_line("NOT PROVED: the journal was not checked.")
     else:
-        say("Proved: nothing is wrong.")
+        print_line("Proved: nothing is wrong.")
 
 
 async def _find_journal_gap(
@@ -180,12 +182,14 @@ async def _find_journal_gap(
     is_deleted = False
     try:
         is_deleted = is_broker_available and not await check_journal(
-            store, broker_url(settings), settings.private_keys()
+            store, require_broker_url(settings), settings.private_keys()
         )
     except (BrokerAway, Misconfigured) as refusal:
-        hint(f"The journal was not checked: {refusal}")
+        print_notice(f"The journal was not checked: {refusal}")
         error = refusal
-    risk = recoverability.DELETED if is_deleted else recoverability.risk(await store.read(coverage.read), now())
+    risk = (
+        recoverability.DELETED if is_deleted else recoverability.find_worst_risk(await store.read(coverage.read), now())
+    )
     if risk and risk.name == "journal_incomplete":
         return f"{risk.text}. {risk.detail}", error
     return None, error
@@ -193,9 +197,9 @@ async def _find_journal_gap(
 
 def _show_trail(trail: Verified) -> None:
     for chain_break in trail.breaks:
-        say_folded(f"WRONG: audit trail, chain {chain_break.chain}, entry {chain_break.place}: {chain_break.what}.")
+        print_wrapped(f"WRONG: audit trail, chain {chain_break.chain}, entry {chain_break.place}: {chain_break.what}.")
     if not trail.breaks:
-        say(f"OK: {counted(trail.rows, 'entry', 'entries')} of the audit trail checked.")
+        print_line(f"OK: {format_count(trail.rows, 'entry', 'entries')} of the audit trail checked.")
 
 
 async def backup(
@@ -217,23 +221,23 @@ async def backup(
     """
     if [file is not None, taken, give_up_journal].count(True) != 1:
         raise WrongUse("Give exactly one of FILE, --taken and --give-up-journal.")
-    settings = site_settings()
+    settings = load_site_settings()
     if file is not None:
         await _copy_database(settings, file)
     elif taken:
-        async with existing_store(settings) as store:
+        async with open_existing_store(settings) as store:
             coverage_before = await store.read(coverage.read)
             await store.write(lambda tx: coverage.record_backup(tx, coverage_before, now()))
-        say("Recorded: a backup has everything up to now.")
+        print_line("Recorded: a backup has everything up to now.")
     else:
         await _give_up_journal(settings)
 
 
 async def _give_up_journal(settings: Settings) -> None:
-    from workers.recovery.journal_publisher import JournalNotes  # noqa: PLC0415 - it loads slowly
+    from workers.recovery.journal_publisher import JournalPublisher  # noqa: PLC0415 - it loads slowly
 
-    async with existing_store(settings) as store:
-        publisher = JournalNotes(broker_url(settings))
+    async with open_existing_store(settings) as store:
+        publisher = JournalPublisher(require_broker_url(settings))
         try:
             journal_exists = await publisher.send(b"")  # RabbitMQ returns this empty record if there is no journal.
             if journal_exists:
@@ -241,19 +245,19 @@ async def _give_up_journal(settings: Settings) -> None:
         finally:
             await publisher.close()
         await store.write(coverage.give_up)
-    say("This site has no journal now. If its database is lost, so is everything after the last backup.")
+    print_line("This site has no journal now. If its database is lost, so is everything after the last backup.")
 
 
 async def _copy_database(settings: Settings, file: Path) -> None:
     if is_postgres(settings.store.get_secret_value()):
         raise WrongUse(f"{_POSTGRES_ADVICE}\n{_DOCUMENTS_ADVICE}")
     try:
-        refuse_unwritable(file, must_be_new=True)
+        check_writable(file, must_be_new=True)
     except Permanent as error:  # Backup scripts know this as exit code 78.
         raise Misconfigured(error.text) from None
-    async with store_of_any_age(settings) as store:
+    async with open_store_of_any_version(settings) as store:
         assert isinstance(store, SqliteStore)
-        coverage_before = await store.read(coverage.read_if_kept)  # None if an old release made the database
+        coverage_before = await store.read(coverage.read_if_present)  # None if an old release made the database
         began_at = now()
         with progress_bar("Copying the database"):
             await store.backup(file)
@@ -261,7 +265,7 @@ async def _copy_database(settings: Settings, file: Path) -> None:
             if coverage_before is not None and coverage_before.head.format:  # The site has a journal.
                 await store.write(lambda tx: coverage.record_backup(tx, coverage_before, began_at))
         except PmpError as error:  # the copy of a full or damaged database is worth the most
-            hint(f"warning: The copy is complete, but the database could not record it. {error}")
+            print_notice(f"warning: The copy is complete, but the database could not record it. {error}")
     size = (await asyncio.to_thread(file.stat)).st_size
-    say(f"Copied to {file} ({size / 1e6:,.1f} MB). It contains patient data. Keep it encrypted.")
-    say(_DOCUMENTS_ADVICE)
+    print_line(f"Copied to {file} ({size / 1e6:,.1f} MB). It contains patient data. Keep it encrypted.")
+    print_line(_DOCUMENTS_ADVICE)

@@ -16,23 +16,24 @@ from typing import Annotated
 
 from cyclopts import App, Parameter
 
-from handlers.program.dates import moment_text
+from handlers.program.dates import format_local_datetime
 from messages.errors import Misconfigured, Permanent
-from notifier.address import mailbox
-from notifier.catalog import catalogue
+from notifier.address import normalize_mailbox
+from notifier.catalog import load_catalog
 from notifier.folder import read_folder
-from notifier.render import page_of, preview_of
+from notifier.render import build_preview, render_preview_page
 from notifier.template_variables import Fact
 from notifier.transport import ServerMisconfigured
-from store.contract import as_text
+from store.contract import format_db_timestamp
 from store.messaging import outbox
 from store.messaging.outbox import OutgoingMessage
-from workers.cli.app import AsJson, WrongUse, existing_store, site_settings
+from workers.cli.app import AsJson, WrongUse, load_site_settings, open_existing_store
 from workers.cli.operators.bounces import bounce
 from workers.cli.operators.suppressed_addresses import restore, stopped
-from workers.cli.output import hint, moment, print_json, print_list, say
-from workers.command_support.files import writing
-from workers.factory import now, renderer_of, transport_of
+from workers.cli.output import format_timestamp, print_json, print_line, print_list
+from workers.command_support.files import open_for_writing
+from workers.command_support.terminal import print_notice
+from workers.factory import build_renderer, build_transport, now
 
 app = App(name="mail", help="Read the e-mails in the mail folder. Preview every notice.")
 app.command(bounce)
@@ -43,7 +44,7 @@ app.command(restore)
 @app.command(name="list")
 def list_(*, json: AsJson = False) -> None:
     """List the e-mails in the mail folder, oldest first."""
-    settings = site_settings()
+    settings = load_site_settings()
     mails = [
         {
             "id": mail.id,
@@ -55,13 +56,13 @@ def list_(*, json: AsJson = False) -> None:
         for mail in read_folder(settings.mail_folder)
     ]
     if settings.transport != "folder":
-        hint("E-mails go to a mail server (PMP_TRANSPORT=smtp): see `pmp outbox list --all --channel mail`.")
+        print_notice("E-mails go to a mail server (PMP_TRANSPORT=smtp): see `pmp outbox list --all --channel mail`.")
     print_list(
         "E-mails",
         mails,
         {
             "id": lambda mail: mail["id"][:12],
-            "date": lambda mail: moment(mail["date"]),
+            "date": lambda mail: format_timestamp(mail["date"]),
             "notice": "notice",
             "to": "to",
             "subject": "subject",
@@ -74,7 +75,7 @@ def list_(*, json: AsJson = False) -> None:
 @app.command(name="show")
 def show(mail_id: Annotated[str, Parameter(help="The id, or its beginning.")], /, *, json: AsJson = False) -> None:
     """Show one e-mail as text."""
-    folder = site_settings().mail_folder
+    folder = load_site_settings().mail_folder
     if not folder.is_dir():
         raise Misconfigured("The mail folder does not exist. Check PMP_MAIL_FOLDER.")
     prefix_matches = [mail for mail in read_folder(folder) if mail.id.startswith(mail_id)]
@@ -88,7 +89,7 @@ def show(mail_id: Annotated[str, Parameter(help="The id, or its beginning.")], /
     if json:
         print_json(mail)
         return
-    say(f"To: {mail.to}\nDate: {mail.date}\nSubject: {mail.subject}\n\n{mail.text.rstrip()}")
+    print_line(f"To: {mail.to}\nDate: {mail.date}\nSubject: {mail.subject}\n\n{mail.text.rstrip()}")
 
 
 @app.command
@@ -97,28 +98,28 @@ async def test(address: Annotated[str, Parameter(help="The address to send to.")
 
     Exit code 78: the mail server refuses the login. Then nothing is sent.
     """
-    settings = site_settings()
+    settings = load_site_settings()
     sent_at = now()
-    local_time_text = moment_text(sent_at, settings.programme)
+    local_time_text = format_local_datetime(sent_at, settings.programme)
     email = OutgoingMessage(
         channel="mail",
         name="administrators.test_message",
-        destination=mailbox(address),
+        destination=normalize_mailbox(address),
         facts={"sent_at_text": local_time_text},
         key=f"administrators.test_message:{sent_at.isoformat()}",
     )
-    async with transport_of(settings) as mail_server:
+    async with build_transport(settings) as mail_server:
         probe_failure = await mail_server.probe()
     if isinstance(probe_failure, ServerMisconfigured):
         raise Misconfigured(f"Nothing was sent: {probe_failure.why}.")
-    async with existing_store(settings) as store:
+    async with open_existing_store(settings) as store:
         await store.write(lambda tx: outbox.stage_all(tx, [email], sent_at))
     if probe_failure is not None:
-        hint(f"warning: {probe_failure.reply}. The relay tries again until it works.")
+        print_notice(f"warning: {probe_failure.reply}. The relay tries again until it works.")
     if json:
         print_json({"notice": email.name, "to": email.destination, "staged_at": sent_at})
         return
-    say("The test e-mail is in the outbox. A running relay sends it within seconds.")
+    print_line("The test e-mail is in the outbox. A running relay sends it within seconds.")
 
 
 @app.command
@@ -129,11 +130,11 @@ def templates(*, json: AsJson = False) -> None:
 
     Exit code 78: one of this site's own templates is wrong.
     """
-    renderer_of(site_settings()).check()
+    build_renderer(load_site_settings()).check()
     fields = "name purpose audience rule on_unknown deadline_days digest".split()
     notices = [
         {name: getattr(notice, name) for name in fields} | {"facts": _describe_variable_types(notice.facts)}
-        for notice in catalogue()
+        for notice in load_catalog()
     ]
     print_list(
         "Notices",
@@ -168,23 +169,23 @@ def preview(
     """
     if sum((text, html is not None, open_page is not None, json)) > 1:
         raise WrongUse("Use only one of --text, --html, --open-page and --json.")
-    settings = site_settings()
-    email = preview_of(renderer_of(settings).preview(name))
+    settings = load_site_settings()
+    email = build_preview(build_renderer(settings).preview(name))
     if json:
         print_json(email)
     elif html is not None:
         _write_file(html, email.html)
     elif open_page is not None:
-        _write_file(open_page, page_of(email))
+        _write_file(open_page, render_preview_page(email))
         if not webbrowser.open(open_page.resolve().as_uri()):
-            hint("There is no browser here. Open the file on another machine.")
+            print_notice("There is no browser here. Open the file on another machine.")
     else:
-        say(f"From: {email.sender}\nTo: {email.to}\nSubject: {email.subject}\n\n{email.text.rstrip()}")
+        print_line(f"From: {email.sender}\nTo: {email.to}\nSubject: {email.subject}\n\n{email.text.rstrip()}")
 
 
 def _convert_date_header(date: str) -> str:
     """Convert an email's Date header to a UTC timestamp in the database's format."""
-    return as_text(parsedate_to_datetime(date).astimezone(UTC))
+    return format_db_timestamp(parsedate_to_datetime(date).astimezone(UTC))
 
 
 def _describe_variable_types(facts: Iterable[Fact]) -> dict[str, object]:
@@ -199,6 +200,6 @@ def _describe_variable_types(facts: Iterable[Fact]) -> dict[str, object]:
 
 
 def _write_file(file: Path, content: str) -> None:
-    with writing(file, permissions=0o666) as out:
+    with open_for_writing(file, permissions=0o666) as out:
         out.write(content)
-    hint(f"Written: {file}")
+    print_notice(f"Written: {file}")

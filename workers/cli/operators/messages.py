@@ -10,12 +10,13 @@ from typing import Annotated
 
 from cyclopts import Parameter, validators
 
-from handlers.operations.operator_alerts import shown_kind
-from store.contract import as_text
-from store.messaging.message_search import Found, WrongFilter
-from workers.cli.app import AT_FAULT, GOOD, AsJson, WrongUse, existing_store, site_settings
-from workers.cli.output import hint, moment, print_json, print_table, say_folded
-from workers.operator_tools.message_filters import CUT_SHORT, STATES, find_messages
+from handlers.operations.operator_alerts import sanitize_kind
+from store.contract import format_db_timestamp
+from store.messaging.message_search import SearchPage, WrongFilter
+from workers.cli.app import EXIT_FAILURE, EXIT_OK, AsJson, WrongUse, load_site_settings, open_existing_store
+from workers.cli.output import format_timestamp, print_json, print_table, print_wrapped
+from workers.command_support.terminal import print_notice
+from workers.operator_tools.message_filters import INCOMPLETE_SEARCH_WARNING, STATES, find_messages
 
 _STATE_LABELS = {state: word for word, state in STATES.items()}
 _TIME_HELP = "2026-01-31 or 2026-01-31T14:30, in the program's time zone unless it ends in Z or an offset."
@@ -36,9 +37,9 @@ async def messages(
 
     Exit code 1: the search was cut short.
     """
-    settings = site_settings()
+    settings = load_site_settings()
     filters = {"kind": kind, "sender": sender, "state": state, "since": since, "until": until, "before": before}
-    async with existing_store(settings) as store:
+    async with open_existing_store(settings) as store:
         try:
             page = await find_messages(store, filters, settings.programme.zone, limit=most)
         except WrongFilter as error:
@@ -48,17 +49,17 @@ async def messages(
     else:
         _print_page(page)
     if page.is_cut_short:
-        hint(CUT_SHORT)
-    return AT_FAULT if page.is_cut_short else GOOD
+        print_notice(INCOMPLETE_SEARCH_WARNING)
+    return EXIT_FAILURE if page.is_cut_short else EXIT_OK
 
 
-def _print_page(page: Found) -> None:
+def _print_page(page: SearchPage) -> None:
     rows = [
         [
             message.seq or "",
-            moment(as_text(message.received_at)),
+            format_timestamp(format_db_timestamp(message.received_at)),
             _STATE_LABELS[message.state],
-            shown_kind(message.kind),
+            sanitize_kind(message.kind),
             message.sender,
             message.message_id,
         ]
@@ -72,6 +73,6 @@ def _print_page(page: Found) -> None:
         empty = "none match"
     print_table("Messages", ["no", "received", "state", "kind", "sender", "message"], rows, empty=empty)
     if page.in_backlog:
-        say_folded(f"→ Received, but not processed yet: {page.in_backlog:,}. `--state received` lists them.")
+        print_wrapped(f"→ Received, but not processed yet: {page.in_backlog:,}. `--state received` lists them.")
     if page.next_before is not None:
-        say_folded(f"→ There are more: run the same command with `--before {page.next_before}`")
+        print_wrapped(f"→ There are more: run the same command with `--before {page.next_before}`")

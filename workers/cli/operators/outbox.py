@@ -12,14 +12,31 @@ from typing import Annotated, Literal
 
 from cyclopts import App, Parameter
 
-from handlers.program.dates import counted
-from store.contract import Row, Store, Transaction, as_moment
+from handlers.program.dates import format_age, format_count
+from store.contract import Row, Store, Transaction, parse_timestamp
 from store.messaging import outbox
-from store.operations.message_history import addressee
-from workers.cli.app import POSITIVE, AsJson, DryRun, Most, Why, act, decision, existing_store, or_any, site_settings
-from workers.cli.output import age, print_json, print_list, say
+from store.operations.message_history import format_destination
+from workers.cli.app import (
+    POSITIVE,
+    AsJson,
+    DryRun,
+    LimitOption,
+    ReasonOption,
+    apply_operator_action,
+    build_decision,
+    choice_to_filter,
+    load_site_settings,
+    open_existing_store,
+)
+from workers.cli.output import print_json, print_line, print_list
 from workers.factory import now
-from workers.operator_tools.operator_actions import NEVER_SEND, SEND_AGAIN, Action, hurry_mails, matching_outgoing
+from workers.operator_tools.operator_actions import (
+    NEVER_SEND,
+    SEND_AGAIN,
+    Action,
+    find_outgoing_numbers,
+    retry_emails_now,
+)
 
 app = App(name="outbox", help="List e-mails, events and answers that were not sent. Send them again or discard them.")
 
@@ -45,7 +62,7 @@ async def outbox_list(
     everything: Annotated[
         bool, Parameter(name="--all", negative="", help="Also list what was sent or discarded.")
     ] = False,
-    most: Most = 100,
+    most: LimitOption = 100,
     json: AsJson = False,
 ) -> None:
     """List e-mails, events and answers that were not sent, oldest first, with the reason."""
@@ -53,10 +70,12 @@ async def outbox_list(
 
     async def read_rows(tx: Transaction) -> Sequence[Row]:
         if includes_finished:
-            return await outbox.listed(tx, channel=or_any(channel), name=name, state=or_any(state), most=most)
-        return await outbox.not_sent(tx, channel=or_any(channel), name=name, most=most)
+            return await outbox.list_messages(
+                tx, channel=choice_to_filter(channel), name=name, state=choice_to_filter(state), limit=most
+            )
+        return await outbox.list_unsent(tx, channel=choice_to_filter(channel), name=name, limit=most)
 
-    async with existing_store(site_settings()) as store:
+    async with open_existing_store(load_site_settings()) as store:
         rows = list(reversed(await store.read(read_rows)))
     current_time = now()
     listed_states = {row["state"] for row in rows}
@@ -66,12 +85,12 @@ async def outbox_list(
         rows,
         {
             "no": "no",
-            "age": lambda row: age(as_moment(row["created_at"]), current_time),
+            "age": lambda row: format_age(parse_timestamp(row["created_at"]), current_time),
             "channel": "channel",
             "name": "name",
             "state": lambda row: row["state"].replace("_", " "),
             "tries": "attempts",
-            "to": lambda row: addressee(row["destination"]),
+            "to": lambda row: format_destination(row["destination"]),
             "last reply": lambda row: None if row["state"] == "sent" else row["reply"],
         },
         json=json,
@@ -90,7 +109,7 @@ async def release(
         bool, Parameter(negative="", help="All that the filters match. Held ones only with --state held.")
     ] = False,
     dry_run: DryRun = False,
-    why: Why,
+    why: ReasonOption,
     json: AsJson = False,
 ) -> int:
     """Send messages again that were refused, are held, or may not have arrived. The Message-ID stays the same.
@@ -122,7 +141,7 @@ async def discard(
         bool, Parameter(negative="", help="All that the filters match. Due ones only with --state due.")
     ] = False,
     dry_run: DryRun = False,
-    why: Why,
+    why: ReasonOption,
     json: AsJson = False,
 ) -> int:
     """Never send these messages. They are kept, with your reason.
@@ -145,16 +164,18 @@ async def discard(
 
 
 @app.command
-async def retry(*, why: Why, json: AsJson = False) -> None:
+async def retry(*, why: ReasonOption, json: AsJson = False) -> None:
     """Try now to send the e-mails that wait for their next attempt. A running relay begins within 30 seconds."""
-    settings = site_settings()
-    operator_decision = decision(settings, why)
-    async with existing_store(settings) as store:
-        count = await hurry_mails(store, operator_decision)
+    settings = load_site_settings()
+    operator_decision = build_decision(settings, why)
+    async with open_existing_store(settings) as store:
+        count = await retry_emails_now(store, operator_decision)
     if json:
         print_json({"due_now": count})
     else:
-        say(f"{counted(count, 'e-mail')} will be tried now." if count else "No e-mail waits for a later attempt.")
+        print_line(
+            f"{format_count(count, 'e-mail')} will be tried now." if count else "No e-mail waits for a later attempt."
+        )
 
 
 async def _apply_action(
@@ -175,18 +196,18 @@ async def _apply_action(
 
     ``participle`` describes the changed rows in the output. ``skipped_key`` is the JSON key for the unchanged ones.
     """
-    channel, name, state = map(or_any, (channel, name, state))
+    channel, name, state = map(choice_to_filter, (channel, name, state))
 
     async def select_matching(store: Store) -> Sequence[int]:
-        return await matching_outgoing(store, action, channel=channel, name=name, state=state)
+        return await find_outgoing_numbers(store, action, channel=channel, name=name, state=state)
 
-    exit_code, _ = await act(
+    exit_code, _ = await apply_operator_action(
         action,
         numbers,
         select_matching if all_matching else None,
         words=(participle, skipped_key),
         has_filters=any((channel, name, state)),
-        why=why,
+        reason=why,
         dry_run=dry_run,
         json=json,
     )

@@ -15,23 +15,23 @@ from messages.message import families
 from store.operations import paused
 from workers.broker.topology import plan
 from workers.cli.app import (
-    AT_FAULT,
-    GOOD,
+    EXIT_FAILURE,
+    EXIT_OK,
     AsJson,
-    Why,
+    ReasonOption,
     WrongUse,
-    decision,
-    site_settings,
+    build_decision,
+    load_site_settings,
     store_to_change,
 )
-from workers.cli.output import print_json, say
+from workers.cli.output import print_json, print_line
 
 Part = Annotated[
     str, Parameter(help="A queue (pmp.ticket), a sweep (retention), or mail, publish or waiting for the relays.")
 ]
 
 
-async def pause(part: Part, /, *, why: Why, json: AsJson = False) -> int:
+async def pause(part: Part, /, *, why: ReasonOption, json: AsJson = False) -> int:
     """Pause a queue, a relay or a sweep on all machines, within 10 seconds. Nothing is lost meanwhile.
 
     Exit code 1: it was paused already.
@@ -39,7 +39,7 @@ async def pause(part: Part, /, *, why: Why, json: AsJson = False) -> int:
     return await _set_paused(part, why, json=json, is_pause=True)
 
 
-async def resume(part: Part, /, *, why: Why, json: AsJson = False) -> int:
+async def resume(part: Part, /, *, why: ReasonOption, json: AsJson = False) -> int:
     """Let a paused part work again, on all machines.
 
     Exit code 1: it was not paused.
@@ -51,8 +51,8 @@ async def _set_paused(component: str, reason: str, *, json: bool, is_pause: bool
     components = {*paused.RELAYS, *sweeps(), *(queue.name for queue in plan(families()).queues)}
     if component not in components:
         raise WrongUse(f"There is no part {component}. There are: {', '.join(sorted(components))}.")
-    settings = site_settings()
-    operator_decision = decision(settings, reason)
+    settings = load_site_settings()
+    operator_decision = build_decision(settings, reason)
     change = paused.pause if is_pause else paused.resume
     async with store_to_change(settings) as store:
         was_changed = await store.write(
@@ -60,14 +60,14 @@ async def _set_paused(component: str, reason: str, *, json: bool, is_pause: bool
                 tx,
                 component,
                 operator=operator_decision.operator,
-                why=operator_decision.why,
+                reason=operator_decision.why,
                 now=operator_decision.now(),
             )
         )
     if json:
         print_json({"part": component, "paused": is_pause, "changed": was_changed})
     elif was_changed:
-        say(f"{component} {'is paused' if is_pause else 'works again'} on all machines within 10 seconds.")
+        print_line(f"{component} {'is paused' if is_pause else 'works again'} on all machines within 10 seconds.")
     else:
-        say(f"Nothing was done. {component} {'was paused already' if is_pause else 'was not paused'}.")
-    return GOOD if was_changed else AT_FAULT
+        print_line(f"Nothing was done. {component} {'was paused already' if is_pause else 'was not paused'}.")
+    return EXIT_OK if was_changed else EXIT_FAILURE

@@ -2,7 +2,7 @@
 
 The journal is a RabbitMQ stream with a copy of each message, and a chain of change records ("notes") with the rows
 that each
-transaction wrote. Recovery first applies the change records. If that leaves a problem (a ``Finding``), it also
+transaction wrote. Recovery first applies the change records. If that leaves a problem (a ``RecoveryFinding``), it also
 processes the
 remaining messages again. Unsent emails are then held for an operator, because they may have been sent before the loss.
 """
@@ -17,39 +17,40 @@ from typing import Annotated
 
 from cyclopts import Parameter
 
+from handlers.program.dates import format_count
 from store.accounts import sessions
 from store.contract import Store, Transaction
 from store.engines import age
 from store.messaging import outbox
 from store.operations import paused, unprocessed
-from store.operations.audit import record_act
+from store.operations.audit import record_operator_action
 from store.recovery import identity, journal
-from store.recovery.journal import Finding
-from workers.backlog.sender_batches import Turns
+from store.recovery.journal import RecoveryFinding
+from workers.backlog.sender_batches import SenderBatches
 from workers.cli.app import (
-    AT_FAULT,
-    GOOD,
+    EXIT_FAILURE,
+    EXIT_OK,
     AsJson,
-    broker_url,
-    existing_store,
-    moment_of,
-    site_settings,
-    store_of_any_age,
+    load_site_settings,
+    open_existing_store,
+    open_store_of_any_version,
+    parse_time_option,
+    require_broker_url,
 )
-from workers.cli.output import counted, pointer, print_json, print_result, progress_bar, say, say_folded
+from workers.cli.output import print_json, print_line, print_next_step, print_result, print_wrapped, progress_bar
 from workers.consumer.deferred import DeferredProcessor
 from workers.consumer.processor import Processor
 from workers.consumer.quarantine import Quarantine
-from workers.factory import now, operator_of, use_patient_secret
-from workers.recovery.journal import Replay, Survey
+from workers.factory import build_operator, now, use_patient_secret
+from workers.recovery.journal import JournalSurvey, Replay
 from workers.recovery.ownership import refuse_other_host
-from workers.recovery.recovery_chain import Chain
+from workers.recovery.recovery_chain import RecoveryChain
 from workers.scheduler.scheduler import Scheduler
 from workers.settings import Settings
-from workers.startup.process import processor_of
+from workers.startup.process import build_processor
 
 _PAUSE_REASON = "pmp recover"
-_NO_JOURNAL = Finding(
+_NO_JOURNAL = RecoveryFinding(
     "no_journal", "There is no journal. Messages that came after the backup are lost, unless their senders repeat them."
 )
 
@@ -67,7 +68,7 @@ class _Recovery:
     queued_messages: int
     """How many messages still wait in their queues, where the workers will find them."""
     held_emails: int
-    findings: Sequence[Finding]
+    findings: Sequence[RecoveryFinding]
 
 
 async def recover(
@@ -88,12 +89,12 @@ async def recover(
 
     Exit code 1: something could not be restored. It is listed, and the operators get an alert.
     """
-    settings = site_settings()
+    settings = load_site_settings()
     if checked:
         return await _clear_alert(settings, checked, json=json)
-    url = broker_url(settings)
-    begins_at = moment_of(since, settings.programme.zone, option="--since") if since else None
-    async with store_of_any_age(settings) as store:
+    url = require_broker_url(settings)
+    begins_at = parse_time_option(since, settings.programme.zone, option="--since") if since else None
+    async with open_store_of_any_version(settings) as store:
         await store.read(age.refuse_newer_store)
         await refuse_other_host(store, url)
         if begins_at is None:  # Older messages in the journal belong to a previous database.
@@ -105,23 +106,25 @@ async def recover(
         print_json(_build_json(recovery))
     else:
         _print_recovery(recovery)
-    return AT_FAULT if recovery.findings else GOOD
+    return EXIT_FAILURE if recovery.findings else EXIT_OK
 
 
 async def _restore(settings: Settings, store: Store, begins_at: datetime | None, *, quiet: bool) -> _Recovery:
     """Apply the journal's change records, and process messages again if the records were not enough."""
     with ThreadPoolExecutor(1) as threads, progress_bar("Reading the journal", quiet=quiet):
-        processor = processor_of(settings, store, threads)
+        processor = build_processor(settings, store, threads)
         # Nothing may write to the database before the change records are applied.
-        with await Chain.after(store, settings.private_keys()) as chain:
-            survey = Survey(processor, chain)  # It adds the records to the chain, and finds the missing messages.
-            has_journal = await survey.run(broker_url(settings), settings.machine, begins_at)
+        with await RecoveryChain.after(store, settings.private_keys()) as chain:
+            survey = JournalSurvey(
+                processor, chain
+            )  # It adds the records to the chain, and finds the missing messages.
+            has_journal = await survey.run(require_broker_url(settings), settings.machine, begins_at)
             findings = await chain.restore() if has_journal else [_NO_JOURNAL]
         queued_count = 0 if findings else await survey.without_outcome()
         lost_count = await survey.lost() if queued_count else 0
         if lost_count:
             text = f"Messages that the journal has, but neither the database nor a queue: {lost_count:,}."
-            findings.append(Finding("unnoted_messages", text))
+            findings.append(RecoveryFinding("unnoted_messages", text))
         await store.migrate()  # The backup may be older than the last upgrade.
         await _store_findings(store, findings)
         if findings or await _was_interrupted(store):
@@ -156,21 +159,21 @@ def _build_json(recovery: _Recovery) -> dict[str, object]:
 
 def _print_recovery(recovery: _Recovery) -> None:
     if recovery.has_journal:
-        messages = counted(recovery.journal_messages, "message")
-        records = counted(recovery.restored_records, "note")
-        say(f"{messages} in the journal. {recovery.missing_messages:,} were missing in the database.")
-        say(f"{records} restored. Messages that still wait in their queues: {recovery.queued_messages:,}.")
-    say(
+        messages = format_count(recovery.journal_messages, "message")
+        records = format_count(recovery.restored_records, "note")
+        print_line(f"{messages} in the journal. {recovery.missing_messages:,} were missing in the database.")
+        print_line(f"{records} restored. Messages that still wait in their queues: {recovery.queued_messages:,}.")
+    print_line(
         f"Held e-mails: {recovery.held_emails:,}. They may have been sent before the loss. "
         "See `pmp outbox list --state held`."
     )
     if not recovery.findings:
-        pointer("`pmp prove` checks everything. Then start the processes.")
+        print_next_step("`pmp prove` checks everything. Then start the processes.")
         return
-    say("INCOMPLETE: access that was withdrawn after the backup may work again. Keep the portals closed.")
+    print_line("INCOMPLETE: access that was withdrawn after the backup may work again. Keep the portals closed.")
     for finding in recovery.findings:
-        say_folded(f"- {finding.text}")
-    pointer("Repeat what is missing. Then `pmp recover --checked REASON` ends the alert.")
+        print_wrapped(f"- {finding.text}")
+    print_next_step("Repeat what is missing. Then `pmp recover --checked REASON` ends the alert.")
 
 
 async def _was_interrupted(store: Store) -> bool:
@@ -182,13 +185,13 @@ async def _was_interrupted(store: Store) -> bool:
 async def _reprocess_messages(settings: Settings, processor: Processor, begins_at: datetime | None) -> int:
     """Process the backlog, the messages without a change record, and today's scheduled jobs. Hold and count all emails."""
     store = processor.store
-    operator = operator_of(settings)
+    operator = build_operator(settings)
     await use_patient_secret(store)
     earlier_pauses = await store.read(paused.pauses)
     was_interrupted = await _was_interrupted(store)
-    await store.write(lambda tx: paused.pause(tx, "mail", operator=operator, why=_PAUSE_REASON, now=now()))
+    await store.write(lambda tx: paused.pause(tx, "mail", operator=operator, reason=_PAUSE_REASON, now=now()))
     await _finish_backlog(processor)
-    replay = Replay(processor, broker_url(settings), settings.machine, is_careful=was_interrupted)
+    replay = Replay(processor, require_broker_url(settings), settings.machine, is_careful=was_interrupted)
     await replay.run(begins_at)
     deferred_processor = DeferredProcessor(processor, settings.lease_seconds)
     while await deferred_processor.run_once():  # what they waited for has arrived
@@ -199,19 +202,19 @@ async def _reprocess_messages(settings: Settings, processor: Processor, begins_a
     held_count = await store.write(outbox.hold_mails)
     was_paused_by_operator = any(pause.part == "mail" and pause.why != _PAUSE_REASON for pause in earlier_pauses)
     if not was_paused_by_operator:
-        await store.write(lambda tx: paused.resume(tx, "mail", operator=operator, why=_PAUSE_REASON, now=now()))
+        await store.write(lambda tx: paused.resume(tx, "mail", operator=operator, reason=_PAUSE_REASON, now=now()))
     return held_count
 
 
 async def _finish_backlog(processor: Processor) -> None:
     """Process the submissions that were stored but not handled yet. They came before their senders' other messages."""
-    for queue in sorted({sender.queue for sender in await processor.store.read(unprocessed.senders)}):
-        sender_batches = Turns(Quarantine(processor), queue, messages_max=1)
+    for queue in sorted({sender.queue for sender in await processor.store.read(unprocessed.summarize_by_sender)}):
+        sender_batches = SenderBatches(Quarantine(processor), queue, messages_max=1)
         while await sender_batches.run_once():
             pass
 
 
-async def _store_findings(store: Store, findings: Sequence[Finding]) -> None:
+async def _store_findings(store: Store, findings: Sequence[RecoveryFinding]) -> None:
     async def add_findings(tx: Transaction) -> None:
         for finding in findings:
             await journal.add_finding(tx, finding, now())
@@ -221,12 +224,14 @@ async def _store_findings(store: Store, findings: Sequence[Finding]) -> None:
 
 async def _clear_alert(settings: Settings, reason: str, *, json: bool) -> int:
     async def mark_checked(tx: Transaction) -> int:
-        count = await journal.check_findings(tx, now())
+        count = await journal.acknowledge_findings(tx, now())
         if count:
-            await record_act(tx, "recovery checked", "recovery", operator=operator_of(settings), why=reason, now=now())
+            await record_operator_action(
+                tx, "recovery checked", "recovery", operator=build_operator(settings), reason=reason, now=now()
+            )
         return count
 
-    async with existing_store(settings) as store:
+    async with open_existing_store(settings) as store:
         count = await store.write(mark_checked)
-    print_result({"checked": count}, f"{counted(count, 'finding')} checked.", json=json)
+    print_result({"checked": count}, f"{format_count(count, 'finding')} checked.", json=json)
     return 0

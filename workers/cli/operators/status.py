@@ -1,10 +1,8 @@
 """`pmp status`, `pmp trace` and `pmp reconcile`: show the operator alerts, and what happened to messages.
 
-An operator alert (``Need``) is a problem that requires a person. A ``Cause`` groups the messages that failed or wait
-for the
-same reason, and a sweep is a scheduled job. A ``Depth`` has one queue's counts: ``depth`` is None if the queue is
-missing, and
-``hidden`` counts dead letters that RabbitMQ cannot move. Reconciliation checks that every message is in exactly one
+An operator alert (``OperatorAlert``) is a problem that requires a person. A ``FailureGroup`` groups the messages that failed or
+wait for the same reason, and a sweep is a scheduled job. A ``Depth`` has one queue's counts: ``depth`` is None if the queue is
+missing, and ``hidden`` counts dead letters that RabbitMQ cannot move. Reconciliation checks that every message is in exactly one
 place.
 """
 
@@ -18,19 +16,21 @@ from typing import Annotated
 from cyclopts import Parameter
 
 from handlers.operations import operator_alerts
-from handlers.operations.operator_alerts import Need, Snapshot, at_most, shown_kind
+from handlers.operations.operator_alerts import OperatorAlert, Snapshot, format_capped_count, sanitize_kind
+from handlers.program.dates import format_age, format_count
 from messages.errors import BrokerAway, Misconfigured, PmpError
 from store.contract import Transaction
 from store.operations import message_history, overview
-from store.operations.flow import totals
-from store.operations.message_attempts import WORDS, PastAttempt
-from store.operations.overview import Cause, Reconciliation, Status, Stock
+from store.operations.flow import sum_by_outcome
+from store.operations.message_attempts import OUTCOME_LABELS, PastAttempt
+from store.operations.overview import FailureGroup, MessageTotals, Reconciliation, Status
 from store.reviews import projection_progress
 from workers.broker import queue_depths
 from workers.broker.queue_depths import Depth
-from workers.cli.app import AT_FAULT, GOOD, AsJson, existing_store, exit_code, site_settings
-from workers.cli.output import age, counted, hint, moment, print_json, print_table, progress_bar, say, say_folded
-from workers.factory import management_of, now
+from workers.cli.app import EXIT_FAILURE, EXIT_OK, AsJson, exit_code, load_site_settings, open_existing_store
+from workers.cli.output import format_timestamp, print_json, print_line, print_table, print_wrapped, progress_bar
+from workers.command_support.terminal import print_notice
+from workers.factory import build_management_client, now
 from workers.operator_tools.write_probe import WriteProbe
 from workers.settings import Settings
 
@@ -50,19 +50,19 @@ async def status(
 
     Exit code 69: RabbitMQ does not answer. Exit code 78: it refuses the login. The rest is shown all the same.
     """
-    settings = site_settings()
+    settings = load_site_settings()
     current_time = now()
 
-    async def read_status(tx: Transaction) -> tuple[Snapshot, int | None, Stock | None]:
-        snapshot = await operator_alerts.look(tx, settings.programme, current_time)
+    async def read_status(tx: Transaction) -> tuple[Snapshot, int | None, MessageTotals | None]:
+        snapshot = await operator_alerts.take_snapshot(tx, settings.programme, current_time)
         progress = await projection_progress.progress(tx)
-        message_totals = await overview.stock(tx) if json else None  # Only the JSON output has these counts.
+        message_totals = await overview.count_messages(tx) if json else None  # Only the JSON output has these counts.
         return snapshot, progress.rebuild_percent, message_totals
 
-    async with existing_store(settings) as store:
+    async with open_existing_store(settings) as store:
         snapshot, rebuild_percent, message_totals = await store.read(read_status)
         snapshot = await WriteProbe(store).complete(snapshot)  # A database that takes no writes stores no alerts.
-    queues, error = await queues_of(settings)
+    queues, error = await read_queue_depths(settings)
     alerts = [*_find_broker_alerts(queues, error), *snapshot.needs]
     if message_totals is not None:
         document = _build_status_json(snapshot.status, alerts, queues)
@@ -71,44 +71,44 @@ async def status(
     else:
         _show_alerts(alerts, are_queues_checked=bool(queues))
         _show_status(snapshot.status, queues, rebuild_percent, everything=everything)
-    return GOOD if error is None else exit_code(error)
+    return EXIT_OK if error is None else exit_code(error)
 
 
-async def queues_of(settings: Settings) -> tuple[Sequence[Depth], PmpError | None]:
+async def read_queue_depths(settings: Settings) -> tuple[Sequence[Depth], PmpError | None]:
     """Return the counts of the queues. If RabbitMQ cannot be asked, print the error, and return it with no queues."""
     if not settings.amqp_url.get_secret_value():
-        hint("The queues were not checked: no RabbitMQ is set (PMP_AMQP_URL).")
+        print_notice("The queues were not checked: no RabbitMQ is set (PMP_AMQP_URL).")
         return (), None
     try:
-        return await queue_depths.depths(settings.amqp_url.get_secret_value(), management_of(settings)), None
+        return await queue_depths.depths(settings.amqp_url.get_secret_value(), build_management_client(settings)), None
     except (BrokerAway, Misconfigured) as error:
-        hint(f"The queues were not checked: {error}")
+        print_notice(f"The queues were not checked: {error}")
         return (), error
 
 
-def _find_broker_alerts(queues: Sequence[Depth], error: PmpError | None) -> Iterator[Need]:
+def _find_broker_alerts(queues: Sequence[Depth], error: PmpError | None) -> Iterator[OperatorAlert]:
     """Yield what only RabbitMQ can tell."""
     if error is not None:
         text = "RabbitMQ cannot be reached, so no message arrives"
-        yield Need("broker_away", "now", text, "Start it, or correct PMP_AMQP_URL.", "pmp doctor")
+        yield OperatorAlert("broker_away", "now", text, "Start it, or correct PMP_AMQP_URL.", "pmp doctor")
     if missing := [queue.name for queue in queues if queue.depth is None]:
         text = f"Queues are missing: {', '.join(missing)}"
-        yield Need("queues_missing", "now", text, "Nobody can send these messages.", "pmp topology declare")
+        yield OperatorAlert("queues_missing", "now", text, "Nobody can send these messages.", "pmp topology declare")
 
 
-def _show_alerts(alerts: Sequence[Need], *, are_queues_checked: bool) -> None:
+def _show_alerts(alerts: Sequence[OperatorAlert], *, are_queues_checked: bool) -> None:
     """Print one sentence on whether everything runs, and then each alert with the command that helps."""
-    summary = f"{counted(len(alerts), 'thing')} need{'s' if len(alerts) == 1 else ''} you"
+    summary = f"{format_count(len(alerts), 'thing')} need{'s' if len(alerts) == 1 else ''} you"
     if any(alert.urgency == "now" for alert in alerts):
-        say(f"Not everything runs, and {summary}:")
+        print_line(f"Not everything runs, and {summary}:")
     elif not are_queues_checked:
         ending = f"{summary}:" if alerts else "nothing else needs you."
-        say(f"The queues were not checked; {ending}")
+        print_line(f"The queues were not checked; {ending}")
     else:
-        say(f"Everything runs, but {summary}:" if alerts else "Everything runs, and nothing needs you.")
+        print_line(f"Everything runs, but {summary}:" if alerts else "Everything runs, and nothing needs you.")
     for alert in alerts:
-        say_folded(f"- {alert.text}. {alert.detail} → `{alert.command}`", rest="  ")
-    say()
+        print_wrapped(f"- {alert.text}. {alert.detail} → `{alert.command}`", rest="  ")
+    print_line()
 
 
 def _show_status(site: Status, queues: Sequence[Depth], rebuild_percent: int | None, *, everything: bool) -> None:
@@ -119,7 +119,7 @@ def _show_status(site: Status, queues: Sequence[Depth], rebuild_percent: int | N
     if site.backlog:
         _show_backlog(site)
     if rebuild_percent is not None:
-        say(f"Patient data is being rebuilt: {rebuild_percent} % of the records are read.")
+        print_line(f"Patient data is being rebuilt: {rebuild_percent} % of the records are read.")
     _show_traffic(site)
     _show_queues(queues, include_empty=everything)
     if everything:
@@ -127,20 +127,22 @@ def _show_status(site: Status, queues: Sequence[Depth], rebuild_percent: int | N
 
 
 def _show_backlog(site: Status) -> None:
-    rows = [(entry.sender, entry.queue, entry.count, age(entry.oldest_at, site.seen_at)) for entry in site.backlog]
+    rows = [
+        (entry.sender, entry.queue, entry.count, format_age(entry.oldest_at, site.seen_at)) for entry in site.backlog
+    ]
     print_table("Backlog: received, not processed yet", ["sender", "queue", "messages", "oldest"], rows)
-    say()
+    print_line()
 
 
 def _show_traffic(site: Status) -> None:
     """Print how many messages were handled in the last day, and how many outgoing ones are not sent yet."""
-    handled = [f"{count:,} {_STATE_LABELS.get(state, state)}" for state, count in totals(site.passed).items()]
-    say_folded(f"Last 24 hours: {', '.join(handled) or 'nothing was handled'}.")
+    handled = [f"{count:,} {_STATE_LABELS.get(state, state)}" for state, count in sum_by_outcome(site.passed).items()]
+    print_wrapped(f"Last 24 hours: {', '.join(handled) or 'nothing was handled'}.")
     unsent = [
-        f"{at_most(group.count)} {_CHANNEL_LABELS[group.channel]} {_STATE_LABELS.get(group.state, group.state)}"
+        f"{format_capped_count(group.count)} {_CHANNEL_LABELS[group.channel]} {_STATE_LABELS.get(group.state, group.state)}"
         for group in site.outbox
     ]
-    say_folded(f"Not sent: {', '.join(unsent) or 'nothing'}.")
+    print_wrapped(f"Not sent: {', '.join(unsent) or 'nothing'}.")
 
 
 def _show_queues(queues: Sequence[Depth], *, include_empty: bool) -> None:
@@ -152,39 +154,42 @@ def _show_queues(queues: Sequence[Depth], *, include_empty: bool) -> None:
     if rows:
         print_table("Queues", ["queue", "messages", "workers"], rows)
     elif queues:
-        say(f"Queues: all {len(queues)} are empty.")
+        print_line(f"Queues: all {len(queues)} are empty.")
 
 
 def _show_sweeps_and_processes(site: Status) -> None:
-    sweeps = [(run.sweep, moment(run.for_date), f"{age(run.ran_at, site.seen_at)} ago") for run in site.sweeps]
+    sweeps = [
+        (run.sweep, format_timestamp(run.for_date), f"{format_age(run.ran_at, site.seen_at)} ago")
+        for run in site.sweeps
+    ]
     print_table("Sweeps", ["sweep", "last for", "ran"], sweeps)
     processes = [
-        (process.machine, " ".join(process.roles), process.version, f"{age(process.seen_at, site.seen_at)} ago")
+        (process.machine, " ".join(process.roles), process.version, f"{format_age(process.seen_at, site.seen_at)} ago")
         for process in site.processes
     ]
     print_table("Processes", ["process", "does", "version", "last sign"], processes)
 
 
-def _show_causes(title: str, causes: Sequence[Cause], current_time: datetime) -> None:
+def _show_causes(title: str, causes: Sequence[FailureGroup], current_time: datetime) -> None:
     rows = [
         (
-            shown_kind(cause.kind),
+            sanitize_kind(cause.kind),
             cause.count,
-            age(cause.oldest_at, current_time),
+            format_age(cause.oldest_at, current_time),
             cause.place,
             f"{cause.text} ({cause.code})",
         )
         for cause in causes
     ]
     print_table(title, ["kind", "number", "oldest", "place", "reason"], rows)
-    say()
+    print_line()
 
 
-def _build_status_json(site: Status, alerts: Sequence[Need], queues: Sequence[Depth]) -> dict[str, object]:
+def _build_status_json(site: Status, alerts: Sequence[OperatorAlert], queues: Sequence[Depth]) -> dict[str, object]:
     return {
         "needs": alerts,
         "queues": _build_queues_json(queues),
-        "last_day": totals(site.passed),
+        "last_day": sum_by_outcome(site.passed),
         "outbox": site.outbox,
         "waiting": site.waiting,
         "failures": site.causes,
@@ -195,7 +200,7 @@ def _build_status_json(site: Status, alerts: Sequence[Need], queues: Sequence[De
     }
 
 
-def _build_totals_json(stock: Stock, causes: Sequence[Cause]) -> dict[str, object]:
+def _build_totals_json(stock: MessageTotals, causes: Sequence[FailureGroup]) -> dict[str, object]:
     return {
         "inbox": stock.inbox,
         "deferred": asdict(stock.deferred) | {"next_due_at": stock.next_due_at},
@@ -224,36 +229,36 @@ async def trace(
     """
 
     async def find_histories(tx: Transaction) -> tuple[message_history.MessageHistory, ...]:
-        return await message_history.trace(tx, reference) + await message_history.in_backlog(tx, reference)
+        return await message_history.trace(tx, reference) + await message_history.trace_in_backlog(tx, reference)
 
-    async with existing_store(site_settings()) as store:
+    async with open_existing_store(load_site_settings()) as store:
         histories = await store.read(find_histories)
     if json:
         print_json(histories)
-        return GOOD if histories else AT_FAULT
+        return EXIT_OK if histories else EXIT_FAILURE
     if not histories:
-        hint(
+        print_notice(
             "Nothing with this id, number or file name has been received. It may still be in a queue: see `pmp status`."
         )
-        return AT_FAULT
+        return EXIT_FAILURE
     for history in histories:
         state = _STATE_LABELS.get(history.state, history.state)
-        say_folded(f"{history.kind} from {history.sender}: {state} ({history.message_id})")
+        print_wrapped(f"{history.kind} from {history.sender}: {state} ({history.message_id})")
         for event in history.events:
-            say_folded(f"{event.at:%Y-%m-%d %H:%M:%S} UTC  {event.what:<10} {event.text}", indent="  ", rest=" " * 6)
+            print_wrapped(f"{event.at:%Y-%m-%d %H:%M:%S} UTC  {event.what:<10} {event.text}", indent="  ", rest=" " * 6)
         if history.attempts:
-            say("  Attempts:")
+            print_line("  Attempts:")
         for attempt in history.attempts:
-            say_folded(_format_attempt(attempt), indent="  ", rest=" " * 6)
+            print_wrapped(_format_attempt(attempt), indent="  ", rest=" " * 6)
         if history.lost_attempts:
-            say(f"  The process ended during {counted(history.lost_attempts, 'attempt')}.")
-    return GOOD
+            print_line(f"  The process ended during {format_count(history.lost_attempts, 'attempt')}.")
+    return EXIT_OK
 
 
 def _format_attempt(attempt: PastAttempt) -> str:
     timestamp = "" if attempt.at is None else f"{attempt.at:%Y-%m-%d %H:%M:%S} UTC  "
     number = "" if attempt.number is None else f"{attempt.number}. "
-    return f"{timestamp}{number}{WORDS[attempt.outcome]}: {attempt.cause}"
+    return f"{timestamp}{number}{OUTCOME_LABELS[attempt.outcome]}: {attempt.cause}"
 
 
 async def reconcile(*, json: AsJson = False) -> int:
@@ -263,19 +268,19 @@ async def reconcile(*, json: AsJson = False) -> int:
 
     Exit code 1: something is wrong.
     """
-    settings = site_settings()
-    async with existing_store(settings) as store:
+    settings = load_site_settings()
+    async with open_existing_store(settings) as store:
         with progress_bar("Checking every message", quiet=json):
             reconciliation = await store.read(lambda tx: overview.reconcile(tx, settings.keys_of_audit()))
-    queues, error = await queues_of(settings)
+    queues, error = await read_queue_depths(settings)
     is_clean = reconciliation.is_clean and not any(queue.hidden for queue in queues)
     if json:
         print_json(_build_reconciliation_json(reconciliation, queues, is_clean=is_clean))
     else:
-        show_reconciliation(reconciliation, queues, is_clean=is_clean)
+        print_reconciliation(reconciliation, queues, is_clean=is_clean)
     if not is_clean:
-        return AT_FAULT
-    return GOOD if error is None else exit_code(error)
+        return EXIT_FAILURE
+    return EXIT_OK if error is None else exit_code(error)
 
 
 def _build_reconciliation_json(
@@ -297,41 +302,41 @@ def _build_reconciliation_json(
     }
 
 
-def show_reconciliation(found: Reconciliation, queues: Sequence[Depth], *, is_clean: bool) -> None:
+def print_reconciliation(reconciliation: Reconciliation, queues: Sequence[Depth], *, is_clean: bool) -> None:
     """Print where the messages are, each inconsistency, and the overall result."""
-    _show_message_counts(found, queues)
-    _show_inconsistencies(found, queues)
+    _show_message_counts(reconciliation, queues)
+    _show_inconsistencies(reconciliation, queues)
     if not is_clean:
-        say("Something is wrong: see the lines above.")
+        print_line("Something is wrong: see the lines above.")
     elif queues:
-        say("OK: no message is lost, none was handled twice.")
+        print_line("OK: no message is lost, none was handled twice.")
     else:
-        say("OK in the database. The queues were not checked.")
+        print_line("OK in the database. The queues were not checked.")
 
 
 def _show_message_counts(counts: Reconciliation, queues: Sequence[Depth]) -> None:
     states = [f"{count:,} {state}" for state, count in counts.inbox.items()]
     if counts.retired:
         states.append(f"{counts.retired:,} finished and deleted by age")
-    say_folded(f"{counted(counts.taken, 'message')} received: {', '.join(states) or 'none'}.")
-    say(f"Waiting: {counts.inbox.get('waiting', 0):,}. Planned retries: {counts.deferred:,}.")
-    say(f"Failed: {counts.inbox.get('dead', 0):,}. Open dead letters: {counts.open_dead_letters:,}.")
+    print_wrapped(f"{format_count(counts.taken, 'message')} received: {', '.join(states) or 'none'}.")
+    print_line(f"Waiting: {counts.inbox.get('waiting', 0):,}. Planned retries: {counts.deferred:,}.")
+    print_line(f"Failed: {counts.inbox.get('dead', 0):,}. Open dead letters: {counts.open_dead_letters:,}.")
     if counts.backlog:
-        say(f"In the backlog, not processed yet: {counts.backlog:,}.")
+        print_line(f"In the backlog, not processed yet: {counts.backlog:,}.")
     if queues:
-        say(f"Still in queues: {sum(queue.depth or 0 for queue in queues):,}.")
+        print_line(f"Still in queues: {sum(queue.depth or 0 for queue in queues):,}.")
 
 
 def _show_inconsistencies(reconciliation: Reconciliation, queues: Sequence[Depth]) -> None:
     for violation in reconciliation.offences:
         examples = violation.places  # the first few messages or rows that have this problem
         for example in examples:
-            say_folded(f"WRONG: {example} {violation.text}.")
+            print_wrapped(f"WRONG: {example} {violation.text}.")
         if violation.count > len(examples):
-            say(f"WRONG: … and {violation.count - len(examples):,} more.")
+            print_line(f"WRONG: … and {violation.count - len(examples):,} more.")
     for queue in queues:
         if queue.hidden:
-            stuck = counted(queue.hidden, "message")
-            say_folded(f"WRONG: {queue.name} holds {stuck} that RabbitMQ cannot move: see `pmp doctor`.")
+            stuck = format_count(queue.hidden, "message")
+            print_wrapped(f"WRONG: {queue.name} holds {stuck} that RabbitMQ cannot move: see `pmp doctor`.")
     if any(queue.hidden is None and queue.depth is not None for queue in queues):
-        hint("Not checked: dead letters that RabbitMQ cannot move. Its management API gave no counts.")
+        print_notice("Not checked: dead letters that RabbitMQ cannot move. Its management API gave no counts.")

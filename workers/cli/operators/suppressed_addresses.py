@@ -10,27 +10,28 @@ from typing import Annotated
 
 from cyclopts import Parameter
 
-from handlers.program.dates import counted
-from messages.message import normalise_address
-from store.contract import Store, as_text
-from store.messaging.bounces import StoppedAddress
+from handlers.program.dates import format_count
+from messages.message import normalize_address
+from store.contract import Store, format_db_timestamp
+from store.messaging.bounces import SuppressedAddress
 from store.messaging.message_search import WrongFilter
 from workers.cli.app import (
-    AT_FAULT,
-    GOOD,
+    EXIT_FAILURE,
+    EXIT_OK,
     AllMatching,
     AsJson,
     DryRun,
-    Why,
+    ReasonOption,
     WrongUse,
-    decision,
-    existing_store,
-    site_settings,
+    build_decision,
+    load_site_settings,
+    open_existing_store,
     store_to_change,
 )
-from workers.cli.output import hint, moment, print_json, print_list, say
+from workers.cli.output import format_timestamp, print_json, print_line, print_list
+from workers.command_support.terminal import print_notice
 from workers.operator_tools.operator_actions import Decision
-from workers.operator_tools.suppressed_addresses import RESTORE, cause_of, find_stopped
+from workers.operator_tools.suppressed_addresses import RESTORE, describe_bounce_cause, find_suppressed_addresses
 from workers.settings import Settings
 
 _Domain = Annotated[str, Parameter(help="Only at this domain, such as example.org.")]
@@ -46,8 +47,8 @@ async def stopped(
     *, domain: _Domain = "", status: _Status = "", since: _Since = "", until: _Until = "", json: AsJson = False
 ) -> None:
     """List the addresses that get only urgent e-mails because of bounces, newest first."""
-    settings = site_settings()
-    async with existing_store(settings) as store:
+    settings = load_site_settings()
+    async with open_existing_store(settings) as store:
         matches = await _find_addresses(
             store, settings, {"domain": domain, "status": status, "since": since, "until": until}
         )
@@ -64,7 +65,7 @@ async def restore(
     until: _Until = "",
     all_matching: AllMatching = False,
     dry_run: DryRun = False,
-    why: Why,
+    why: ReasonOption,
     json: AsJson = False,
 ) -> int:
     """Send e-mails to stopped addresses again. Those that were refused meanwhile stay in `pmp outbox list`.
@@ -76,22 +77,22 @@ async def restore(
         raise WrongUse("Give either addresses or --all-matching.")
     if addresses and any(filters.values()):
         raise WrongUse("Filters go with --all-matching, not with addresses.")
-    settings = site_settings()
-    requested = {normalise_address(address.strip()) for address in addresses}
-    operator_decision = decision(settings, why)
+    settings = load_site_settings()
+    requested = {normalize_address(address.strip()) for address in addresses}
+    operator_decision = build_decision(settings, why)
     async with store_to_change(settings, dry_run=dry_run) as store:
         selected = await _find_addresses(store, settings, filters)
         if not all_matching:
-            selected = [entry for entry in selected if normalise_address(entry.address) in requested]
+            selected = [entry for entry in selected if normalize_address(entry.address) in requested]
         restored = selected if dry_run else await _restore_addresses(store, selected, operator_decision)
-    not_suppressed = sorted(requested - {normalise_address(entry.address) for entry in restored})
+    not_suppressed = sorted(requested - {normalize_address(entry.address) for entry in restored})
     _print_result(restored, not_suppressed, dry_run=dry_run, json=json)
-    return AT_FAULT if not_suppressed else GOOD
+    return EXIT_FAILURE if not_suppressed else EXIT_OK
 
 
 async def _restore_addresses(
-    store: Store, entries: Sequence[StoppedAddress], operator_decision: Decision
-) -> list[StoppedAddress]:
+    store: Store, entries: Sequence[SuppressedAddress], operator_decision: Decision
+) -> list[SuppressedAddress]:
     """End the suppression of these addresses, and return those that were still suppressed."""
     row_numbers = [entry.no for entry in entries]
     outcomes = RESTORE.perform(store, row_numbers, operator_decision)
@@ -100,9 +101,9 @@ async def _restore_addresses(
 
 
 def _print_result(
-    restored: Sequence[StoppedAddress], not_suppressed: Sequence[str], *, dry_run: bool, json: bool
+    restored: Sequence[SuppressedAddress], not_suppressed: Sequence[str], *, dry_run: bool, json: bool
 ) -> None:
-    count_text = counted(len(restored), "address", "addresses")
+    count_text = format_count(len(restored), "address", "addresses")
     if json:
         print_json(
             {"dry_run": dry_run, "restored": [entry.address for entry in restored], "not_stopped": not_suppressed}
@@ -110,29 +111,29 @@ def _print_result(
     elif dry_run:
         _print_addresses(f"Would restore {count_text}", restored)
     else:
-        say(f"Restored {count_text}.")
+        print_line(f"Restored {count_text}.")
     if not_suppressed:
-        hint(f"Not stopped: {', '.join(not_suppressed)}")
+        print_notice(f"Not stopped: {', '.join(not_suppressed)}")
 
 
-async def _find_addresses(store: Store, settings: Settings, filters: Mapping[str, str]) -> list[StoppedAddress]:
+async def _find_addresses(store: Store, settings: Settings, filters: Mapping[str, str]) -> list[SuppressedAddress]:
     try:
-        return await find_stopped(store, filters, settings.programme.zone)
+        return await find_suppressed_addresses(store, filters, settings.programme.zone)
     except WrongFilter as error:
         raise WrongUse(f"--{error.field}: {error.text}") from None
 
 
 def _print_addresses(
-    title: str, entries: Sequence[StoppedAddress], *, json: bool = False, next_steps: Sequence[str] = ()
+    title: str, entries: Sequence[SuppressedAddress], *, json: bool = False, next_steps: Sequence[str] = ()
 ) -> None:
     print_list(
         title,
         entries,
         {
             "address": "address",
-            "bounced": lambda entry: moment(as_text(entry.bounced_at)),
+            "bounced": lambda entry: format_timestamp(format_db_timestamp(entry.bounced_at)),
             "status": "status",
-            "cause": cause_of,
+            "cause": describe_bounce_cause,
         },
         json=json,
         fields=("address", "status", "bounced_at"),

@@ -8,8 +8,17 @@ from cyclopts import App, Parameter
 
 from messages.errors import Permanent
 from store.patients import alerts
-from workers.cli.app import EVERYTHING, AsJson, Most, Why, decision, existing_store, or_any, site_settings
-from workers.cli.output import moment, print_fields, print_json, print_list
+from workers.cli.app import (
+    NO_LIMIT,
+    AsJson,
+    LimitOption,
+    ReasonOption,
+    build_decision,
+    choice_to_filter,
+    load_site_settings,
+    open_existing_store,
+)
+from workers.cli.output import format_timestamp, print_fields, print_json, print_list
 from workers.operator_tools.operator_actions import read_alert
 
 app = App(name="alerts", help="List alerts that users posted about patients. Read one of them.")
@@ -22,19 +31,21 @@ _FIELDS = "no alert_id author_id concern state posted_at withdrawn_at withdrawn_
 async def list_(
     *,
     state: Annotated[State, Parameter(help="Only in this state.")] = "posted",
-    before: Annotated[int, Parameter(help="Only alerts with a smaller number, to see the next page.")] = EVERYTHING,
-    most: Most = 100,
+    before: Annotated[int, Parameter(help="Only alerts with a smaller number, to see the next page.")] = NO_LIMIT,
+    most: LimitOption = 100,
     json: AsJson = False,
 ) -> None:
     """List alerts, newest first, without the patient and the text."""
-    async with existing_store(site_settings()) as store:
-        rows = await store.read(lambda tx: alerts.listed(tx, state=or_any(state), before=before, most=most))
+    async with open_existing_store(load_site_settings()) as store:
+        rows = await store.read(
+            lambda tx: alerts.load_page(tx, state=choice_to_filter(state), before=before, limit=most)
+        )
     print_list(
         f"Alerts ({state})",
         rows,
         {
             "no": "no",
-            "posted": lambda row: moment(row["posted_at"]),
+            "posted": lambda row: format_timestamp(row["posted_at"]),
             "alert": "alert_id",
             "concern": "concern",
             "author": "author_id",
@@ -51,13 +62,13 @@ async def show(
     alert_id: Annotated[str, Parameter(help="The id from `pmp alerts list`.")],
     /,
     *,
-    why: Why,
+    why: ReasonOption,
     json: AsJson = False,
 ) -> None:
     """Show one alert with its patient and text. This is recorded, with your reason."""
-    settings = site_settings()
-    operator_decision = decision(settings, why)
-    async with existing_store(settings) as store:
+    settings = load_site_settings()
+    operator_decision = build_decision(settings, why)
+    async with open_existing_store(settings) as store:
         alert = await read_alert(store, alert_id, operator_decision)
     if alert is None:
         raise Permanent(f"There is no alert {alert_id}.")

@@ -26,12 +26,13 @@ from handlers.drugs.strengths import STRENGTHS, parse_strengths_table
 from handlers.drugs.table import DrugFiles, Remark
 from messages.errors import Malformed, Misconfigured, Permanent, Transient
 from messages.files.archives import ArchiveLimits
-from messages.files.table_files import HIDDEN_TABLE, open_table, parts_of
+from messages.files.table_files import HIDDEN_TABLE, open_parts, open_table
 from messages.files.tables import NoHeader
-from messages.tls import client_context, why_untrusted
+from messages.tls import client_context, explain_certificate_error
 from store.dispensing.drugs import Composition
-from workers.cli.output import Bar, hint, print_json, progress_bar, say
-from workers.command_support.files import naming, read, reading
+from workers.cli.output import ProgressBar, print_json, print_line, progress_bar
+from workers.command_support.files import open_for_reading, prefix_errors_with_path, read_file_bytes
+from workers.command_support.terminal import print_notice
 from workers.settings.verified_tls import refuse_unverified_address
 
 LIMITS: Final = ArchiveLimits(bytes_max=400 * 1024 * 1024)
@@ -83,7 +84,7 @@ def download(url: str, into: IO[bytes], *, exempt: Collection[str], quiet: bool)
             url, _BLOCKED if _BOT_FILTER in error.url else f"the server answers {error.code}"
         ) from None
     except (OSError, HTTPException) as error:
-        if certificate_problem := why_untrusted(error):
+        if certificate_problem := explain_certificate_error(error):
             raise _build_download_error(
                 url, f"this machine does not trust the server's certificate ({certificate_problem})"
             ) from None
@@ -139,8 +140,8 @@ def _build_download_error(url: str, reason: str) -> Transient:
 
 def read_file(path: Path, files: DrugFiles, *, quiet: bool) -> None:
     """Add a table, or all tables of an archive."""
-    with reading(path) as file:
-        read_stream(file if file.seekable() else BytesIO(read(path)), path.name, files, quiet=quiet)
+    with open_for_reading(path) as file:
+        read_stream(file if file.seekable() else BytesIO(read_file_bytes(path)), path.name, files, quiet=quiet)
 
 
 def read_stream(file: IO[bytes], name: str, files: DrugFiles, *, quiet: bool) -> None:
@@ -154,7 +155,7 @@ def read_stream(file: IO[bytes], name: str, files: DrugFiles, *, quiet: bool) ->
     try:
         size = file.seek(0, SEEK_END)
         with (
-            parts_of(file, LIMITS, with_hidden=True) as members,
+            open_parts(file, LIMITS, with_hidden=True) as members,
             progress_bar(f"Reading {name}", size, quiet=quiet) as bar,
         ):
             for member in members:
@@ -174,18 +175,22 @@ def read_stream(file: IO[bytes], name: str, files: DrugFiles, *, quiet: bool) ->
     except Permanent as error:
         raise Permanent(f"{location}: {error.text} Nothing was loaded.", field=error.field) from None
     for skipped_location in skipped:
-        hint(f"warning: {skipped_location} is left out, because it has no header of a table of drugs.")
+        print_notice(f"warning: {skipped_location} is left out, because it has no header of a table of drugs.")
 
 
 def read_strengths_file(path: Path, *, ndc_digits: int) -> dict[str, Composition]:
     """Return the strengths in a file of any form."""
-    with BytesIO(read(path)) as file, naming(path), open_table(file, [STRENGTHS], LIMITS) as opened:
+    with (
+        BytesIO(read_file_bytes(path)) as file,
+        prefix_errors_with_path(path),
+        open_table(file, [STRENGTHS], LIMITS) as opened,
+    ):
         for name in opened.left_out:
-            hint(f"warning: {name} is left out, because it has no header of a table of strengths.")
+            print_notice(f"warning: {name} is left out, because it has no header of a table of strengths.")
         return parse_strengths_table(opened.table, ndc_digits=ndc_digits)
 
 
-def _with_progress(lines: Iterator[str], file: IO[bytes], bar: Bar) -> Iterator[str]:
+def _with_progress(lines: Iterator[str], file: IO[bytes], bar: ProgressBar) -> Iterator[str]:
     for number, line in enumerate(lines):
         if number % _LINES_PER_PROGRESS_UPDATE == 0:
             bar.move_to(file.tell())
@@ -202,28 +207,30 @@ def print_report(files: DrugFiles, loaded: LoadResult, *, dry_run: bool, details
         print_json(document)
         if not details:  # Standard output must contain only the JSON.
             for line in _format_remarks(loaded.remarks, details=False):
-                hint(line)
+                print_notice(line)
         return
     _print_counts(files, loaded_count=loaded.number, dry_run=dry_run)
     for line in _format_remarks(loaded.remarks, details=details):
-        say(line)
+        print_line(line)
 
 
 def _warn_of_unused_rows(files: DrugFiles, *, loaded_count: int) -> None:
     if files.packages and not (files.has_products or files.bulk or loaded_count):
-        hint("warning: package.txt has only numbers, and their products are not loaded. Load it with product.txt.")
+        print_notice(
+            "warning: package.txt has only numbers, and their products are not loaded. Load it with product.txt."
+        )
     if len(files.examples) > loaded_count and not files.has_products:
-        hint("warning: Examples are left out where a real drug has their NDC.")
+        print_notice("warning: Examples are left out where a real drug has their NDC.")
 
 
 def _print_counts(files: DrugFiles, *, loaded_count: int, dry_run: bool) -> None:
-    say(f"{loaded_count} monitored drugs {'would be ' if dry_run else ''}loaded.")
+    print_line(f"{loaded_count} monitored drugs {'would be ' if dry_run else ''}loaded.")
     if files.unmonitored:
-        say(f"{len(files.unmonitored)} other products have no monitored substance.")
+        print_line(f"{len(files.unmonitored)} other products have no monitored substance.")
     if files.bulk:
         monitored = len(files.bulk.products)
         unmonitored = len(files.bulk.unmonitored)
-        say(f"Of the bulk ingredients, {monitored} have a monitored substance, and {unmonitored} have none.")
+        print_line(f"Of the bulk ingredients, {monitored} have a monitored substance, and {unmonitored} have none.")
 
 
 def _format_remarks(remarks: Sequence[Remark], *, details: bool) -> Iterator[str]:

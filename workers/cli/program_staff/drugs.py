@@ -22,11 +22,11 @@ from handlers.drugs.strengths import apply_strengths
 from handlers.drugs.table import DrugFiles, normalize_labeler_code, normalize_package_or_product_code
 from handlers.drugs.unknown_drugs import unknown_drugs
 from messages.errors import Permanent, PmpError, Transient
-from messages.values.identifiers import normalise_ndc
+from messages.values.identifiers import normalize_ndc
 from store.dispensing import drugs as store_drugs
-from store.dispensing.drugs import Drug, in_force
-from workers.cli.app import POSITIVE, AsJson, DryRun, WrongUse, existing_store, site_settings, store_to_change
-from workers.cli.output import hint, print_json, print_list, print_result, say
+from store.dispensing.drugs import Drug, resolve_drug
+from workers.cli.app import POSITIVE, AsJson, DryRun, WrongUse, load_site_settings, open_existing_store, store_to_change
+from workers.cli.output import print_json, print_line, print_list, print_result
 from workers.cli.program_staff.drug_loads import (
     download,
     download_bulk,
@@ -35,6 +35,7 @@ from workers.cli.program_staff.drug_loads import (
     read_stream,
     read_strengths_file,
 )
+from workers.command_support.terminal import print_notice
 from workers.factory import now
 from workers.local.example_drugs import add_examples
 from workers.settings import Settings
@@ -55,7 +56,7 @@ async def update(*, dry_run: DryRun = False, details: Details = False, json: AsJ
     The bulk ingredients are in ndc_unfinished.zip, beside that file. If only
     they fail, the directory is loaded, and the command then reports the failure.
     """
-    settings = site_settings()
+    settings = load_site_settings()
     files = DrugFiles(settings.programme.ndc_digits)
     async with store_to_change(settings, dry_run=dry_run) as store:
         with TemporaryFile() as file:
@@ -72,7 +73,7 @@ async def update(*, dry_run: DryRun = False, details: Details = False, json: AsJ
         text = f"The directory {'would be' if dry_run else 'is'} loaded, but not the bulk ingredients. {bulk_error}"
         if is_bulk_expected:
             raise Transient(text) if isinstance(bulk_error, Transient) else Permanent(text)
-        hint(f"warning: {text}")
+        print_notice(f"warning: {text}")
 
 
 def _add_bulk_ingredients(files: DrugFiles, settings: Settings, *, quiet: bool) -> PmpError | None:
@@ -125,7 +126,7 @@ async def load(
     """
     if not files and not example:
         raise WrongUse("Name a file, or use --example.")
-    settings = site_settings()
+    settings = load_site_settings()
     drug_files = DrugFiles(settings.programme.ndc_digits)
     async with store_to_change(settings, dry_run=dry_run) as store:
         if example:
@@ -144,7 +145,7 @@ async def revert(
     json: AsJson = False,
 ) -> None:
     """Take a correction back. The FDA's entry applies again, if there is one."""
-    settings = site_settings()
+    settings = load_site_settings()
     ndc_length = settings.programme.ndc_digits
     code = normalize_package_or_product_code(ndc, ndc_length) or normalize_labeler_code(ndc, ndc_length)
     if code is None:
@@ -168,10 +169,10 @@ async def unknown(
     json: AsJson = False,
 ) -> None:
     """List the dispensed NDCs that the table does not know, the most frequent first."""
-    settings = site_settings()
+    settings = load_site_settings()
     today = settings.programme.local_date(now())
     first_day = today - timedelta(days=days - 1)
-    async with existing_store(settings) as store:
+    async with open_existing_store(settings) as store:
         report = await store.read(lambda tx: unknown_drugs(tx, received_from=first_day, received_to=today))
     print_list(
         f"Unknown drugs, received since {first_day}",
@@ -181,7 +182,7 @@ async def unknown(
         next_steps=("Run `pmp drugs update`. Add what is still unknown with `pmp drugs load FILE.csv`.",),
     )
     if len(report.products) > most:
-        hint(f"{len(report.products) - most:,} more are not shown. Raise --most.")
+        print_notice(f"{len(report.products) - most:,} more are not shown. Raise --most.")
 
 
 async def strengths(
@@ -198,25 +199,25 @@ async def strengths(
     Run it after `pmp drugs load`. The strengths are corrections, and survive
     an update. The FDA's directory has the strengths already.
     """
-    settings = site_settings()
+    settings = load_site_settings()
     new_strengths = read_strengths_file(file, ndc_digits=settings.programme.ndc_digits)
     async with store_to_change(settings) as store:
-        entries = (await store.read(store_drugs.contents)).entries
+        entries = (await store.read(store_drugs.load_contents)).entries
         # Leave out the packages that follow their product's entry.
         current_drugs = {
-            ndc: complete_drug(entry.drug) for ndc, entry in entries.items() if in_force(entries, ndc) is entry.drug
+            ndc: complete_drug(entry.drug) for ndc, entry in entries.items() if resolve_drug(entries, ndc) is entry.drug
         }
         updated_drugs, unknown_ndcs = apply_strengths(current_drugs, new_strengths)
         await drug_changes.load(store, DrugFiles(corrections={drug.ndc: drug for drug in updated_drugs}), now=now())
     if unknown_ndcs:
-        hint(
+        print_notice(
             f"warning: {len(unknown_ndcs)} strengths are not stored, because their drugs are not loaded (the first is "
             f"{unknown_ndcs[0]}). Run `pmp drugs load`, and then this command again."
         )
     if json:
         print_json({"loaded": len(new_strengths) - len(unknown_ndcs), "not_loaded": unknown_ndcs})
     else:
-        say(f"{len(new_strengths) - len(unknown_ndcs)} strengths are loaded.")
+        print_line(f"{len(new_strengths) - len(unknown_ndcs)} strengths are loaded.")
 
 
 def _build_drug_json(drug: Drug) -> dict[str, object]:
@@ -234,10 +235,10 @@ async def list_(
     schedule_filter = read_schedule(schedule)
     if schedule_filter is None:
         raise WrongUse("--schedule takes II, III, IV or V.")
-    async with existing_store(site_settings()) as store:
-        table = (await store.read(store_drugs.contents)).entries
+    async with open_existing_store(load_site_settings()) as store:
+        table = (await store.read(store_drugs.load_contents)).entries
     ndcs = sorted(ndc for ndc, entry in table.items() if entry.source == "operator" or not corrections)
-    effective_drugs = [in_force(table, ndc) for ndc in ndcs]  # A package may follow its product's entry.
+    effective_drugs = [resolve_drug(table, ndc) for ndc in ndcs]  # A package may follow its product's entry.
     drugs = [complete_drug(drug) for drug in effective_drugs if drug]
     if schedule_filter:
         drugs = [drug for drug in drugs if drug.schedule == schedule_filter]
@@ -266,13 +267,13 @@ async def show(ndc: Annotated[str, Parameter(help="With or without hyphens.")], 
 
     Exit code 1: it is not monitored.
     """
-    settings = site_settings()
+    settings = load_site_settings()
     ndc_length = settings.programme.ndc_digits
-    normalized_ndc = normalise_ndc(ndc, ndc_length)
+    normalized_ndc = normalize_ndc(ndc, ndc_length)
     if normalized_ndc is None:
         raise WrongUse(f"An NDC has {ndc_length} digits, or three groups with hyphens.")
-    async with existing_store(settings) as store:
-        lookup = await store.read(lambda tx: store_drugs.knowledge_of(tx, [normalized_ndc]))
+    async with open_existing_store(settings) as store:
+        lookup = await store.read(lambda tx: store_drugs.look_up_drugs(tx, [normalized_ndc]))
     if normalized_ndc not in lookup.monitored:
         name = lookup.unmonitored.get(normalized_ndc)
         reason = "It is unknown" if name is None else f"The FDA lists it as {name}, without a monitored substance"
@@ -282,9 +283,9 @@ async def show(ndc: Annotated[str, Parameter(help="With or without hyphens.")], 
         print_json(_build_drug_json(drug))
         return
     schedule = f"Schedule {drug.schedule}" if drug.schedule else "not scheduled"
-    say(f"{normalized_ndc}: {drug.name}, {schedule}")
-    say(f"  reported: {drug.monitoring.replace('_', ' ')}; for animals: {'yes' if drug.for_animals else 'no'}")
+    print_line(f"{normalized_ndc}: {drug.name}, {schedule}")
+    print_line(f"  reported: {drug.monitoring.replace('_', ' ')}; for animals: {'yes' if drug.for_animals else 'no'}")
     if drug.composition.ingredient:
-        say(f"  contains: {' '.join(filter(None, drug.composition))}")
+        print_line(f"  contains: {' '.join(filter(None, drug.composition))}")
     class_suffix = f", {drug.drug_class}" if drug.drug_class else ""
-    say(f"  entry: {drug.ndc}{class_suffix}")
+    print_line(f"  entry: {drug.ndc}{class_suffix}")

@@ -18,14 +18,24 @@ from typing import IO, Annotated, Literal
 
 from cyclopts import Parameter
 
+from handlers.program.dates import format_count
 from handlers.program.policy import Policy
 from handlers.switching.exports import TABLES, Lines, Table
 from messages.errors import Invalid
 from store.contract import Row, Store, Transaction
 from store.switching.exports import Query
-from workers.cli.app import AsJson, Why, WrongUse, day_of, decision, site_settings, store_to_change
-from workers.cli.output import counted, hint, print_json, progress_bar, say
-from workers.command_support.files import refuse_unwritable, writing
+from workers.cli.app import (
+    AsJson,
+    ReasonOption,
+    WrongUse,
+    build_decision,
+    load_site_settings,
+    parse_date_option,
+    store_to_change,
+)
+from workers.cli.output import print_json, print_line, progress_bar
+from workers.command_support.files import check_writable, open_for_writing
+from workers.command_support.terminal import print_notice
 
 What = Literal["dispensers", "licenses", "accounts", "delegates", "fills", "reviews", "merges", "lookups"]
 
@@ -35,7 +45,7 @@ async def export(
     file: Annotated[Path, Parameter(help="The new CSV file.")],
     /,
     *,
-    why: Why,
+    why: ReasonOption,
     from_on: Annotated[str, Parameter(name="--from", help="Only fills that were filled on this day or later.")] = "",
     to_on: Annotated[str, Parameter(name="--to", help="Only fills that were filled on this day or earlier.")] = "",
     json: AsJson = False,
@@ -43,18 +53,18 @@ async def export(
     """Write a table as CSV, in the form that `pmp import` reads. Only you can read the file, and the audit trail has the act."""
     if (from_on or to_on) and what != "fills":
         raise WrongUse("--from and --to are only for fills.")
-    first_day = day_of(from_on, option="--from") if from_on else date.min
-    last_day = day_of(to_on, option="--to") if to_on else date.max
+    first_day = parse_date_option(from_on, option="--from") if from_on else date.min
+    last_day = parse_date_option(to_on, option="--to") if to_on else date.max
     if first_day > last_day:
         raise WrongUse("--from is after --to.")
-    settings = site_settings()
-    operator_decision = decision(settings, why)
+    settings = load_site_settings()
+    operator_decision = build_decision(settings, why)
     table = TABLES[what]
     audit_subject = f"{what} from {first_day} to {last_day}" if from_on or to_on else what
     written_count = 0
     skipped_count = 0
     async with store_to_change(settings) as store:
-        with new_private_file(file) as out, progress_bar(f"Export {what}", quiet=json) as bar:
+        with create_private_file(file) as out, progress_bar(f"Export {what}", quiet=json) as bar:
             # Audit the start as well, because an export that is killed also leaves data on the disk.
             await store.write(lambda tx: operator_decision.record(tx, "export begun", audit_subject))
             writer = csv.writer(out)
@@ -67,16 +77,16 @@ async def export(
                 bar.move_to(written_count)
         await store.write(
             lambda tx: operator_decision.record(
-                tx, "export finished", f"{audit_subject}: {counted(written_count, 'row')}"
+                tx, "export finished", f"{audit_subject}: {format_count(written_count, 'row')}"
             )
         )
     if json:
         print_json({"what": what, "written": written_count, "left_out": skipped_count})
     else:
-        say(f"Wrote {counted(written_count, 'row')} to {file}.")
+        print_line(f"Wrote {format_count(written_count, 'row')} to {file}.")
     if skipped_count:
-        hint(
-            f"Left out: {counted(skipped_count, 'review')} of patients without a fill. The store has no name for them."
+        print_notice(
+            f"Left out: {format_count(skipped_count, 'review')} of patients without a fill. The store has no name for them."
         )
 
 
@@ -93,13 +103,15 @@ async def _read_pages(store: Store, table: Table, period: tuple[date, date], pol
 
 
 @contextmanager
-def new_private_file(file: Path) -> Iterator[IO[str]]:
+def create_private_file(file: Path) -> Iterator[IO[str]]:
     """Yield a new file that only its owner can read. It gets its name when it is complete, so a partial file cannot mislead."""
-    refuse_unwritable(file, must_be_new=True)
+    check_writable(file, must_be_new=True)
     partial_file = file.with_name(f"{file.name}.part")
     if os.path.lexists(partial_file):
         raise Invalid(f"{partial_file} exists. Another export runs, or one was killed: then delete that file.")
-    with writing(partial_file, "x", encoding="utf-8-sig") as out:  # Excel reads UTF-8 only behind a byte order mark.
+    with open_for_writing(
+        partial_file, "x", encoding="utf-8-sig"
+    ) as out:  # Excel reads UTF-8 only behind a byte order mark.
         try:
             yield out
             out.flush()

@@ -25,20 +25,29 @@ from handlers.secrets import Vault
 from messages.card import CardChecked
 from messages.history import Animal, Criteria, HistoryActivityRequested, HistoryCopyRequested, IdentityDocument, Period
 from messages.history_report import HistoryAnswer, ListedPerson
-from workers.cli.app import AT_FAULT, DAY, GOOD, AsJson, WrongUse, broker_url, site_settings
-from workers.cli.output import hint, print_json, say, say_folded
+from workers.cli.app import (
+    DATE_PARAMETER,
+    EXIT_FAILURE,
+    EXIT_OK,
+    AsJson,
+    WrongUse,
+    load_site_settings,
+    require_broker_url,
+)
+from workers.cli.output import print_json, print_line, print_wrapped
 from workers.cli.program_staff.history_output import (
     print_activity_report,
     print_candidates,
     print_missing_report,
     print_patient_report,
 )
-from workers.cli.program_staff.submissions import show_answer
+from workers.cli.program_staff.submissions import print_reply
 from workers.client import Publisher
-from workers.command_support.files import APP_ID, read, refuse_unwritable, writing
+from workers.command_support.files import APP_ID, check_writable, open_for_writing, read_file_bytes
+from workers.command_support.terminal import print_notice
 from workers.factory import now
 from workers.history_client import HistoryClient, NotAnswered
-from workers.patient_report.gaps import similar_to
+from workers.patient_report.gaps import list_similar_persons
 from workers.patient_report.page import answer_page
 
 app = App(name="history", help="Show prescription histories, as users of the program see them.")
@@ -49,12 +58,14 @@ First = Annotated[str, Parameter(help="The patient's first name. For a person wi
 Middle = Annotated[str, Parameter(help="The patient's middle name or initial. It tells namesakes apart.")]
 Sex = Annotated[Literal["F", "M"] | None, Parameter(name="--sex", help="The patient's sex, if it is known.")]
 Choose = Annotated[str, Parameter(help="If several persons are listed: the numbers that you mean, such as 1 or 1,2.")]
-Born = Annotated[date, DAY, Parameter(help="The patient's date of birth, such as 1980-01-31 or 1/31/1980.")]
+Born = Annotated[date, DATE_PARAMETER, Parameter(help="The patient's date of birth, such as 1980-01-31 or 1/31/1980.")]
 Zip = Annotated[str, Parameter(name="--zip", help="The patient's ZIP code, if it is known.")]
 Account = Annotated[str, Parameter(name="--as", help="The account that asks. The request is recorded under it.")]
 Html = Annotated[Path | None, Parameter(help="Write the answer as a page for screen and paper.")]
-FromOn = Annotated[date | None, DAY, Parameter(help="The first day. Without it, the last 90 days are shown.")]
-ToOn = Annotated[date | None, DAY, Parameter(help="The last day. Without it, it is today.")]
+FromOn = Annotated[
+    date | None, DATE_PARAMETER, Parameter(help="The first day. Without it, the last 90 days are shown.")
+]
+ToOn = Annotated[date | None, DATE_PARAMETER, Parameter(help="The last day. Without it, it is today.")]
 
 
 @dataclass(frozen=True, slots=True)
@@ -71,7 +82,7 @@ class _ReportOptions:
 
     def __post_init__(self) -> None:
         if self.html is not None:
-            refuse_unwritable(self.html)
+            check_writable(self.html)
 
 
 @app.default
@@ -89,13 +100,19 @@ async def patient(
     animal: Annotated[
         str | None, Parameter(help='The name of an animal, or "" for any. The other facts then describe its owner.')
     ] = None,
-    animal_born: Annotated[date | None, DAY, Parameter(help="The animal's own date of birth, if it is known.")] = None,
-    from_on: Annotated[date | None, DAY, Parameter(help="The first day, if not that of the usual period.")] = None,
+    animal_born: Annotated[
+        date | None, DATE_PARAMETER, Parameter(help="The animal's own date of birth, if it is known.")
+    ] = None,
+    from_on: Annotated[
+        date | None, DATE_PARAMETER, Parameter(help="The first day, if not that of the usual period.")
+    ] = None,
     to_on: ToOn = None,
     on_behalf_of: Annotated[str, Parameter(help="The supervisor's account, if a delegate asks.")] = "",
     reason: Annotated[str, Parameter(help="The reason, if an administrator asks.")] = "",
     case_number: Annotated[str, Parameter(help="The case, if an investigator or a medical examiner asks.")] = "",
-    died: Annotated[date | None, DAY, Parameter(help="The date of death, if a medical examiner asks.")] = None,
+    died: Annotated[
+        date | None, DATE_PARAMETER, Parameter(help="The date of death, if a medical examiner asks.")
+    ] = None,
     html: Html = None,
     json: AsJson = False,
 ) -> int:
@@ -154,12 +171,12 @@ async def fills(
         answer = await client.ask(HistoryActivityRequested, **request_fields, period=_build_period(from_on, to_on))
         if json:
             print_json(answer.model_dump(mode="json", exclude_none=True))
-            return GOOD if answer.report else AT_FAULT
+            return EXIT_OK if answer.report else EXIT_FAILURE
         if answer.report is not None:
             print_activity_report(answer.report)
         if answer.text:
-            say_folded(answer.text)
-        return GOOD if answer.report else AT_FAULT
+            print_wrapped(answer.text)
+        return EXIT_OK if answer.report else EXIT_FAILURE
 
     return await _run_request(account, send_request, json=json)
 
@@ -183,7 +200,7 @@ async def copy(
     """Make the patient's own copy, with the list of who looked. Only administrators can do this."""
     criteria = _build_criteria(last, first, born, zip_code, middle, gender)
     options = _ReportOptions(choose=_parse_person_numbers(choose, "--choose"), add=(), html=html, json=json)
-    sha256 = hashlib.sha256(read(document)).hexdigest()
+    sha256 = hashlib.sha256(read_file_bytes(document)).hexdigest()
     identity_document = IdentityDocument(kind=document_kind, sha256=sha256)
 
     async def send_request(client: HistoryClient) -> int:
@@ -198,7 +215,9 @@ async def card(
     card_number: Annotated[str, Parameter(help="The number on a medical marijuana card.")],
     /,
     *,
-    born: Annotated[date, DAY, Parameter(help="The holder's date of birth, such as 1980-01-31 or 1/31/1980.")],
+    born: Annotated[
+        date, DATE_PARAMETER, Parameter(help="The holder's date of birth, such as 1980-01-31 or 1/31/1980.")
+    ],
     account: Account,
     json: AsJson = False,
 ) -> int:
@@ -212,26 +231,26 @@ async def card(
         if json:
             print_json(answer.model_dump(mode="json", exclude_none=True))
         else:
-            say(answer.text or f"The card is {answer.card}.")
-        return GOOD if answer.card == "valid" else AT_FAULT
+            print_line(answer.text or f"The card is {answer.card}.")
+        return EXIT_OK if answer.card == "valid" else EXIT_FAILURE
 
     return await _run_request(account, send_request, json=json)
 
 
 async def _run_request(account: str, send_request: Callable[[HistoryClient], Awaitable[int]], *, json: bool) -> int:
     """Call ``send_request`` with a client for the account, and return its exit code. If the workers refuse, print why."""
-    settings = site_settings()
+    settings = load_site_settings()
     vault = Vault(settings.private_keys())
     key = vault.sealing_key if vault.can_seal else None
     try:
-        async with Publisher(broker_url(settings), app_id=APP_ID, sealing_key=key) as publisher:
+        async with Publisher(require_broker_url(settings), app_id=APP_ID, sealing_key=key) as publisher:
             return await send_request(HistoryClient(publisher, account))
     except NotAnswered as refused:
         if json:
             print_json(refused.answer.model_dump(mode="json", exclude_none=True))
         else:
-            show_answer("Request", refused.answer)
-        return AT_FAULT
+            print_reply("Request", refused.answer)
+        return EXIT_FAILURE
 
 
 def _build_criteria(
@@ -272,7 +291,7 @@ def _build_period(from_on: date | None, to_on: date | None) -> Period | None:
     if from_on is None:
         return None
     try:
-        return Period(from_on=from_on, to_on=to_on or site_settings().programme.local_date(now()))
+        return Period(from_on=from_on, to_on=to_on or load_site_settings().programme.local_date(now()))
     except ValidationError:
         raise WrongUse("The period ends before it begins.") from None
 
@@ -284,17 +303,19 @@ async def _show_patient(
     if answer.outcome == "choose":
         answer = await _choose_patient(client, answer, criteria, options)
     if options.add and answer.report is not None:
-        similar_numbers = {person.no for person in similar_to(answer.report, answer.persons)}
+        similar_numbers = {person.no for person in list_similar_persons(answer.report, answer.persons)}
         if not set(options.add) <= similar_numbers:
             raise WrongUse("The report names no similar person with a number of --add. Ask without it first.")
         answer = await client.choose(options.add)
     answer = answer.model_copy(update={"animal": answer.animal or options.animal})
     _print_answer(answer, criteria, options)
     if options.html is not None:
-        page = answer_page(answer, criteria, client.account, programme_name=site_settings().programme_name)
+        page = answer_page(answer, criteria, client.account, programme_name=load_site_settings().programme_name)
         await asyncio.to_thread(write_page, options.html, page)
-        hint(f"The page is {options.html}. It contains patient data. Delete it when you do not need it any more.")
-    return GOOD if answer.report else AT_FAULT
+        print_notice(
+            f"The page is {options.html}. It contains patient data. Delete it when you do not need it any more."
+        )
+    return EXIT_OK if answer.report else EXIT_FAILURE
 
 
 async def _choose_patient(
@@ -316,20 +337,20 @@ def _print_answer(answer: HistoryAnswer, criteria: Criteria, options: _ReportOpt
     elif answer.outcome != "choose":
         print_missing_report(answer, criteria)
     if answer.outcome == "choose":
-        hint("To choose without being asked, ask again with --choose and the numbers.")
-    elif answer.report and not options.add and similar_to(answer.report, answer.persons):
-        hint("To include the fills of a similar person, ask again with --add and the number.")
+        print_notice("To choose without being asked, ask again with --choose and the numbers.")
+    elif answer.report and not options.add and list_similar_persons(answer.report, answer.persons):
+        print_notice("To include the fills of a similar person, ask again with --add and the number.")
 
 
 def write_page(file: Path, page: str) -> None:
     """Write a page with patient data. Only its owner can read a new file."""
-    with writing(file) as out:
+    with open_for_writing(file) as out:
         out.write(page)
 
 
 def _read_choice(candidates: tuple[ListedPerson, ...]) -> tuple[int, ...]:
     """Read numbers from standard input. An empty line or other numbers choose nobody."""
-    hint("Type the number, or several with commas if they are one patient. Press Enter to end.")
+    print_notice("Type the number, or several with commas if they are one patient. Press Enter to end.")
     typed_numbers = {word.strip() for word in sys.stdin.readline().split(",")}
     chosen = tuple(person.no for person in candidates if str(person.no) in typed_numbers)
     return chosen if len(chosen) == len(typed_numbers) else ()

@@ -8,21 +8,30 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from handlers.program.dates import format_count
 from messages.history import Animal, Criteria
 from messages.history_report import Fill, HistoryAnswer, HistoryReport, ListedPerson
-from workers.cli.output import counted, hint, print_list, print_table, say, say_folded
-from workers.patient_report.fills import amount, dose, drug_name, has_days, has_end
-from workers.patient_report.gaps import cautions_of, included, notices_of
-from workers.patient_report.page import differences, report_summary
-from workers.patient_report.view import Row, view
-from workers.patient_report.wording import among_listed, brief, inline, patient_name, readable, sex
+from workers.cli.output import print_line, print_list, print_table, print_wrapped
+from workers.command_support.terminal import print_notice
+from workers.patient_report.fills import amount, drug_name, format_mme_cell, has_days, has_known_end
+from workers.patient_report.gaps import describe_cutoff, list_cautions, list_notices
+from workers.patient_report.page import describe_differences, report_summary
+from workers.patient_report.view import Row, build_view
+from workers.patient_report.wording import (
+    among_listed,
+    format_inline_date,
+    format_month_day,
+    patient_name,
+    readable,
+    sex,
+)
 
 
 def print_candidates(answer: HistoryAnswer, criteria: Criteria) -> None:
     """Print the numbered list of people who may be the requested patient."""
 
     def compare_with_request(person: ListedPerson) -> str:
-        return "same" if person.is_exact else f"other {differences(person, criteria)}"
+        return "same" if person.is_exact else f"other {describe_differences(person, criteria)}"
 
     print_list(
         "Which patient is it?",
@@ -30,7 +39,7 @@ def print_candidates(answer: HistoryAnswer, criteria: Criteria) -> None:
         {
             "no": lambda person: person.no,
             "name": patient_name,
-            "born": lambda person: inline(person.date_of_birth),
+            "born": lambda person: format_inline_date(person.date_of_birth),
             "sex": lambda person: sex(person.gender),
             "town": lambda person: readable(person.town),
             "compared with your request": compare_with_request,
@@ -40,35 +49,39 @@ def print_candidates(answer: HistoryAnswer, criteria: Criteria) -> None:
     for person in answer.persons:
         relation_to_others = among_listed(person)
         if relation_to_others:
-            say_folded(f"{person.no}. {relation_to_others}")
+            print_wrapped(f"{person.no}. {relation_to_others}")
     if answer.text:
-        hint(answer.text)
+        print_notice(answer.text)
 
 
 def print_missing_report(answer: HistoryAnswer, criteria: Criteria) -> None:
     """Explain why an answer has no report."""
-    patient = f"{criteria.first_name} {criteria.last_name}, born {inline(criteria.date_of_birth)}"
+    patient = f"{criteria.first_name} {criteria.last_name}, born {format_inline_date(criteria.date_of_birth)}"
     if answer.animal is not None:
         patient = f"an animal of {patient}"
-    say(f"Nobody found for {patient}." if answer.outcome == "no-data" else f"There is no report for {patient}.")
+    print_line(f"Nobody found for {patient}." if answer.outcome == "no-data" else f"There is no report for {patient}.")
     if answer.text:
-        say_folded(answer.text)
+        print_wrapped(answer.text)
 
 
 def print_patient_report(report: HistoryReport, candidates: Sequence[ListedPerson], animal: Animal | None) -> None:
     """Print a report's summary, its fills as a table, the alerts that users posted, and who viewed the patient's data."""
     _print_summary(report_summary(report, candidates, animal))
-    report_view = view(report)  # the fills in display order, in groups
+    report_view = build_view(report)  # the fills in display order, in groups
     rows = [
         _format_patient_row(row, with_dose=report_view.is_clinical) for _, group in report_view.groups for row in group
     ]
     columns = ("no", "filled", "drug", "qty", "days", "until", "MME a day", "prescriber", "pharmacy", "note")
-    print_table(counted(len(rows), "fill"), columns, rows)
+    print_table(format_count(len(rows), "fill"), columns, rows)
     for alert in report.alerts or ():
-        say_folded(f"Alert of {inline(alert.posted_at.date())} by {alert.author} ({alert.concern}): {alert.text}")
+        print_wrapped(
+            f"Alert of {format_inline_date(alert.posted_at.date())} by {alert.author} ({alert.concern}): {alert.text}"
+        )
     if report.access is not None:  # Only the patient's own copy has the access log.
-        say()
-        access_rows = [(inline(entry.at.date()), entry.name, entry.role, entry.on_behalf_of) for entry in report.access]
+        print_line()
+        access_rows = [
+            (format_inline_date(entry.at.date()), entry.name, entry.role, entry.on_behalf_of) for entry in report.access
+        ]
         print_table("Who looked", ("day", "name", "role", "on behalf of"), access_rows, empty="nobody")
     _print_notices(report)
 
@@ -77,29 +90,29 @@ def _print_summary(summary: str) -> None:
     """Print each line wrapped to the terminal, keeping its indentation."""
     for line in summary.splitlines():
         if not line:
-            say()
+            print_line()
             continue
         text = line.lstrip()
-        say_folded(text, indent=line.removesuffix(text), rest=" " * 16)
-    say()
+        print_wrapped(text, indent=line.removesuffix(text), rest=" " * 16)
+    print_line()
 
 
 def _print_notices(report: HistoryReport) -> None:
-    say()
-    for notice in notices_of(report):
-        say_folded(notice)
+    print_line()
+    for notice in list_notices(report):
+        print_wrapped(notice)
 
 
 def _format_patient_row(row: Row, *, with_dose: bool) -> tuple[object, ...]:
     fill = row.fill
     return (
         fill.no,
-        inline(fill.filled_on),
+        format_inline_date(fill.filled_on),
         drug_name(fill),
         amount(fill),
         fill.days_supply if has_days(fill) else "unknown",
-        brief(fill.ends_on) if has_end(fill) else "unknown",
-        dose(fill) if with_dose else "",
+        format_month_day(fill.ends_on) if has_known_end(fill) else "unknown",
+        format_mme_cell(fill) if with_dose else "",
         readable(row.prescriber.name),
         readable(row.pharmacy.name),
         row.note,
@@ -108,13 +121,13 @@ def _format_patient_row(row: Row, *, with_dose: bool) -> tuple[object, ...]:
 
 def print_activity_report(report: HistoryReport) -> None:
     """Print the fills of a prescriber or a pharmacy, newest first."""
-    period = f"{inline(report.period.from_on)} to {inline(report.period.to_on)}"
+    period = f"{format_inline_date(report.period.from_on)} to {format_inline_date(report.period.to_on)}"
     columns = ("no", "filled", "patient", "born", "drug", "qty", "days", "prescription", "prescriber", "pharmacy")
     rows = [_format_activity_row(report, fill) for fill in report.fills]
-    print_table(f"{counted(len(rows), 'fill')} of {report.subject}, {period}", columns, rows)
-    for data_warning in cautions_of(report):
-        say_folded(data_warning.text)
-    say_folded(included(report))
+    print_table(f"{format_count(len(rows), 'fill')} of {report.subject}, {period}", columns, rows)
+    for data_warning in list_cautions(report):
+        print_wrapped(data_warning.text)
+    print_wrapped(describe_cutoff(report))
     _print_notices(report)
 
 
@@ -125,9 +138,9 @@ def _format_activity_row(report: HistoryReport, fill: Fill) -> tuple[object, ...
     pharmacy = report.pharmacies[fill.pharmacy - 1]
     return (
         fill.no,
-        inline(fill.filled_on),
+        format_inline_date(fill.filled_on),
         patient_name(patient),
-        inline(patient.date_of_birth),
+        format_inline_date(patient.date_of_birth),
         drug_name(fill),
         amount(fill),
         fill.days_supply if has_days(fill) else "unknown",

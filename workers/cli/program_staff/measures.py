@@ -14,10 +14,12 @@ from handlers.measures.counting import measure
 from handlers.measures.quarters import Quarter
 from handlers.measures.results import MEASURES
 from handlers.measures.tables import measures_csv, prescribers_csv
+from handlers.program.dates import format_count
 from messages.errors import Invalid
-from workers.cli.app import AsJson, Why, WrongUse, decision, site_settings, store_to_change
-from workers.cli.output import counted, hint, print_json, say
-from workers.cli.program_staff.export import new_private_file
+from workers.cli.app import AsJson, ReasonOption, WrongUse, build_decision, load_site_settings, store_to_change
+from workers.cli.output import print_json, print_line
+from workers.cli.program_staff.export import create_private_file
+from workers.command_support.terminal import print_notice
 
 
 async def measures(
@@ -25,7 +27,7 @@ async def measures(
     file: Annotated[Path, Parameter(help="The new CSV file.")],
     /,
     *,
-    why: Why,
+    why: ReasonOption,
     exact: Annotated[bool, Parameter(help="Hide no cell of 1 to 10 people. For staff only.")] = False,
     by_prescriber: Annotated[bool, Parameter(help="List each prescriber's exact figures. For staff only.")] = False,
     json: AsJson = False,
@@ -35,8 +37,8 @@ async def measures(
         period = Quarter.parse(quarter)
     except Invalid as error:
         raise WrongUse(error.text) from None
-    settings = site_settings()
-    operator_decision = decision(settings, why)
+    settings = load_site_settings()
+    operator_decision = build_decision(settings, why)
     if by_prescriber:
         variant = "by prescriber"
     elif exact:
@@ -45,21 +47,21 @@ async def measures(
         variant = "small cells hidden"
     audit_subject = f"{period}, {variant}"
     async with store_to_change(settings) as store:
-        with new_private_file(file) as out:
+        with create_private_file(file) as out:
             await store.write(lambda tx: operator_decision.record(tx, "measures begun", audit_subject))
             statistics = await measure(store.read, period, settings.programme, operator_decision.now())
             out.write(prescribers_csv(statistics) if by_prescriber else measures_csv(statistics, is_exact=exact))
         row_count = len(statistics.prescribers if by_prescriber else MEASURES)
         await store.write(
             lambda tx: operator_decision.record(
-                tx, "measures finished", f"{audit_subject}: {counted(row_count, 'row')}"
+                tx, "measures finished", f"{audit_subject}: {format_count(row_count, 'row')}"
             )
         )
     if json:
         print_json({"quarter": str(period), "written": row_count, "notes": [*statistics.notes, *statistics.hints]})
         return
-    say(f"Wrote {counted(row_count, 'row')} to {file}.")
+    print_line(f"Wrote {format_count(row_count, 'row')} to {file}.")
     for sentence in (*statistics.notes, *statistics.hints):
-        hint(sentence)
+        print_notice(sentence)
     if exact or by_prescriber:
-        hint("The file shows small cells. Do not publish it.")
+        print_notice("The file shows small cells. Do not publish it.")

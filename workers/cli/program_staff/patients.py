@@ -14,6 +14,7 @@ from cyclopts import App, Parameter
 
 from handlers.history.proposals import describe
 from handlers.patients.keys import hash_id_suffix
+from handlers.program.dates import format_age
 from messages.errors import Permanent
 from messages.history_report import Proposal
 from messages.patient import (
@@ -23,29 +24,29 @@ from messages.patient import (
     PatientMergeUndone,
     PatientToldApart,
 )
-from messages.values.typed import plain_zip
+from messages.values.typed import normalize_zip
 from store.patients import proposals
 from store.patients.proposals import State
 from workers.cli.app import (
-    AT_FAULT,
-    EVERYTHING,
-    GOOD,
+    EXIT_FAILURE,
+    EXIT_OK,
+    NO_LIMIT,
     POSITIVE,
     AsJson,
-    Most,
-    Why,
+    LimitOption,
+    ReasonOption,
     WrongUse,
-    broker_url,
-    decision,
-    existing_store,
-    site_settings,
+    build_decision,
+    load_site_settings,
+    open_existing_store,
+    require_broker_url,
 )
-from workers.cli.output import age, print_json, print_list, print_table, say, say_folded
-from workers.cli.program_staff.submissions import show_answer
+from workers.cli.output import print_json, print_line, print_list, print_table, print_wrapped
+from workers.cli.program_staff.submissions import print_reply
 from workers.client import Publisher
 from workers.command_support.files import APP_ID
-from workers.factory import now, programme_of
-from workers.patient_report.side_by_side import side_by_side
+from workers.factory import build_programme, now
+from workers.patient_report.side_by_side import compare_persons
 
 app = App(name="patients", help="List patients who may be one person. Compare them, merge them, or undo a merge.")
 
@@ -60,20 +61,20 @@ _TIMEOUT_SECONDS: Final = 30.0
 async def list_(
     *,
     state: Annotated[State, Parameter(help="Only in this state. `merged` shows what can be undone.")] = "open",
-    before: Annotated[int, Parameter(help="The last number of a page, to see the next one.")] = EVERYTHING,
-    most: Most = 100,
+    before: Annotated[int, Parameter(help="The last number of a page, to see the next one.")] = NO_LIMIT,
+    most: LimitOption = 100,
     json: AsJson = False,
 ) -> None:
     """List the proposals without names: open ones with the likeliest first, others with the newest."""
-    async with existing_store(site_settings()) as store:
-        ranked_proposals = await store.read(lambda tx: proposals.ranked(tx, state, before=before, limit=most))
+    async with open_existing_store(load_site_settings()) as store:
+        ranked_proposals = await store.read(lambda tx: proposals.load_ranked_page(tx, state, before=before, limit=most))
     current_time = now()
     print_list(
         f"Patients to compare ({state.replace('_', ' ')})",
         ranked_proposals,
         {
             "no": "no",
-            "found": lambda proposal: f"{age(proposal.found_at, current_time)} ago",
+            "found": lambda proposal: f"{format_age(proposal.found_at, current_time)} ago",
             "question": _phrase_question,
             "evidence": lambda proposal: _format_evidence(proposal.evidence, with_details=False),
         },
@@ -84,12 +85,12 @@ async def list_(
 
 
 @app.command
-async def show(no: No, /, *, why: Why, json: AsJson = False) -> None:
+async def show(no: No, /, *, why: ReasonOption, json: AsJson = False) -> None:
     """Show the persons of a proposal side by side. This is recorded, with your reason."""
-    settings = site_settings()
-    operator_decision = decision(settings, why)
-    policy = programme_of(settings).policy
-    async with existing_store(settings) as store:
+    settings = load_site_settings()
+    operator_decision = build_decision(settings, why)
+    policy = build_programme(settings).policy
+    async with open_existing_store(settings) as store:
         proposal = await store.read(lambda tx: proposals.get(tx, no))
         if proposal is None:
             raise _build_not_found_error(no)
@@ -98,18 +99,18 @@ async def show(no: No, /, *, why: Why, json: AsJson = False) -> None:
     if json:
         print_json(comparison.model_dump(mode="json", exclude_none=True))
         return
-    say(f"Proposal {no}: {_phrase_question(proposal)}")
-    say_folded(
+    print_line(f"Proposal {no}: {_phrase_question(proposal)}")
+    print_wrapped(
         f"Evidence: {_format_evidence(proposal.evidence) or 'none. An administrator merged them without a proposal'}."
     )
     additional_evidence = _format_evidence([fact for fact in comparison.evidence if fact not in proposal.evidence])
     if additional_evidence:
-        say_folded(f"Also compared: {additional_evidence}.")
+        print_wrapped(f"Also compared: {additional_evidence}.")
     if comparison.text:
-        say_folded(f"The user wrote: {comparison.text}")
+        print_wrapped(f"The user wrote: {comparison.text}")
     if proposal.reason:
-        say_folded(f"{proposal.state.replace('_', ' ').capitalize()} by {proposal.decided_by}: {proposal.reason}")
-    say()
+        print_wrapped(f"{proposal.state.replace('_', ' ').capitalize()} by {proposal.decided_by}: {proposal.reason}")
+    print_line()
     columns = [f"person {number}" for number in range(1, len(comparison.persons) + 1)]
     print_table(
         "Side by side",
@@ -117,9 +118,9 @@ async def show(no: No, /, *, why: Why, json: AsJson = False) -> None:
         _build_comparison_rows(comparison),
         empty="These persons have no fills any more.",
     )
-    say()
+    print_line()
     for step in _list_next_steps(comparison):
-        say_folded(f"→ {step}")
+        print_wrapped(f"→ {step}")
 
 
 @app.command
@@ -131,7 +132,7 @@ async def merge(
         tuple[str, ...],
         Parameter(name="--zip", help="After tell-apart: a ZIP code of one person who has moved. Give two or more."),
     ] = (),
-    why: Why,
+    why: ReasonOption,
     by: Administrator,
 ) -> int:
     """Merge the two patients of a proposal. From now on they have one history.
@@ -146,7 +147,7 @@ async def merge(
         )
     if zip_codes:  # Each person who was told apart has the shared ID plus a suffix that is derived from the ZIP code.
         shared_id = proposal.patient_id
-        patient_ids = [shared_id + hash_id_suffix(shared_id, plain_zip(zip_code)) for zip_code in zip_codes]
+        patient_ids = [shared_id + hash_id_suffix(shared_id, normalize_zip(zip_code)) for zip_code in zip_codes]
     else:
         patient_ids = [proposal.patient_id, proposal.other_id]
     target_id, *other_ids = patient_ids
@@ -156,7 +157,7 @@ async def merge(
 
 
 @app.command
-async def decline(no: No, /, *, why: Why, by: Administrator) -> int:
+async def decline(no: No, /, *, why: ReasonOption, by: Administrator) -> int:
     """Decline a proposal. It returns only if there is new evidence.
 
     Exit code 1: it was refused. The output says why.
@@ -165,7 +166,7 @@ async def decline(no: No, /, *, why: Why, by: Administrator) -> int:
 
 
 @app.command
-async def undo(no: No, /, *, why: Why, by: Administrator) -> int:
+async def undo(no: No, /, *, why: ReasonOption, by: Administrator) -> int:
     """Undo a merge. Each person gets back the fills from before.
 
     Exit code 1: it was refused. The output says why.
@@ -174,7 +175,7 @@ async def undo(no: No, /, *, why: Why, by: Administrator) -> int:
 
 
 @app.command(name="tell-apart", alias="told-apart")
-async def tell_apart(no: No, /, *, why: Why, by: Administrator) -> int:
+async def tell_apart(no: No, /, *, why: ReasonOption, by: Administrator) -> int:
     """Separate two persons who share a report. From now on the ZIP code, middle name and identity number tell them apart.
 
     Exit code 1: it was refused. The output says why.
@@ -187,7 +188,7 @@ async def tell_apart(no: No, /, *, why: Why, by: Administrator) -> int:
 
 
 async def _load_proposal(number: int) -> proposals.Proposal:
-    async with existing_store(site_settings()) as store:
+    async with open_existing_store(load_site_settings()) as store:
         proposal = await store.read(lambda tx: proposals.get(tx, number))
     if proposal is None:
         raise _build_not_found_error(number)
@@ -210,13 +211,13 @@ async def _send_decision(
         message = model.model_validate({**fields, "administrator": administrator, "reason": reason})
     except ValueError:
         raise WrongUse("--why needs a reason, and --as an e-mail address. Nothing was changed.") from None
-    async with Publisher(broker_url(site_settings()), app_id=APP_ID) as publisher:
+    async with Publisher(require_broker_url(load_site_settings()), app_id=APP_ID) as publisher:
         answer = await publisher.ask(message, timeout_seconds=_TIMEOUT_SECONDS)
     if answer.status != "accepted":
-        show_answer("Decision", answer)
-        return AT_FAULT
-    say_folded(success_text)
-    return GOOD
+        print_reply("Decision", answer)
+        return EXIT_FAILURE
+    print_wrapped(success_text)
+    return EXIT_OK
 
 
 def _format_evidence(evidence: Sequence[str], *, with_details: bool = True) -> str:
@@ -231,7 +232,7 @@ def _build_comparison_rows(comparison: Proposal) -> list[list[str]]:
     """Return a row for each fact that is known, with a word that says whether it is the same."""
     return [
         [attribute.name, *attribute.texts, "DIFFERENT" if attribute.verdict == "different" else attribute.verdict or ""]
-        for attribute in side_by_side(comparison)
+        for attribute in compare_persons(comparison)
         if any(attribute.texts)
     ]
 

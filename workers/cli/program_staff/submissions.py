@@ -19,8 +19,24 @@ from messages.answer import Answer
 from messages.errors import Permanent
 from store.contract import Row
 from store.dispensing import submissions
-from workers.cli.app import EVERYTHING, POSITIVE, AsJson, Most, existing_store, or_any, site_settings
-from workers.cli.output import moment, print_fields, print_json, print_list, print_table, say, say_folded
+from workers.cli.app import (
+    NO_LIMIT,
+    POSITIVE,
+    AsJson,
+    LimitOption,
+    choice_to_filter,
+    load_site_settings,
+    open_existing_store,
+)
+from workers.cli.output import (
+    format_timestamp,
+    print_fields,
+    print_json,
+    print_line,
+    print_list,
+    print_table,
+    print_wrapped,
+)
 
 Report = Mapping[str, object]
 
@@ -49,20 +65,20 @@ async def list_(
     verdict: Annotated[Verdict, Parameter(help="Only with this verdict; accepted includes partly_accepted.")] = "any",
     before: Annotated[
         int, Parameter(help="Only smaller numbers, to see the next page.", validator=POSITIVE)
-    ] = EVERYTHING,
-    most: Most = 100,
+    ] = NO_LIMIT,
+    most: LimitOption = 100,
     json: AsJson = False,
 ) -> None:
     """List submissions, newest first, with the number of records that still need a correction."""
-    filters = {"sender": sender, "status": or_any(status), "verdict": or_any(verdict)}
-    async with existing_store(site_settings()) as store:
-        rows = await store.read(lambda tx: submissions.listed(tx, **filters, before=before, most=most))
+    filters = {"sender": sender, "status": choice_to_filter(status), "verdict": choice_to_filter(verdict)}
+    async with open_existing_store(load_site_settings()) as store:
+        rows = await store.read(lambda tx: submissions.load_page(tx, **filters, before=before, limit=most))
     print_list(
         "Submissions",
         rows,
         {
             "no": "no",
-            "received": lambda row: moment(row["received_at"]),
+            "received": lambda row: format_timestamp(row["received_at"]),
             "sender": "sender",
             "status": _format_status,
             "to correct": lambda row: row["open_errors"] or None,
@@ -90,7 +106,7 @@ async def show(no: Number, /, *, json: AsJson = False) -> None:
     keys = ["dea", "npi", "ncpdp", *count_titles]
     table_rows = [[pharmacy[key] for key in keys] for pharmacy in pharmacies]
     print_table("Records", ["dea", "npi", "ncpdp", *count_titles.values()], table_rows)
-    say(f"→ `pmp submissions report {no}` lists the problems ({report['faults_total']}).")
+    print_line(f"→ `pmp submissions report {no}` lists the problems ({report['faults_total']}).")
 
 
 def _choose_count_columns(pharmacies: Sequence[Report]) -> dict[str, str]:
@@ -132,40 +148,42 @@ def _format_status(row: Row) -> str:
 
 
 async def _load_submission(number: int) -> Row:
-    async with existing_store(site_settings()) as store:
+    async with open_existing_store(load_site_settings()) as store:
         row = await store.read(lambda tx: submissions.get(tx, number))
     if row is None:
         raise Permanent(f"There is no submission {number}.")
     return row
 
 
-def show_answer(name: str, answer: Answer) -> None:
+def print_reply(name: str, answer: Answer) -> None:
     """Print the workers' reply to the file or message ``name``, and what to do next."""
     if answer.result is not None and "pharmacies" in answer.result:  # The reply to a single record has no report.
-        show_report(name, answer.result)
+        print_status_report(name, answer.result)
         return
     text = f" {answer.text}" if answer.text else ""
     code = f" ({answer.code})" if answer.code else ""
     result = f" {jsonlib.dumps(answer.result)}" if answer.result else ""
-    say_folded(f"{name}: {_replace_underscores(answer.status)}.{text}{code}{result}")
+    print_wrapped(f"{name}: {_replace_underscores(answer.status)}.{text}{code}{result}")
     for error in answer.faults:
-        say_folded(f"{error.field}: {error.text} ({error.code})", indent="  ", rest="    ")
+        print_wrapped(f"{error.field}: {error.text} ({error.code})", indent="  ", rest="    ")
     if answer.until is not None:
-        say(f"  It waits until {answer.until:%Y-%m-%d %H:%M} UTC at most. `pmp trace {answer.message_id}` shows more.")
+        print_line(
+            f"  It waits until {answer.until:%Y-%m-%d %H:%M} UTC at most. `pmp trace {answer.message_id}` shows more."
+        )
     if answer.status == "failed":
-        say("An operator must look at it: see `pmp dead-letters list`.")
+        print_line("An operator must look at it: see `pmp dead-letters list`.")
 
 
-def show_report(name: str, report: Report) -> None:
+def print_status_report(name: str, report: Report) -> None:
     """Print a file's status report: the status, the counts for each pharmacy, and the validation errors."""
     pharmacies = _get_report_rows(report, "pharmacies")
     source = (
         f"ASAP {report['version']}, transaction {report['transaction']}" if report["version"] else "no ASAP version"
     )
     status = _replace_underscores(report.get("status", "accepted"))
-    say_folded(f"{name}: {status}. {report.get('text', '')} ({source})")
+    print_wrapped(f"{name}: {status}. {report.get('text', '')} ({source})")
     if "voided" in report:
-        say(f"  records voided: {report['voided']}, transactions not found: {report['voids_not_found']}")
+        print_line(f"  records voided: {report['voided']}, transactions not found: {report['voids_not_found']}")
     if pharmacies:
         keys = list(pharmacies[0])
         titles = [_replace_underscores(key) for key in keys]
@@ -178,14 +196,14 @@ def _show_validation_errors(report: Report, *, with_pharmacy: bool) -> None:
     errors = _get_report_rows(report, "faults")
     for error in errors:
         location = _describe_location(error, with_pharmacy=with_pharmacy)
-        say_folded(f"{error['check']} {error['severity']}{location}: {error['message']}", indent="  ", rest="    ")
+        print_wrapped(f"{error['check']} {error['severity']}{location}: {error['message']}", indent="  ", rest="    ")
     total = report.get("faults_total")
     if isinstance(total, int) and total > len(errors):
-        say(f"  … and {total - len(errors)} more.")
+        print_line(f"  … and {total - len(errors)} more.")
     if errors:
-        say("For the software vendor:")
+        print_line("For the software vendor:")
     for error in errors:
-        say(f"  {error['check']} {error.get('for_vendor', '')}")
+        print_line(f"  {error['check']} {error.get('for_vendor', '')}")
 
 
 def _describe_location(error: Report, *, with_pharmacy: bool) -> str:

@@ -19,15 +19,25 @@ from cyclopts import App, Parameter
 from messages.answer import Answer
 from messages.envelope import ASAP, JSON
 from messages.errors import BrokerAway
-from messages.files.archives import ArchiveLimits, only_file_of
+from messages.files.archives import ArchiveLimits, unpack_single_file
 from messages.message import Message, kinds
-from messages.samples import sample_of
+from messages.samples import load_sample
 from workers.broker.topology import INBOUND
-from workers.cli.app import AT_FAULT, GOOD, AsJson, MessageId, Seconds, WrongUse, broker_url, site_settings
-from workers.cli.output import hint, print_json, print_list, print_table, say, say_folded
-from workers.cli.program_staff.submissions import show_answer
+from workers.cli.app import (
+    EXIT_FAILURE,
+    EXIT_OK,
+    AsJson,
+    MessageId,
+    TimeoutOption,
+    WrongUse,
+    load_site_settings,
+    require_broker_url,
+)
+from workers.cli.output import print_json, print_line, print_list, print_table, print_wrapped
+from workers.cli.program_staff.submissions import print_reply
 from workers.client import Publisher, new_message_id
-from workers.command_support.files import APP_ID, naming, read, telling_of_silence
+from workers.command_support.files import APP_ID, prefix_errors_with_path, read_file_bytes, warn_if_no_reply
+from workers.command_support.terminal import print_notice
 from workers.web import specifications
 
 app = App(name="kinds", help="List the kinds of messages. Show what one must contain, and what is answered.")
@@ -55,22 +65,32 @@ def list_(*, json: AsJson = False) -> None:
 @app.command
 def show(kind: KindName, /, *, json: AsJson = False) -> None:
     """Show how to send one kind: AMQP properties, JSON Schema of the body, a sample, and JSON Schema of the answer."""
-    model = model_of(kind)
-    schema = schema_of(model)
+    model = find_model(kind)
+    schema = build_json_schema(model)
     sample = _build_sample(model)
     answer_schema = Answer.model_json_schema()
     if json:
         print_json(
             _describe_kind(model)
-            | {"properties": properties_of(model), "schema": schema, "sample": sample, "answer_schema": answer_schema}
+            | {
+                "properties": describe_amqp_properties(model),
+                "schema": schema,
+                "sample": sample,
+                "answer_schema": answer_schema,
+            }
         )
         return
-    say_folded(f"{kind}: {_summarize_docstring(model)}")
-    rows = [(entry["name"], "yes" if entry["required"] else "no", entry["value"]) for entry in properties_of(model)]
+    print_wrapped(f"{kind}: {_summarize_docstring(model)}")
+    rows = [
+        (entry["name"], "yes" if entry["required"] else "no", entry["value"])
+        for entry in describe_amqp_properties(model)
+    ]
     print_table("AMQP properties", ["property", "required", "value"], rows)
-    say(f"Body: {jsonlib.dumps(schema, indent=2) if schema else 'the bytes of an ASAP file. `pmp check` checks one.'}")
-    say(f"Sample: {sample if isinstance(sample, str) else jsonlib.dumps(sample, indent=2)}")
-    say(f"Answer: {jsonlib.dumps(answer_schema, indent=2)}")
+    print_line(
+        f"Body: {jsonlib.dumps(schema, indent=2) if schema else 'the bytes of an ASAP file. `pmp check` checks one.'}"
+    )
+    print_line(f"Sample: {sample if isinstance(sample, str) else jsonlib.dumps(sample, indent=2)}")
+    print_line(f"Answer: {jsonlib.dumps(answer_schema, indent=2)}")
 
 
 @app.command
@@ -81,7 +101,7 @@ def describe(
     print_json(_FORMATS[format_]())
 
 
-def model_of(kind: str) -> type[Message]:
+def find_model(kind: str) -> type[Message]:
     """Return the model of a kind.
 
     Raises:
@@ -96,7 +116,7 @@ def model_of(kind: str) -> type[Message]:
     return model
 
 
-def properties_of(model: type[Message]) -> list[dict[str, object]]:
+def describe_amqp_properties(model: type[Message]) -> list[dict[str, object]]:
     """Return what a sender must give to RabbitMQ beside the body, with the names of AMQP."""
     is_file = model.content_type == ASAP
     rows = [
@@ -131,7 +151,7 @@ def _describe_required_groups(model: type[Message]) -> str:
     return f" and speak for {' or '.join(groups)} (PMP_SPEAKS_FOR)" if groups and not model.sender_may_act else ""
 
 
-def schema_of(model: type[Message]) -> Mapping[str, object] | None:
+def build_json_schema(model: type[Message]) -> Mapping[str, object] | None:
     """Return the JSON Schema of the body; None if the body is not JSON."""
     if model.content_type != JSON:
         return None
@@ -154,7 +174,7 @@ def _summarize_docstring(model: type[Message]) -> str:
 
 
 def _build_sample(model: type[Message]) -> object:
-    text = sample_of(model)
+    text = load_sample(model)
     return jsonlib.loads(text) if model.content_type == JSON else text
 
 
@@ -165,25 +185,25 @@ async def publish(
     *,
     message_id: MessageId = "",
     wait: Annotated[bool, Parameter(negative="", help="Wait for the answer.")] = False,
-    timeout_seconds: Seconds = 60.0,
+    timeout_seconds: TimeoutOption = 60.0,
     json: AsJson = False,
 ) -> int:
     """Send one message. When this ends, RabbitMQ has stored it.
 
     Exit code 1: the answer is not "accepted".
     """
-    settings = site_settings()
-    model = model_of(kind)
-    body = read(file)
+    settings = load_site_settings()
+    model = find_model(kind)
+    body = read_file_bytes(file)
     message_id = message_id or new_message_id()
     if model.content_type == JSON:  # The workers unpack ASAP files themselves, but not JSON.
-        with naming(file):
-            body = only_file_of(body, ArchiveLimits(settings.file_bytes_max))
+        with prefix_errors_with_path(file):
+            body = unpack_single_file(body, ArchiveLimits(settings.file_bytes_max))
     answer = None
-    async with Publisher(broker_url(settings), app_id=APP_ID) as publisher:
+    async with Publisher(require_broker_url(settings), app_id=APP_ID) as publisher:
         try:
             if wait:
-                with telling_of_silence(file.name, timeout_seconds):
+                with warn_if_no_reply(file.name, timeout_seconds):
                     answer = await publisher.ask_body(
                         kind,
                         body,
@@ -197,12 +217,12 @@ async def publish(
                     kind, body, content_type=model.content_type, message_id=message_id, file_name=file.name
                 )
         except (BrokerAway, CancelledError):
-            hint(
+            print_notice(
                 f"It may have arrived. Repeat the command with --message-id {message_id}: then it takes effect only once."
             )
             raise
     _print_outcome(kind, message_id, answer, json=json)
-    return GOOD if answer is None or answer.status == "accepted" else AT_FAULT
+    return EXIT_OK if answer is None or answer.status == "accepted" else EXIT_FAILURE
 
 
 def _print_outcome(kind: str, message_id: str, answer: Answer | None, *, json: bool) -> None:
@@ -212,6 +232,6 @@ def _print_outcome(kind: str, message_id: str, answer: Answer | None, *, json: b
             document["answer"] = answer.model_dump(mode="json")
         print_json(document)
     elif answer is not None:
-        show_answer(message_id, answer)
+        print_reply(message_id, answer)
     else:
-        say(f"Sent as {message_id}. `pmp trace {message_id}` shows what happens to it.")
+        print_line(f"Sent as {message_id}. `pmp trace {message_id}` shows what happens to it.")

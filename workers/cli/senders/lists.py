@@ -15,18 +15,19 @@ from cyclopts import Parameter
 from pydantic import BaseModel
 
 from handlers.lists.owners import READERS
-from handlers.lists.reading import readable
+from handlers.lists.reading import REGISTERED_LISTS
 from handlers.registry import handlers
 from messages.dispensation import DispensationListRequested
 from messages.list import PUBLIC_LISTS, LinkedPerson, ListedPatient, ListedStep, ListName, ListPage, ListRequested
 from messages.lists.today import TodayRow
-from workers.cli.app import AT_FAULT, GOOD, AsJson, WrongUse, broker_url, site_settings
-from workers.cli.output import hint, moment, print_json, print_list, print_table
-from workers.cli.program_staff.submissions import show_answer
+from workers.cli.app import EXIT_FAILURE, EXIT_OK, AsJson, WrongUse, load_site_settings, require_broker_url
+from workers.cli.output import format_timestamp, print_json, print_list, print_table
+from workers.cli.program_staff.submissions import print_reply
 from workers.client import Publisher
 from workers.command_support.files import APP_ID
+from workers.command_support.terminal import print_notice
 from workers.history_client import NotAnswered, ask_privately
-from workers.patient_report.wording import inline
+from workers.patient_report.wording import format_inline_date
 from workers.patient_report.wording import readable as readable_name
 
 _TIMEOUT_SECONDS = 30.0
@@ -54,7 +55,7 @@ async def lists(
     """
     if name is None:
         _print_available_lists(json=json)
-        return GOOD
+        return EXIT_OK
     people = {
         "reader": account,
         "applicant": applicant,
@@ -70,20 +71,20 @@ async def lists(
         raise WrongUse("--state and --search need a person who reads, such as --administrator.")
     options = people | {"on_behalf_of": on_behalf_of, "only": only, "after": after, "state": state, "search": search}
     request_fields = {field: value or None for field, value in options.items()}
-    async with Publisher(broker_url(site_settings()), app_id=APP_ID) as publisher:
+    async with Publisher(require_broker_url(load_site_settings()), app_id=APP_ID) as publisher:
         try:
             if is_own_list:
                 page = await _request_own_page(publisher, name, only=only, after=after)
             else:
                 page = await ask_privately(publisher, ListRequested, ListPage, list=name, **request_fields)
         except NotAnswered as refusal:
-            show_answer("List", refusal.answer)
-            return AT_FAULT
+            print_reply("List", refusal.answer)
+            return EXIT_FAILURE
     if json:
         print_json(page.model_dump(mode="json", exclude_none=True))
     else:
         _show(page)
-    return GOOD
+    return EXIT_OK
 
 
 async def _request_own_page(publisher: Publisher, name: ListName, *, only: str, after: str) -> ListPage:
@@ -105,7 +106,7 @@ def _print_available_lists(*, json: bool) -> None:
             "content": (definition.build.__doc__ or "").rstrip("."),
             "reader": _replace_fields_with_options(READERS[definition.owners.__name__]),
         }
-        for name, definition in sorted(readable.items())
+        for name, definition in sorted(REGISTERED_LISTS.items())
     ]
     print_list("Lists", rows, {name: name for name in ("list", "content", "reader")}, json=json)
 
@@ -132,21 +133,21 @@ def _show(page: ListPage) -> None:
     rows = [[_format_cell(getattr(item, column)) for column in columns] for item in page.items]
     print_table(page.list.replace("_", " ").capitalize(), [name.replace("_", " ") for name in columns], rows)
     if page.next:
-        hint(f"There are more: add --after '{page.next}'.")
+        print_notice(f"There are more: add --after '{page.next}'.")
 
 
 def _format_cell(value: object) -> object:
     cell = value
     match value:
         case ListedPatient():
-            born = f", born {inline(value.date_of_birth)}" if value.date_of_birth else ""
+            born = f", born {format_inline_date(value.date_of_birth)}" if value.date_of_birth else ""
             cell = f"{readable_name(value.first_name)} {readable_name(value.last_name)}{born}"
         case LinkedPerson():
             cell = f"{value.name} ({value.id})"
         case Mapping():  # a file status report, or a validation error in one
             cell = value.get("text") or value.get("message")
         case datetime():
-            cell = moment(value.isoformat())
+            cell = format_timestamp(value.isoformat())
         case tuple():
             item_cells = [_format_cell(item) for item in value]
             cell = "; ".join(str(item_cell) for item_cell in item_cells if item_cell)

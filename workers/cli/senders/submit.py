@@ -22,12 +22,29 @@ from messages.codec import Limits, decode, encode
 from messages.dispensation import DispensationFileSubmitted
 from messages.envelope import ASAP, Envelope
 from messages.errors import PmpError
-from workers.cli.app import AT_FAULT, GOOD, AsJson, MessageId, Seconds, WrongUse, broker_url, site_settings
-from workers.cli.output import hint, print_json, progress_bar
-from workers.cli.program_staff.submissions import Report, show_answer, show_report
+from workers.cli.app import (
+    EXIT_FAILURE,
+    EXIT_OK,
+    AsJson,
+    MessageId,
+    TimeoutOption,
+    WrongUse,
+    load_site_settings,
+    require_broker_url,
+)
+from workers.cli.output import print_json, progress_bar
+from workers.cli.program_staff.submissions import Report, print_reply, print_status_report
 from workers.cli.senders.watch import send_new_files
 from workers.client import Publisher, new_message_id
-from workers.command_support.files import APP_ID, ask_about, explaining, naming, packed, refuse_unreadable
+from workers.command_support.files import (
+    APP_ID,
+    check_readable,
+    pack_file,
+    prefix_errors_with_path,
+    submit_file,
+    translate_os_errors,
+)
+from workers.command_support.terminal import print_notice
 from workers.factory import now
 
 
@@ -38,8 +55,8 @@ def check(
 
     Exit code 1: not everything would be accepted.
     """
-    settings = site_settings()
-    body = packed(file, use_gzip=None, bytes_max=settings.file_bytes_max)  # what `pmp submit` would send
+    settings = load_site_settings()
+    body = pack_file(file, use_gzip=None, bytes_max=settings.file_bytes_max)  # what `pmp submit` would send
     envelope = Envelope(
         message_id="check",
         kind=DispensationFileSubmitted.kind,
@@ -48,21 +65,23 @@ def check(
         content_type=ASAP,
         content_encoding=body.content_encoding or "",
     )
-    with naming(file):  # Decoding unpacks the file with the workers' limits, and encoding returns its plain bytes.
+    with prefix_errors_with_path(
+        file
+    ):  # Decoding unpacks the file with the workers' limits, and encoding returns its plain bytes.
         content, _ = encode(decode(envelope, Limits(file_bytes_max=settings.file_bytes_max)))
     report = check_file(content, file_rules(settings.programme, now())).as_json()
     if json:
         print_json(report)
     else:
-        show_report(file.name, report)
-    return GOOD if report["status"] == "accepted" else AT_FAULT
+        print_status_report(file.name, report)
+    return EXIT_OK if report["status"] == "accepted" else EXIT_FAILURE
 
 
 async def submit(
     *files: Annotated[Path, Parameter(help="ASAP files. They may be zipped or gzipped.")],
     message_id: MessageId = "",
     gzip: Annotated[bool | None, Parameter(help="Gzip the files. Default: only from 64 KiB on.")] = None,
-    timeout_seconds: Seconds = 120.0,
+    timeout_seconds: TimeoutOption = 120.0,
     watch: Annotated[
         Path | None, Parameter(help="A folder. Send each new file in it, and write the report beside it.")
     ] = None,
@@ -78,28 +97,28 @@ async def submit(
         raise WrongUse("Name at least one file.")
     if message_id and len(files) > 1:
         raise WrongUse("--message-id needs exactly one file.")
-    refuse_unreadable(files)
-    settings = site_settings()
-    exit_code = GOOD
+    check_readable(files)
+    settings = load_site_settings()
+    exit_code = EXIT_OK
     # A file's status is "not_sent" at first, "unknown" while it is being sent, and finally that of its reply.
     results: list[Report] = [{"status": "not_sent", "file_name": file.name} for file in files]
     try:
-        async with Publisher(broker_url(settings), app_id=APP_ID) as publisher:
+        async with Publisher(require_broker_url(settings), app_id=APP_ID) as publisher:
             with progress_bar("Sending", len(files), quiet=json) as bar:
                 for index, file in enumerate(files):
-                    body = packed(file, use_gzip=gzip, bytes_max=settings.file_bytes_max)
+                    body = pack_file(file, use_gzip=gzip, bytes_max=settings.file_bytes_max)
                     file_message_id = message_id or new_message_id()
                     results[index] = {"status": "unknown", "file_name": file.name, "message_id": file_message_id}
-                    answer = await ask_about(
+                    answer = await submit_file(
                         publisher, file, body, message_id=file_message_id, timeout_seconds=timeout_seconds
                     )
                     results[index] = _build_result(answer)
                     bar.advance()
                     if answer.status != "accepted":
-                        exit_code = AT_FAULT
+                        exit_code = EXIT_FAILURE
                     if not json:
                         with bar.aside():
-                            show_answer(file.name, answer)
+                            print_reply(file.name, answer)
     except (PmpError, CancelledError):  # Ctrl-C cancels
         _report_unfinished_files(results)
         raise
@@ -121,19 +140,19 @@ def _report_unfinished_files(results: Sequence[Report]) -> None:
     for result in results:
         if result["status"] == "unknown":
             advice = f"Send it again with --message-id {result['message_id']}: then it counts once."
-            hint(f"{result['file_name']} may have arrived. {advice}")
+            print_notice(f"{result['file_name']} may have arrived. {advice}")
     if unsent_names := [str(result["file_name"]) for result in results if result["status"] == "not_sent"]:
-        hint(f"Not sent: {', '.join(unsent_names)}.")
+        print_notice(f"Not sent: {', '.join(unsent_names)}.")
 
 
 async def _watch_folder(folder: Path, timeout_seconds: float) -> int:
     try:
-        with explaining(folder):
+        with translate_os_errors(folder):
             os.scandir(folder).close()
     except PmpError as error:  # Existing systemd units expect exit code 2 for this.
         raise WrongUse(str(error)) from None
-    settings = site_settings()
-    async with Publisher(broker_url(settings), app_id=APP_ID) as publisher:
+    settings = load_site_settings()
+    async with Publisher(require_broker_url(settings), app_id=APP_ID) as publisher:
         await send_new_files(
             folder,
             publisher,
@@ -141,4 +160,4 @@ async def _watch_folder(folder: Path, timeout_seconds: float) -> int:
             timeout_seconds=timeout_seconds,
             state=settings.programme.state,
         )
-    return GOOD
+    return EXIT_OK

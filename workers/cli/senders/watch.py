@@ -1,6 +1,6 @@
 """`pmp submit --watch`: send each new file in a folder once, and write its status report beside it.
 
-A ``Version`` is a file with the content that it had when the folder was scanned. All retries for one version have
+A ``FileVersion`` is a file with the content that it had when the folder was scanned. All retries for one version have
 the same
 message ID, so the workers handle it only once.
 """
@@ -15,19 +15,20 @@ from pathlib import Path
 
 from messages.answer import Answer
 from messages.errors import BrokerAway, Malformed
-from messages.files.uploads import message_id_of
-from workers.cli.output import hint, say
-from workers.cli.program_staff.submissions import show_answer
+from messages.files.uploads import derive_message_id
+from workers.cli.output import print_line
+from workers.cli.program_staff.submissions import print_reply
 from workers.cli.senders.watched_folder import (
     SETTLED_SECONDS,
-    Version,
+    FileVersion,
     WatchedFolder,
     begin_attempt,
     remove_report,
     write_report,
 )
 from workers.client import Publisher
-from workers.command_support.files import ask_about, packed
+from workers.command_support.files import pack_file, submit_file
+from workers.command_support.terminal import print_notice
 
 _LOOK_SECONDS = 2.0
 _STATE = "CT"
@@ -38,7 +39,7 @@ async def send_new_files(
     folder: Path, publisher: Publisher, *, bytes_max: int, timeout_seconds: float, state: str = _STATE
 ) -> None:
     """Send new files until this is cancelled. A file without a report is sent again, and takes effect only once."""
-    say(f"Watching {folder}. Each file gets a report beside it. Ctrl-C stops.")
+    print_line(f"Watching {folder}. Each file gets a report beside it. Ctrl-C stops.")
     watched = WatchedFolder(folder, state, settled_seconds=SETTLED_SECONDS)
     previous_problems: set[str] = set()  # A problem is printed once, and not again while it lasts.
     while True:
@@ -48,17 +49,17 @@ async def send_new_files(
         ]
         for problem in problems:
             if problem not in previous_problems:
-                hint(problem)
+                print_notice(problem)
         for version in scan.new:
             if problem := await _why_not_sent(version, publisher, bytes_max=bytes_max, timeout_seconds=timeout_seconds):
                 problems.append(problem)
                 if problem not in previous_problems:
-                    hint(problem)
+                    print_notice(problem)
         previous_problems = set(problems)
         await asyncio.sleep(_LOOK_SECONDS)
 
 
-async def _why_not_sent(version: Version, publisher: Publisher, *, bytes_max: int, timeout_seconds: float) -> str:
+async def _why_not_sent(version: FileVersion, publisher: Publisher, *, bytes_max: int, timeout_seconds: float) -> str:
     """Send a file. Return a description of a temporary failure, or an empty string."""
     try:
         await _send(version, publisher, bytes_max=bytes_max, timeout_seconds=timeout_seconds)
@@ -69,16 +70,16 @@ async def _why_not_sent(version: Version, publisher: Publisher, *, bytes_max: in
     return ""
 
 
-async def _send(version: Version, publisher: Publisher, *, bytes_max: int, timeout_seconds: float) -> None:
+async def _send(version: FileVersion, publisher: Publisher, *, bytes_max: int, timeout_seconds: float) -> None:
     file = version.file
     name = _replace_control_characters(file.name)
     try:
-        body = packed(file, use_gzip=None, bytes_max=bytes_max)
+        body = pack_file(file, use_gzip=None, bytes_max=bytes_max)
         if not version.is_current():
             return  # It is being written again, and a later scan finds it.
-        message_id = message_id_of(file.name, body.wire, attempt=begin_attempt(file))
+        message_id = derive_message_id(file.name, body.wire, attempt=begin_attempt(file))
         remove_report(file)
-        answer = await ask_about(publisher, file, body, message_id=message_id, timeout_seconds=timeout_seconds)
+        answer = await submit_file(publisher, file, body, message_id=message_id, timeout_seconds=timeout_seconds)
     except Malformed as error:
         if version.is_current():
             _save_report(
@@ -89,15 +90,17 @@ async def _send(version: Version, publisher: Publisher, *, bytes_max: int, timeo
         _save_report(version, _render_answer(name, answer), f"{name}: {answer.status.replace('_', ' ')}")
 
 
-def _save_report(version: Version, text: str, summary: str) -> None:
+def _save_report(version: FileVersion, text: str, summary: str) -> None:
     try:
         write_report(version, text)
     except OSError as error:
         version.is_given_up = True  # Without a report, it would be sent after every scan.
-        hint(f"The report on {_replace_control_characters(version.file.name)} cannot be written: {error.strerror}.")
-        say(text.rstrip())
+        print_notice(
+            f"The report on {_replace_control_characters(version.file.name)} cannot be written: {error.strerror}."
+        )
+        print_line(text.rstrip())
     else:
-        say(summary)
+        print_line(summary)
 
 
 def _replace_control_characters(text: str) -> str:
@@ -107,5 +110,5 @@ def _replace_control_characters(text: str) -> str:
 
 def _render_answer(name: str, answer: Answer) -> str:
     with redirect_stdout(io.StringIO()) as text:
-        show_answer(name, answer)
+        print_reply(name, answer)
     return text.getvalue()

@@ -35,7 +35,7 @@ _MARKER: Final = ".pmp-sent"
 
 
 @dataclass(slots=True)
-class Version:
+class FileVersion:
     """A file with the content that it has had since ``seen_at``."""
 
     file: Path
@@ -53,10 +53,10 @@ class Version:
 
 
 @dataclass(slots=True)
-class Look:
+class FolderScan:
     """The result of one scan: the files to send, and why each of the others is skipped. Files with a report are in neither."""
 
-    new: list[Version] = field(default_factory=list)
+    new: list[FileVersion] = field(default_factory=list)
     skipped: dict[Path, str] = field(default_factory=dict)
 
 
@@ -67,11 +67,11 @@ class WatchedFolder:
         self._folder = folder
         self._state = state.upper()
         self._settled_seconds = settled_seconds
-        self._versions: dict[Path, Version] = {}
+        self._versions: dict[Path, FileVersion] = {}
 
-    def look(self, now: float) -> Look:
+    def look(self, now: float) -> FolderScan:
         """Scan for files that are new and have stopped changing. ``now`` is from any clock that counts seconds."""
-        scan = Look()
+        scan = FolderScan()
         previous_versions = self._versions
         self._versions = {}
         files = list(self._list_files(self._folder, scan))
@@ -82,7 +82,7 @@ class WatchedFolder:
                 stamp = _read_stamp(file)
                 version = previous_versions.get(file)
                 if version is None or version.stamp != stamp:
-                    version = Version(file, stamp, seen_at=now)
+                    version = FileVersion(file, stamp, seen_at=now)
                 self._versions[file] = version
                 has_settled = now - version.seen_at >= self._settled_seconds
                 if not has_settled or version.is_given_up:
@@ -108,7 +108,7 @@ class WatchedFolder:
                     marker.write("found at the first start\n")
         (self._folder / _MARKER).touch(exist_ok=False)
 
-    def _list_files(self, folder: Path, scan: Look) -> Iterator[Path]:
+    def _list_files(self, folder: Path, scan: FolderScan) -> Iterator[Path]:
         try:
             with os.scandir(folder) as listing:
                 entries = sorted(listing, key=lambda entry: entry.name)
@@ -162,7 +162,7 @@ def remove_report(file: Path) -> None:
     _get_report_path(file).unlink(missing_ok=True)
 
 
-def write_report(version: Version, text: str) -> None:
+def write_report(version: FileVersion, text: str) -> None:
     """Write the report in one step, so that nobody reads half of it. Its last line says which content it is about."""
     unfinished = version.file.with_name(f".{version.file.name}{_REPORT_SUFFIX}")
     unfinished.unlink(missing_ok=True)
@@ -172,7 +172,7 @@ def write_report(version: Version, text: str) -> None:
     _get_marker_path(version.file).unlink(missing_ok=True)
 
 
-def _is_reported(version: Version) -> bool:
+def _is_reported(version: FileVersion) -> bool:
     report = _get_report_path(version.file)
     if report.is_symlink() or not report.is_file():
         return False

@@ -7,11 +7,12 @@ from typing import Annotated
 
 from cyclopts import Parameter
 
-from workers.cli.app import broker_url, own_settings
-from workers.cli.output import hint, print_json
+from workers.cli.app import load_environment_settings, require_broker_url
+from workers.cli.output import print_json
+from workers.command_support.terminal import print_notice
 from workers.infrastructure.process import run as run_to_end
 from workers.infrastructure.process import tune_interpreter
-from workers.local.site_file import running_site
+from workers.local.site_file import with_running_site_settings
 from workers.portal.routing import sent_kinds
 from workers.startup.portal_role import run_portal
 
@@ -27,13 +28,13 @@ def portal(
     It needs a broker user, the public sealing key and a folder for documents, but no database.
     """
     if kinds:
-        print_json(list(sent_kinds(has_ehr=bool(own_settings().portal_ehrs))))
+        print_json(list(sent_kinds(has_ehr=bool(load_environment_settings().portal_ehrs))))
         return
-    settings = running_site(own_settings(level=logging.INFO), is_portal=True)
-    broker_url(settings)  # This raises an error if no broker is set.
+    settings = with_running_site_settings(load_environment_settings(level=logging.INFO), is_portal=True)
+    require_broker_url(settings)  # This raises an error if no broker is set.
 
     def on_ready() -> None:
         tune_interpreter()
-        hint(f"Ready: portal at {settings.portal_url}")
+        print_notice(f"Ready: portal at {settings.portal_url}")
 
     run_to_end(run_portal(settings, on_ready=on_ready))

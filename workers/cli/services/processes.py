@@ -17,6 +17,7 @@ from typing import Annotated
 
 from cyclopts import App, Parameter
 
+from handlers.program.dates import format_count
 from handlers.sweeps import ChoreSweep, sweeps
 from store.contract import Store
 from store.engines import age
@@ -27,24 +28,25 @@ from workers.bootstrap import run as run_roles
 from workers.cli.app import (
     AsJson,
     DryRun,
-    Why,
+    ReasonOption,
     WrongUse,
-    broker_url,
-    day_of,
-    decision,
-    existing_store,
-    own_settings,
-    site_settings,
+    build_decision,
+    load_environment_settings,
+    load_site_settings,
+    open_existing_store,
+    parse_date_option,
+    require_broker_url,
     store_to_change,
-    warn,
+    warn_about_settings,
 )
-from workers.cli.output import Bar, counted, hint, print_json, progress_bar, say, say_folded
-from workers.factory import now, open_store, programme_of
+from workers.cli.output import ProgressBar, print_json, print_line, print_wrapped, progress_bar
+from workers.command_support.terminal import print_notice
+from workers.factory import build_programme, now, open_store
 from workers.infrastructure.priority import lower_priority
 from workers.infrastructure.process import run as run_to_end
 from workers.infrastructure.process import tune_interpreter
 from workers.operator_tools.operator_actions import run_sweep
-from workers.recovery.ownership import note_creation_if_in_use
+from workers.recovery.ownership import flag_new_database_if_host_in_use
 from workers.scheduler.projection import TreatmentsProjection
 from workers.scheduler.scheduler import Scheduler
 from workers.startup.bulk_process import BULK_COMMAND
@@ -64,15 +66,15 @@ async def up(
     from workers.local.up import up as start  # noqa: PLC0415 - only this command needs a private RabbitMQ
     from workers.local.up import with_own_keys  # noqa: PLC0415
 
-    settings = await with_own_keys(own_settings(level=logging.INFO))
-    warn(settings)
+    settings = await with_own_keys(load_environment_settings(level=logging.INFO))
+    warn_about_settings(settings)
     tune_interpreter()
     await start(settings, _print_and_flush, no_samples=no_samples)
 
 
 def _print_and_flush(line: str) -> None:
     """Print a line without delay, because a script may wait for "Ready" in a file or a pipe."""
-    say(line)
+    print_line(line)
     sys.stdout.flush()
 
 
@@ -103,33 +105,33 @@ def web() -> None:
 
 async def migrate(*, json: AsJson = False) -> None:
     """Create or update the tables of the database. You can repeat this safely."""
-    settings = site_settings()
+    settings = load_site_settings()
     url = settings.amqp_url.get_secret_value()
     async with open_store(settings) as store:
         is_new = not await store.read(age.applied_migrations)
         with progress_bar("Updating the tables", quiet=json):
             applied = list(await store.migrate())
         if is_new and url:  # The broker's virtual host may already belong to another database.
-            conflict = await note_creation_if_in_use(store, url)
+            conflict = await flag_new_database_if_host_in_use(store, url)
             if conflict:
-                hint(f"warning: No process will start. {conflict.sentence}")
+                print_notice(f"warning: No process will start. {conflict.sentence}")
     if json:
         print_json({"applied": applied})
     else:
-        say(f"Applied: {', '.join(applied)}." if applied else "The tables are up to date.")
+        print_line(f"Applied: {', '.join(applied)}." if applied else "The tables are up to date.")
 
 
 def _start_roles(*roles: Role) -> None:
-    settings = site_settings(level=logging.INFO)
+    settings = load_site_settings(level=logging.INFO)
     if {"worker", "relay"} & set(roles):  # the others need no broker
-        broker_url(settings)
-    warn(settings)
+        require_broker_url(settings)
+    warn_about_settings(settings)
 
     def on_ready() -> None:
         tune_interpreter()
         if roles == ("scheduler",):  # All its work is bulk work, so it needs no second process.
             lower_priority()
-        hint(f"Ready: {', '.join(roles)}.")
+        print_notice(f"Ready: {', '.join(roles)}.")
 
     run_to_end(run_roles(settings, roles, on_ready=on_ready, bulk_command=BULK_COMMAND))
 
@@ -145,9 +147,9 @@ async def treatments(*, json: AsJson = False) -> None:
 
     Workers can run at the same time. The old results stay until the new ones are ready.
     """
-    settings = site_settings()
-    async with existing_store(settings) as store:
-        projection = TreatmentsProjection(store, programme_of(settings), now, f"{settings.machine}:rebuild")
+    settings = load_site_settings()
+    async with open_existing_store(settings) as store:
+        projection = TreatmentsProjection(store, build_programme(settings), now, f"{settings.machine}:rebuild")
         await projection.begin_again()
         with progress_bar("Reading the records", 100, quiet=json) as bar:
             await _run_projection(projection, store, bar)
@@ -155,10 +157,10 @@ async def treatments(*, json: AsJson = False) -> None:
     if json:
         print_json(dict(counts))
     else:
-        say(f"Done: {', '.join(f'{count:,} {label}' for label, count in counts.items())}.")
+        print_line(f"Done: {', '.join(f'{count:,} {label}' for label, count in counts.items())}.")
 
 
-async def _run_projection(projection: TreatmentsProjection, store: Store, bar: Bar) -> None:
+async def _run_projection(projection: TreatmentsProjection, store: Store, bar: ProgressBar) -> None:
     """Compute until all is done, and show the progress. A running scheduler may do the work instead."""
     while not await projection.is_done():
         if not await projection.run_once():
@@ -173,20 +175,20 @@ async def sweep(
     *,
     on: Annotated[str, Parameter(help="The local date, such as 2026-01-31. Default: today.")] = "",
     dry_run: DryRun = False,
-    why: Why = "No reason was given.",
+    why: ReasonOption = "No reason was given.",
     json: AsJson = False,
 ) -> None:
     """Run one sweep now, for a date that was missed. A sweep runs only once for each date.
 
     --dry-run counts the e-mails that it would send, also for future dates.
     """
-    settings = site_settings()
+    settings = load_site_settings()
     job = sweeps().get(name)
     if job is None:
         raise WrongUse(f"There is no sweep {name}. There are: {', '.join(sweeps())}.")
-    programme = programme_of(settings)
+    programme = build_programme(settings)
     today = now().astimezone(programme.policy.zone).date()
-    day = day_of(on, option="--on") if on else today
+    day = parse_date_option(on, option="--on") if on else today
     if day > today and not dry_run:
         raise WrongUse("Future dates need --dry-run.")
     async with store_to_change(settings, dry_run=dry_run) as store:
@@ -194,17 +196,17 @@ async def sweep(
         if dry_run:
             counts_by_notice = await job_scheduler.rehearse_sweep(job, day)
         else:
-            count = await run_sweep(store, job_scheduler, job, day, decision(settings, why))
+            count = await run_sweep(store, job_scheduler, job, day, build_decision(settings, why))
     if dry_run:
         _print_sweep_preview(name, day, counts_by_notice, json=json)
     elif json:
         print_json({"sweep": name, "on": day.isoformat(), "ran": count is not None, "notices": count})
     elif count is None:
-        say(f"{name} has already run for {day}. Nothing was done.")
+        print_line(f"{name} has already run for {day}. Nothing was done.")
     elif isinstance(job, ChoreSweep):  # a maintenance job, which counts rows instead of emails
-        say(f"{name} ran for {day}: {counted(count, 'row')} checked.")
+        print_line(f"{name} ran for {day}: {format_count(count, 'row')} checked.")
     else:
-        say(f"{name} ran for {day}: {counted(count, 'notice')} written. A relay sends them.")
+        print_line(f"{name} ran for {day}: {format_count(count, 'notice')} written. A relay sends them.")
 
 
 def _print_sweep_preview(name: str, day: date, counts_by_notice: Counter[str], *, json: bool) -> None:
@@ -214,6 +216,6 @@ def _print_sweep_preview(name: str, day: date, counts_by_notice: Counter[str], *
             {"sweep": name, "on": day.isoformat(), "ran": False, "notices": total, "by_notice": counts_by_notice}
         )
         return
-    say_folded(f"{name} for {day} would write {counted(total, 'notice')}, including any that were sent before.")
+    print_wrapped(f"{name} for {day} would write {format_count(total, 'notice')}, including any that were sent before.")
     for notice, count in sorted(counts_by_notice.items()):
-        say(f"  {count:>6}  {notice}")
+        print_line(f"  {count:>6}  {notice}")

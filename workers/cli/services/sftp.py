@@ -12,16 +12,17 @@ from typing import Annotated
 
 from cyclopts import Parameter
 
-from handlers.program.dates import age
+from handlers.program.dates import format_age
 from messages.errors import Misconfigured
 from workers import factory
-from workers.cli.app import AsJson, broker_url, site_settings
-from workers.cli.output import hint, print_json, say
+from workers.cli.app import AsJson, load_site_settings, require_broker_url
+from workers.cli.output import print_json, print_line
+from workers.command_support.terminal import print_notice
 from workers.infrastructure.process import run as run_to_end
 from workers.infrastructure.process import tune_interpreter
-from workers.local.sftp import need_sftp
+from workers.local.sftp import require_sftp
 from workers.settings import Settings
-from workers.sftp.spool import entries_in
+from workers.sftp.spool import list_entries
 
 
 def sftp(
@@ -33,17 +34,17 @@ def sftp(
 
     It needs a broker user and a folder for its spool, but no database.
     """
-    settings = site_settings(level=logging.INFO)
+    settings = load_site_settings(level=logging.INFO)
     if waiting:
         _print_waiting_uploads(settings, as_json=json)
         return
-    need_sftp()  # This raises an error if the optional SFTP library is not installed.
-    broker_url(settings)  # This raises an error if no broker is set.
+    require_sftp()  # This raises an error if the optional SFTP library is not installed.
+    require_broker_url(settings)  # This raises an error if no broker is set.
     from workers.startup.sftp_role import run_sftp  # noqa: PLC0415 - it needs the extra
 
     def on_ready(fingerprints: Sequence[str]) -> None:
         tune_interpreter()
-        hint(f"Ready: SFTP at {settings.sftp_listen}. Host keys: {', '.join(fingerprints)}")
+        print_notice(f"Ready: SFTP at {settings.sftp_listen}. Host keys: {', '.join(fingerprints)}")
 
     run_to_end(run_sftp(settings, on_ready=on_ready))
 
@@ -53,7 +54,7 @@ def _print_waiting_uploads(settings: Settings, *, as_json: bool) -> None:
     folder = settings.sftp_spool
     now = factory.now()
     try:
-        uploads = entries_in(folder)
+        uploads = list_entries(folder)
     except OSError as error:
         raise Misconfigured(f"The folder {folder} (PMP_SFTP_SPOOL) cannot be read: {error.strerror}.") from None
     if as_json:
@@ -74,6 +75,8 @@ def _print_waiting_uploads(settings: Settings, *, as_json: bool) -> None:
         return
     for upload in uploads:
         state = "complete" if upload.is_complete else "not renamed"
-        say(f"{folder / upload.id}.data  {upload.owner.login}  {state}, waiting for {age(upload.stored_at, now)}")
+        print_line(
+            f"{folder / upload.id}.data  {upload.owner.login}  {state}, waiting for {format_age(upload.stored_at, now)}"
+        )
     if not uploads:
-        say("No upload waits.")
+        print_line("No upload waits.")

@@ -28,7 +28,7 @@ from joserfc.jwk import RSAKey
 from joserfc.jws import JWSRegistry
 from pydantic import BaseModel, ConfigDict, Field, JsonValue, ValidationError
 
-from messages.tls import client_context, why_untrusted
+from messages.tls import client_context, explain_certificate_error
 from workers.portal.launch import oauth
 from workers.portal.launch.keys import LaunchKeys
 from workers.portal.site import Ehr
@@ -256,7 +256,9 @@ class EhrClient:
         except TimeoutError:
             raise EhrFailed(f"{description} did not arrive within {_SECONDS_MAX:g} seconds.") from None
         except (httpx2.HTTPError, httpx2.InvalidURL) as error:
-            reason = why_untrusted(error) or type(error).__name__  # A certificate problem gets an explanation.
+            reason = (
+                explain_certificate_error(error) or type(error).__name__
+            )  # A certificate problem gets an explanation.
             raise EhrFailed(f"{description} could not be read: {reason}.") from None
         except ValidationError as error:
             field = next(iter(error.errors()[0]["loc"]), "JSON object")

@@ -14,7 +14,7 @@ import structlog
 from starlette.exceptions import HTTPException
 
 from messages.errors import Invalid, Misconfigured, NotAuthorised, Transient
-from workers.infrastructure.logs import places as stack_locations
+from workers.infrastructure.logs import list_frames as stack_locations
 from workers.portal import wording
 from workers.portal.launch.ehr import EhrFailed
 from workers.portal.sending import Refused
@@ -94,7 +94,7 @@ class Failure(Exception):
 
 
 @contextmanager
-def explained(title: str) -> Iterator[None]:
+def convert_failures(title: str) -> Iterator[None]:
     """Turn whatever goes wrong in the block into a ``Failure`` with this title."""
     try:
         yield
@@ -120,7 +120,7 @@ def _convert_to_failure(error: Exception) -> Failure:  # noqa: PLR0911 - one for
             return Failure(code, f"Check {field}." if field else "")
         case Refused(answer=answer) if answer.status == "refused":
             failure = Failure(answer.code or "")
-            failure.text = failure.text or wording.refusal(answer)
+            failure.text = failure.text or wording.describe_refusal(answer)
             return failure
         case Refused(answer=answer):  # The workers did not reject the message, but failed to process it.
             return Failure("failed", f"The workers answered {answer.code}.")

@@ -51,7 +51,7 @@ class LaunchKeys:
         return cls(launch_id, BrowserSecret.of(secret)) if secret else None
 
     @classmethod
-    def of_state(cls, site: Site, request: Request, ehr_name: str) -> LaunchKeys | None:
+    def from_oauth_state(cls, site: Site, request: Request, ehr_name: str) -> LaunchKeys | None:
         """Return the launch in the parameter ``state``, if this browser has just begun it with this EHR."""
         state = request.query_params.get("state", "")
         keys = cls.find(site, request, state.rpartition(".")[0])

@@ -11,14 +11,14 @@ from typing import Any
 from messages.answer import Answer
 from messages.message import Message
 from messages.session import SessionChecked, SignedIn
-from workers.portal.cookies import BROWSER, SESSION
+from workers.portal.cookies import BROWSER_COOKIE, SESSION_COOKIE
 from workers.portal.launch.keys import LaunchKeys
-from workers.portal.request_context import Parsed, Visit, result_of
+from workers.portal.request_context import Parsed, RequestContext, parse_result
 from workers.portal.sending import Sender
 
 
 @dataclass(kw_only=True)
-class LaunchVisit(Visit):
+class LaunchContext(RequestContext):
     """A context that adds the launch's session to each message, so that the back end limits it to one patient search."""
 
     keys: LaunchKeys
@@ -30,7 +30,7 @@ class LaunchVisit(Visit):
             Refused: the session is over.
         """
         fields = {"session": self.session, "request_id": self.keys.request_id}
-        self.visitor = result_of(await Sender(self.site, self.secret).send(SessionChecked, fields), SignedIn)
+        self.visitor = parse_result(await Sender(self.site, self.secret).send(SessionChecked, fields), SignedIn)
 
     async def send(self, model: type[Message], /, *, acting: str = "", **fields: Any) -> Answer:
         """Send a message about the launch's request."""
@@ -41,4 +41,4 @@ class LaunchVisit(Visit):
         return await super().read(model, returns, acting=acting, session=self.session, **fields)
 
     def _cookie(self, name: str) -> str:
-        return self.keys.session.text if name in (SESSION, BROWSER) else ""
+        return self.keys.session.text if name in (SESSION_COOKIE, BROWSER_COOKIE) else ""

@@ -22,17 +22,22 @@ from messages.answer import Answer
 from messages.history import HistoryPersonChosen, HistoryRequested
 from messages.history_report import HistoryAnswer
 from messages.session import Launched, SessionLaunched
-from workers.fhir.question import Question, read_question
+from workers.fhir.question import FhirRequest, parse_request
 from workers.portal import cached_pages
-from workers.portal.form_data import read_posted
+from workers.portal.form_data import read_form_data
 from workers.portal.launch.ehr import Chart, EhrClient
-from workers.portal.launch.failures import NO_REPORT, NOT_SEARCHED, Failure, explained
+from workers.portal.launch.failures import NO_REPORT, NOT_SEARCHED, Failure, convert_failures
 from workers.portal.launch.keys import LaunchKeys
 from workers.portal.launch.oauth import ERROR_CODES
-from workers.portal.launch.request_context import LaunchVisit
+from workers.portal.launch.request_context import LaunchContext
 from workers.portal.pages.clinicians.history_replies import show_report
-from workers.portal.pages.clinicians.requests import STATES, asked_for, choosing, read_request
-from workers.portal.request_context import Visit, result_of
+from workers.portal.pages.clinicians.requests import (
+    REQUEST_STATE_TAGS,
+    build_patient_choice_form,
+    describe_search_subject,
+    read_request,
+)
+from workers.portal.request_context import RequestContext, parse_result
 from workers.portal.sending import Sender
 from workers.portal.site import Ehr, Site
 from workers.server_common.broker_logins import RateLimit
@@ -63,7 +68,7 @@ def launch_routes(site: Site) -> list[Route]:
         response = await step(site, client, request)
         if step is _handle_callback:
             for _ in (_redirect_to_ehr, _handle_callback):  # Refund both steps of the successful launch.
-                rate_limit.take_back(ip_address)
+                rate_limit.refund(ip_address)
         return response
 
     async def handle(step: _Step, request: Request) -> Response:
@@ -92,7 +97,7 @@ def launch_routes(site: Site) -> list[Route]:
 
 async def _redirect_to_ehr(site: Site, client: EhrClient, request: Request) -> Response:
     """Send the browser to the EHR for a code."""
-    with explained(NOT_SEARCHED):
+    with convert_failures(NOT_SEARCHED):
         if not (launch := request.query_params.get("launch")):
             raise Failure("no_launch")
         keys = LaunchKeys.new(site, request, client.ehr.name)
@@ -103,21 +108,21 @@ async def _redirect_to_ehr(site: Site, client: EhrClient, request: Request) -> R
 
 async def _handle_callback(site: Site, client: EhrClient, request: Request) -> Response:
     """Learn the user and the patient, begin the session, and search."""
-    with explained(NOT_SEARCHED):
+    with convert_failures(NOT_SEARCHED):
         code = request.query_params.get("code")
         error = request.query_params.get("error")
         if error or not code:
             raise Failure("ehr_refused", f"The EHR answered {error}." if error in ERROR_CODES else "")
-        if (keys := LaunchKeys.of_state(site, request, client.ehr.name)) is None:
+        if (keys := LaunchKeys.from_oauth_state(site, request, client.ehr.name)) is None:
             raise Failure("wrong_state")
         chart = await client.chart(keys, code, site.clock())
         question = _parse_chart(site, chart)
         # The report is kept under the launch's own address, so that Back and reload never use the code again.
         report_request = Request({**request.scope, "path": keys.path, "query_string": b""})
-        context = LaunchVisit(site, report_request, keys=keys)
+        context = LaunchContext(site, report_request, keys=keys)
         launched = await _begin_session(context, client.ehr, chart, question)
         context.visitor = launched.user
-    with explained(NO_REPORT):
+    with convert_failures(NO_REPORT):
         answer = await context.send(
             HistoryRequested,
             on_behalf_of=launched.on_behalf_of,
@@ -126,18 +131,18 @@ async def _handle_callback(site: Site, client: EhrClient, request: Request) -> R
             other_names=question.other_names or None,
             animal=question.animal,
         )
-        return await cached_pages.keep(context, _show_reply(context, answer))
+        return await cached_pages.cache_and_redirect(context, _show_reply(context, answer))
 
 
-def _parse_chart(site: Site, chart: Chart) -> Question:
+def _parse_chart(site: Site, chart: Chart) -> FhirRequest:
     """Extract the search criteria and the user from the FHIR resources, as our FHIR operation ``$pdmp-history`` does."""
     resources = {"patient": chart.patient, "authorized-practitioner": chart.practitioner}
     parameters = [{"name": name, "resource": resource} for name, resource in resources.items()]
     body = to_json({"resourceType": "Parameters", "parameter": parameters})
-    return read_question(body, Policy(time_zone=str(site.settings.zone)))
+    return parse_request(body, Policy(time_zone=str(site.settings.zone)))
 
 
-async def _begin_session(context: LaunchVisit, ehr: Ehr, chart: Chart, question: Question) -> Launched:
+async def _begin_session(context: LaunchContext, ehr: Ehr, chart: Chart, question: FhirRequest) -> Launched:
     """Ask the back end to find the user's account by the EHR's identifiers, and to start a session for it."""
     (user,) = question.users
     fields = {
@@ -149,51 +154,51 @@ async def _begin_session(context: LaunchVisit, ehr: Ehr, chart: Chart, question:
         "last_names": [*dict.fromkeys(user.last_names)],
     }
     # Each callback gets a new message id. So a second one is refused, and does not pass as a duplicate.
-    return result_of(await Sender(context.site, context.secret).send(SessionLaunched, fields), Launched)
+    return parse_result(await Sender(context.site, context.secret).send(SessionLaunched, fields), Launched)
 
 
 async def _handle_report_page(site: Site, _: EhrClient, request: Request) -> Response:
     """Show the cached report again, or handle the form on which the user chooses a patient."""
-    with explained(NO_REPORT):
-        request, page_id = cached_pages.split_id(request)
+    with convert_failures(NO_REPORT):
+        request, page_id = cached_pages.extract_page_id(request)
         if (keys := LaunchKeys.find(site, request, request.path_params["id"])) is None:
             raise Failure("session_over")
-        context = LaunchVisit(site, request, keys=keys)
+        context = LaunchContext(site, request, keys=keys)
         await context.check_session()
         if request.method != "POST":
-            cached_page = await cached_pages.find(context, page_id) if page_id else None
-            if cached_page and cached_page.is_for(context.visitor):
+            cached_page = await cached_pages.load_page(context, page_id) if page_id else None
+            if cached_page and cached_page.is_permitted(context.visitor):
                 return cached_page.shown(context)
             return await _show_request_status(context)
-        context.posted = await read_posted(request, file_bytes_max=0)
+        context.posted = await read_form_data(request, file_bytes_max=0)
         if not context.is_form_current:
             raise Failure("bad_form")
-        return await cached_pages.keep(context, await _show_request_status(context))
+        return await cached_pages.cache_and_redirect(context, await _show_request_status(context))
 
 
-async def _show_request_status(context: LaunchVisit) -> Response:
+async def _show_request_status(context: LaunchContext) -> Response:
     """Say what came of the request, and let the user choose or add a person."""
     request = await read_request(context, context.keys.request_id)
-    choice_form = choosing(context, request)
+    choice_form = build_patient_choice_form(context, request)
     if answer := await choice_form.send(HistoryPersonChosen):
         return _show_reply(context, answer)
     is_choosing = request.state == "choose" and bool(request.persons)
     if is_choosing:
         title = "Which patient is it?"
     else:
-        title, _tone = STATES[request.state]
+        title, _tone = REQUEST_STATE_TAGS[request.state]
     return context.render(
         "launch/request.html",
         title,
         request=request,
-        asked=asked_for(request),
+        asked=describe_search_subject(request),
         choose=choice_form if is_choosing else None,
-        report=await cached_pages.bookmarked(context, f"report {request.request_id}"),
+        report=await cached_pages.find_bookmarked_url(context, f"report {request.request_id}"),
     )
 
 
-def _show_reply(context: LaunchVisit, answer: Answer) -> Response:
-    result = result_of(answer, HistoryAnswer)
+def _show_reply(context: LaunchContext, answer: Answer) -> Response:
+    result = parse_result(answer, HistoryAnswer)
     if result.report is None:
         return context.redirect(context.keys.path)
     return show_report(context, result, result.report, "launch/report.html")
@@ -202,7 +207,9 @@ def _show_reply(context: LaunchVisit, answer: Answer) -> Response:
 def _render_failure(site: Site, request: Request, ehr: Ehr | None, failure: Failure) -> Response:
     if failure.code != "session_over":  # That is how every page that is left open ends, so it is not worth logging.
         log.warning("launch_failed", where=ehr.name if ehr else "", outcome=failure.code, reason=failure.detail)
-    return Visit(site, request, status=failure.status).render("launch/failure.html", failure.title, failure=failure)
+    return RequestContext(site, request, status=failure.status).render(
+        "launch/failure.html", failure.title, failure=failure
+    )
 
 
 def _allow_framing(response: Response, ehrs: Iterable[Ehr]) -> Response:

@@ -8,15 +8,15 @@ from starlette.responses import Response
 
 from store.contract import Row
 from store.operations import overview
-from workers.web.console.request_context import Visit
+from workers.web.console.request_context import ConsoleContext
 
 _ACTIONS_MAX: Final = 200
 _MINUTE_CHARS: Final = len("2026-12-27T10:15")
 
 
-async def actions_page(visit: Visit) -> Response:
+async def actions_page(context: ConsoleContext) -> Response:
     """Show what operators did and why. The entries of one bulk action become one line with a count."""
-    entries = await visit.site.store.read(lambda tx: overview.newest_acts(tx, most=_ACTIONS_MAX))
+    entries = await context.site.store.read(lambda tx: overview.list_operator_actions(tx, limit=_ACTIONS_MAX))
     lines: list[tuple[Row, int]] = []
     for entry in entries:
         if lines:
@@ -25,9 +25,9 @@ async def actions_page(visit: Visit) -> Response:
                 lines[-1] = (first_entry, count + 1)
                 continue
         lines.append((entry, 1))
-    snapshot = await visit.site.snapshots.latest()
+    snapshot = await context.site.snapshots.latest()
     integrity_check = snapshot.status.proof
-    return await visit.page("actions", "Actions of operators", proof=integrity_check, lines=lines)
+    return await context.page("actions", "Actions of operators", proof=integrity_check, lines=lines)
 
 
 def _is_same_bulk_action(entry: Row, other: Row) -> bool:

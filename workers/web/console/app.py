@@ -34,7 +34,13 @@ from workers.web.console import (
     search,
     suppressed_addresses,
 )
-from workers.web.console.request_context import Handler, Site, guarded, signed_in, signed_out
+from workers.web.console.request_context import (
+    ConsoleState,
+    Handler,
+    redirect_signed_in,
+    require_permission,
+    signed_out_page,
+)
 
 ROUTES: Final[tuple[tuple[str, str, Right, Handler], ...]] = (
     ("GET", "/", "look", now.now_page),
@@ -50,23 +56,23 @@ ROUTES: Final[tuple[tuple[str, str, Right, Handler], ...]] = (
     ("POST", "/find", "look", messages.find),
     ("GET", "/outgoing", "look", outgoing.outgoing_page),
     ("POST", "/outgoing", "act", outgoing.decide),
-    ("GET", "/outgoing/stopped", "look", suppressed_addresses.stopped_page),
+    ("GET", "/outgoing/stopped", "look", suppressed_addresses.suppressed_page),
     ("POST", "/outgoing/stopped", "look", suppressed_addresses.submit),
     ("POST", "/outgoing/stopped/restore", "act", suppressed_addresses.restore),
     ("GET", "/reporting", "look", reporting.reporting_page),
     ("GET", "/schedule", "look", schedule.schedule_page),
     ("POST", "/schedule", "act", schedule.decide),
     ("GET", "/broker", "look", broker.broker_page),
-    ("POST", "/broker", "act", broker.examine),
+    ("POST", "/broker", "act", broker.check_broker),
     ("POST", "/pause", "act", pauses.pause),
     ("GET", "/actions", "look", actions.actions_page),
 )
 
 
-def console_app(site: Site) -> Starlette:
+def console_app(site: ConsoleState) -> Starlette:
     """Return the application of the console."""
     routes = [
-        Route(path, guarded(site, permission, handler), methods=[method])
+        Route(path, require_permission(site, permission, handler), methods=[method])
         for method, path, permission, handler in ROUTES
     ]
     if site.settings.oidc_issuer:
@@ -86,23 +92,23 @@ def console_app(site: Site) -> Starlette:
     )
 
 
-async def _sign_in(site: Site, request: Request) -> Response:
+async def _sign_in(site: ConsoleState, request: Request) -> Response:
     """Sign an operator in with a one-time link from the command line."""
     cookie = await site.sessions.use_link(request.path_params["secret"])
     if cookie is None:
-        return signed_out(site, 403, "This link was used already, or it is older than 10 minutes.")
-    return signed_in(site, cookie)
+        return signed_out_page(site, 403, "This link was used already, or it is older than 10 minutes.")
+    return redirect_signed_in(site, cookie)
 
 
-async def _sign_out(site: Site, request: Request) -> Response:
+async def _sign_out(site: ConsoleState, request: Request) -> Response:
     site.sessions.end(request.cookies.get(site.cookie, ""))
-    response = signed_out(site, 200)
+    response = signed_out_page(site, 200)
     response.delete_cookie(site.cookie, secure=site.is_encrypted)
     return response
 
 
-async def _show_unavailable_page(site: Site, _: Request, error: Exception) -> Response:
+async def _show_unavailable_page(site: ConsoleState, _: Request, error: Exception) -> Response:
     """Explain that the audit key is missing or the database is unavailable. An open page keeps showing its last state."""
     template = "key_missing.html" if isinstance(error, AuditKeyMissing) else "away.html"
-    text = site.templates.get_template(template).render(why=safe_text.words(str(error)))
+    text = site.templates.get_template(template).render(why=safe_text.sentence(str(error)))
     return HTMLResponse(text, 503)

@@ -11,22 +11,22 @@ from messages.errors import PmpError
 from store.operations.paused import RELAYS
 from workers.broker.findings import remedy
 from workers.broker.queue_depths import Depth, depths
-from workers.factory import examine_broker, management_of
+from workers.factory import build_management_client, examine_broker
 from workers.web.console import safe_text
-from workers.web.console.request_context import Examined, Visit
+from workers.web.console.request_context import BrokerCheck, ConsoleContext
 
 
-async def broker_page(visit: Visit) -> Response:
+async def broker_page(context: ConsoleContext) -> Response:
     """Show each queue with its number of messages and consumers."""
-    snapshot = await visit.site.snapshots.latest()
+    snapshot = await context.site.snapshots.latest()
     pauses_by_component = {pause.part: pause for pause in snapshot.pauses}
-    settings = visit.site.settings
+    settings = context.site.settings
     url = settings.amqp_url.get_secret_value()
     queues: Sequence[Depth] = ()
     failure = None if url else "PMP_AMQP_URL is empty."
     if url:
         try:
-            queues = await depths(url, management_of(settings))
+            queues = await depths(url, build_management_client(settings))
         except PmpError as error:
             failure = str(error)
     if failure is None:
@@ -37,10 +37,10 @@ async def broker_page(visit: Visit) -> Response:
     # A paused component that is neither a relay nor a scheduled job is a queue. It can be resumed while RabbitMQ is down.
     paused_queues = set(pauses_by_component) - RELAYS.keys() - sweeps().keys()
     queue_names = sorted({queue.name for queue in queues} | paused_queues)
-    last_check = visit.site.examined
+    last_check = context.site.examined
     problems = [finding for finding in last_check.findings if finding.severity != "good"] if last_check else []
     advice = remedy(problems).removeprefix("→ ").replace("`", "")  # Remove the formatting for terminals.
-    return await visit.page(
+    return await context.page(
         "broker",
         title,
         why=failure,
@@ -60,15 +60,15 @@ def _summarize_consumers(queues: Sequence[Depth], paused_names: Collection[str])
         queue for queue in queues if queue.depth is not None and not queue.consumers and queue.name not in paused_names
     ]
     if unconsumed:
-        return f"Nobody reads {safe_text.counted(len(unconsumed), 'queue')}"
+        return f"Nobody reads {safe_text.pluralize(len(unconsumed), 'queue')}"
     return "All queues are read"
 
 
-async def examine(visit: Visit) -> Response:
+async def check_broker(context: ConsoleContext) -> Response:
     """Run the RabbitMQ checks of `pmp doctor`. The next page shows the findings."""
     try:
-        findings = await examine_broker(visit.site.settings)
+        findings = await examine_broker(context.site.settings)
     except PmpError as error:
-        return visit.refuse("/broker", f"The doctor could not check RabbitMQ. {error}")
-    visit.site.examined = Examined(visit.now, findings)
-    return visit.go("/broker", "The doctor has checked RabbitMQ.")
+        return context.refuse("/broker", f"The doctor could not check RabbitMQ. {error}")
+    context.site.examined = BrokerCheck(context.now, findings)
+    return context.redirect("/broker", "The doctor has checked RabbitMQ.")

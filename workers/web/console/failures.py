@@ -15,15 +15,15 @@ from typing import Final
 
 from starlette.responses import Response
 
-from handlers.operations.operator_alerts import running
+from handlers.operations.operator_alerts import list_running_processes
 from store.messaging import dead_letters, deferred
 from store.operations import message_history
-from store.operations.overview import Cause, Status
-from workers.operator_tools.operator_actions import DISCARD, REPLAY, Decision, spaced
+from store.operations.overview import FailureGroup, Status
+from workers.operator_tools.operator_actions import DISCARD, REPLAY, Decision, build_replay_schedule
 from workers.operator_tools.rehearsal import Rehearsal
 from workers.web.console import safe_text
-from workers.web.console.request_context import Tried, Visit
-from workers.web.console.safe_text import Shown
+from workers.web.console.request_context import ConsoleContext, TrialResult
+from workers.web.console.safe_text import SafeText
 
 REHEARSED_MAX: Final = 200
 _REPLAYS_PER_SECOND: Final = 20.0
@@ -36,7 +36,7 @@ _POLL_SECONDS = 0.2
 class _Failures:
     """The messages of one cause: its dead letters, and those that are still being retried. At least one group exists."""
 
-    def __init__(self, failed: Cause | None, retried: Cause | None) -> None:
+    def __init__(self, failed: FailureGroup | None, retried: FailureGroup | None) -> None:
         self.failed = failed
         self.retried = retried
         groups = [group for group in (failed, retried) if group is not None]
@@ -46,34 +46,36 @@ class _Failures:
         """Whether messages were added in the last ten minutes."""
 
 
-async def failures_page(visit: Visit) -> Response:
+async def failures_page(context: ConsoleContext) -> Response:
     """List the causes. Messages that are still being retried count too: they reveal a bug minutes before any dead letter."""
-    status = (await visit.site.snapshots.latest()).status
+    status = (await context.site.snapshots.latest()).status
     failed = {group.cause: group for group in status.causes}
     retried = {group.cause: group for group in status.waiting if group.is_retried}
     rows = [_Failures(failed.get(cause), retried.get(cause)) for cause in failed | retried]
     rows.sort(key=lambda row: not row.is_arriving)
     failed_count = sum(group.count for group in status.causes)
-    title = f"{safe_text.counted(failed_count, 'message')} failed" if failed_count else "No message has failed"
-    return await visit.page("failures", title, rows=rows)
+    title = f"{safe_text.pluralize(failed_count, 'message')} failed" if failed_count else "No message has failed"
+    return await context.page("failures", title, rows=rows)
 
 
-async def cause_page(visit: Visit) -> Response:
+async def cause_page(context: ConsoleContext) -> Response:
     """Show one cause, and guide the operator through the three steps."""
-    cause = visit.request.path_params["cause"]
-    status = (await visit.site.snapshots.latest()).status
+    cause = context.request.path_params["cause"]
+    status = (await context.site.snapshots.latest()).status
     failed = _find_group(status.causes, cause)
     retried = _find_group(status.waiting, cause)
     if failed is None and retried is None:
-        return await visit.page("solved", "These failures are solved")
-    newest_letters = await visit.site.store.read(lambda tx: dead_letters.newest_of_cause(tx, cause, most=_LISTED_MAX))
+        return await context.page("solved", "These failures are solved")
+    newest_letters = await context.site.store.read(
+        lambda tx: dead_letters.newest_of_cause(tx, cause, limit=_LISTED_MAX)
+    )
     # The form sends this number back, so that an action leaves out dead letters that arrive after the page was shown.
     last_letter_number = max((letter["no"] for letter in newest_letters), default=0)
     failures = _Failures(failed, retried)
     failed_count = failed.count if failed else 0
-    last_rehearsal = visit.site.rehearsals.get(cause)
-    last_try = visit.site.tries.get(cause)
-    return await visit.page(
+    last_rehearsal = context.site.rehearsals.get(cause)
+    last_try = context.site.tries.get(cause)
+    return await context.page(
         "cause",
         _format_title(failures, failed_count),
         failures=failures,
@@ -84,13 +86,13 @@ async def cause_page(visit: Visit) -> Response:
         rehearsal=last_rehearsal,
         outcomes=_list_outcomes(last_rehearsal) if last_rehearsal else (),
         tried=last_try,
-        old_relays=old_relays(status, failed) if failed else (),
+        old_relays=find_outdated_relays(status, failed) if failed else (),
         lasts=timedelta(seconds=failed_count / _REPLAYS_PER_SECOND),  # The duration of a full replay.
         step=_current_step(last_rehearsal, last_try),
     )
 
 
-def _find_group(groups: Sequence[Cause], cause: str) -> Cause | None:
+def _find_group(groups: Sequence[FailureGroup], cause: str) -> FailureGroup | None:
     return next((group for group in groups if group.cause == cause), None)
 
 
@@ -98,11 +100,11 @@ def _format_title(failures: _Failures, failed_count: int) -> str:
     kind = safe_text.kind(failures.newest.kind)
     if not failed_count:
         return f"{kind} messages fail and are tried again"
-    messages = safe_text.counted(failed_count, f"{kind} message")
+    messages = safe_text.pluralize(failed_count, f"{kind} message")
     return f"{messages} failed"
 
 
-def _current_step(last_rehearsal: Rehearsal | None, last_try: Tried | None) -> int:
+def _current_step(last_rehearsal: Rehearsal | None, last_try: TrialResult | None) -> int:
     """Return the step to highlight: 1 to rehearse, 2 to try one message, or 3 to replay all."""
     if last_try is not None and last_try.is_good:
         return 3
@@ -111,93 +113,97 @@ def _current_step(last_rehearsal: Rehearsal | None, last_try: Tried | None) -> i
     return 1
 
 
-def old_relays(status: Status, failed: Cause) -> Sequence[Shown]:
+def find_outdated_relays(status: Status, failed: FailureGroup) -> Sequence[SafeText]:
     """Return the running relays that started before the last failure. They may lack the fix, so a replay may fail again."""
     return [
-        Shown(process.machine)
-        for process in running(status)
+        SafeText(process.machine)
+        for process in list_running_processes(status)
         if "relay" in process.roles and process.started_at < failed.newest_at
     ]
 
 
-async def decide(visit: Visit) -> Response:
+async def decide(context: ConsoleContext) -> Response:
     """Do what the operator chose for a cause: rehearse, try one, replay or discard."""
-    site = visit.site
-    cause = visit.request.path_params["cause"]
-    path = f"/failures/{cause}"
-    button = visit.field("do")
-    last_letter_number = max(visit.numbers("upto"), default=0)
-    letter_numbers = await site.store.read(lambda tx: dead_letters.numbers_of_cause(tx, cause, upto=last_letter_number))
-    if not letter_numbers:
-        return visit.refuse(path, "Nothing was done. These failures are not open any more.")
-    if button == "rehearse":
-        site.rehearsals[cause] = await site.rehearse(letter_numbers[:REHEARSED_MAX])
-        return visit.go(path, "Rehearsed. Nothing was changed.")
-    decision = visit.decision()
-    if decision is None:  # The operator gave no reason for the audit trail.
-        return visit.refuse(path)
-    return await _perform_action(visit, button, letter_numbers, decision)
-
-
-async def _perform_action(context: Visit, button: str, letter_numbers: Sequence[int], decision: Decision) -> Response:
     site = context.site
     cause = context.request.path_params["cause"]
     path = f"/failures/{cause}"
-    messages = safe_text.counted(len(letter_numbers), "message")
+    button = context.field("do")
+    last_letter_number = max(context.numbers("upto"), default=0)
+    letter_numbers = await site.store.read(lambda tx: dead_letters.numbers_of_cause(tx, cause, upto=last_letter_number))
+    if not letter_numbers:
+        return context.refuse(path, "Nothing was done. These failures are not open any more.")
+    if button == "rehearse":
+        site.rehearsals[cause] = await site.rehearse(letter_numbers[:REHEARSED_MAX])
+        return context.redirect(path, "Rehearsed. Nothing was changed.")
+    decision = context.decision()
+    if decision is None:  # The operator gave no reason for the audit trail.
+        return context.refuse(path)
+    return await _perform_action(context, button, letter_numbers, decision)
+
+
+async def _perform_action(
+    context: ConsoleContext, button: str, letter_numbers: Sequence[int], decision: Decision
+) -> Response:
+    site = context.site
+    cause = context.request.path_params["cause"]
+    path = f"/failures/{cause}"
+    messages = safe_text.pluralize(len(letter_numbers), "message")
     match button:
         case "try":
             result = await _try_one(context, letter_numbers[0], decision)
             site.tries[cause] = replace(result, why=decision.why)  # The form offers this reason again for the replay.
-            return context.go(path, result.text, is_refusal=not result.is_good)
+            return context.redirect(path, result.text, is_refusal=not result.is_good)
         case "replay":
-            due_times = spaced(context.now, per_second=_REPLAYS_PER_SECOND, defer_days=site.programme.policy.defer_days)
+            due_times = build_replay_schedule(
+                context.now, per_second=_REPLAYS_PER_SECOND, defer_days=site.programme.policy.defer_days
+            )
             await _start_action(context, REPLAY.perform(site.store, letter_numbers, decision, due_times))
-            return context.go(path, f"{messages} will run again, {_REPLAYS_PER_SECOND:g} a second.")
+            return context.redirect(path, f"{messages} will run again, {_REPLAYS_PER_SECOND:g} a second.")
         case "discard":
             await _start_action(context, DISCARD.perform(site.store, letter_numbers, decision))
-            return context.go("/failures", f"{messages} will be discarded.")
+            return context.redirect("/failures", f"{messages} will be discarded.")
     return context.refuse(path, "Nothing was done. Choose one of the buttons.")
 
 
-async def _start_action(context: Visit, results: AsyncIterator[tuple[int, bool]]) -> None:
+async def _start_action(context: ConsoleContext, results: AsyncIterator[tuple[int, bool]]) -> None:
     """Wait for the first transaction, so that the operator sees if the action cannot be done. Do the rest in the background."""
     await anext(results)
     context.site.in_background(_finish_action(context, results))
 
 
-async def _finish_action(context: Visit, results: AsyncIterator[tuple[int, bool]]) -> None:
+async def _finish_action(context: ConsoleContext, results: AsyncIterator[tuple[int, bool]]) -> None:
     """Act on each dead letter. If the process ends meanwhile, the rest stays open, and the operator decides again."""
     async for _ in results:
         context.site.snapshots.forget()
 
 
-async def _try_one(context: Visit, letter_number: int, decision: Decision) -> Tried:
+async def _try_one(context: ConsoleContext, letter_number: int, decision: Decision) -> TrialResult:
     """Replay one dead letter and wait for its outcome."""
     store = context.site.store
     begun_at = context.now
     letter = await store.read(lambda tx: dead_letters.get(tx, letter_number))
-    due_times = spaced(begun_at, per_second=1, defer_days=context.site.programme.policy.defer_days)
+    due_times = build_replay_schedule(begun_at, per_second=1, defer_days=context.site.programme.policy.defer_days)
     results = REPLAY.perform(store, [letter_number], decision, due_times)
     were_replayed = [was_replayed async for _, was_replayed in results]
     if letter is None or were_replayed != [True]:
-        return Tried(Shown("Another operator has decided about this message."), is_good=False)
+        return TrialResult(SafeText("Another operator has decided about this message."), is_good=False)
     seq: int = letter["seq"]  # The message's sequence number in the inbox.
     while context.now - begun_at < timedelta(seconds=_TRY_SECONDS):
         message = await store.read(lambda tx: message_history.get(tx, seq))
         state = message["state"] if message is not None else "waiting"
         if state == "done":
-            return Tried(
-                Shown(f"Message {seq} succeeded after {safe_text.span(context.now - begun_at)}."), is_good=True
+            return TrialResult(
+                SafeText(f"Message {seq} succeeded after {safe_text.duration(context.now - begun_at)}."), is_good=True
             )
         if state != "waiting":
             outcome = "was refused" if state == "refused" else "failed again"
-            return Tried(Shown(f"Message {seq} {outcome}. Open it to see why."), is_good=False)
-        deferral = await store.read(lambda tx: deferred.reason_to_wait(tx, seq))
+            return TrialResult(SafeText(f"Message {seq} {outcome}. Open it to see why."), is_good=False)
+        deferral = await store.read(lambda tx: deferred.get_deferral(tx, seq))
         # The code "replayed" means that the message is still waiting for a relay. Any other means that it was deferred again.
         if deferral is not None and deferral["code"] != "replayed":
-            return Tried(Shown(f"Message {seq} did not succeed. It waits for another try."), is_good=False)
+            return TrialResult(SafeText(f"Message {seq} did not succeed. It waits for another try."), is_good=False)
         await asyncio.sleep(_POLL_SECONDS)
-    return Tried(Shown(f"Message {seq} has not run yet. Does a relay run?"), is_good=False)
+    return TrialResult(SafeText(f"Message {seq} has not run yet. Does a relay run?"), is_good=False)
 
 
 def _list_outcomes(rehearsal: Rehearsal) -> Sequence[tuple[bool, int, str]]:

@@ -21,10 +21,10 @@ from starlette.responses import Response
 from starlette.routing import Route
 
 from messages.tls import client_context
-from workers.infrastructure.logs import places
+from workers.infrastructure.logs import list_frames
 from workers.settings.web import Right, WebSettings
-from workers.web.console.request_context import Site, signed_in, signed_out
-from workers.web.console.sign_in_causes import why_failed, why_no_rights
+from workers.web.console.request_context import ConsoleState, redirect_signed_in, signed_out_page
+from workers.web.console.sign_in_causes import explain_failure, explain_missing_permissions
 
 log = structlog.get_logger("pmp.web")
 
@@ -37,7 +37,7 @@ _NAME_CLAIMS = ("preferred_username", "email")
 class IdentityProvider:
     """Sends operators to the provider, and reads who they are when they come back."""
 
-    def __init__(self, site: Site) -> None:
+    def __init__(self, site: ConsoleState) -> None:
         self._site = site
         self._settings: WebSettings = site.settings
         self._client = OAuth().register(
@@ -89,32 +89,32 @@ class IdentityProvider:
                     claims |= userinfo
         except (HTTPError, OAuthError, JoseError, KeyError, ValueError, RuntimeError) as error:
             return self._show_failure(error, "The identity provider did not sign you in.")
-        rights = rights_of(claims, self._settings)
+        rights = read_permissions(claims, self._settings)
         if not rights:
-            cause = why_no_rights(claims, self._settings)
+            cause = explain_missing_permissions(claims, self._settings)
             log.warning("sign_in_failed", reason=cause)
-            return signed_out(
+            return signed_out_page(
                 self._site, 403, f"You are signed in, but none of your groups may use the console. {cause}"
             )
-        session_cookie = self._site.sessions.begin(operator_of(claims), rights)
-        return signed_in(self._site, session_cookie)
+        session_cookie = self._site.sessions.begin(format_operator_name(claims), rights)
+        return redirect_signed_in(self._site, session_cookie)
 
     async def _has_userinfo(self) -> bool:
         return "userinfo_endpoint" in await self._client.load_server_metadata()
 
     def _show_failure(self, error: Exception, summary: str) -> Response:
-        cause = why_failed(error)
-        log.warning("sign_in_failed", reason=cause, error=type(error).__name__, where=places(error))
-        return signed_out(self._site, 502, f"{summary} {cause}")
+        cause = explain_failure(error)
+        log.warning("sign_in_failed", reason=cause, error=type(error).__name__, where=list_frames(error))
+        return signed_out_page(self._site, 502, f"{summary} {cause}")
 
 
-def operator_of(claims: Mapping[str, object]) -> str:
+def format_operator_name(claims: Mapping[str, object]) -> str:
     """Return the name for the audit trail. It ends with ``sub``, which never changes and belongs to one person."""
     name = next((f"{claims[claim]} " for claim in _NAME_CLAIMS if claims.get(claim)), "")
     return f"{name}({claims['sub']})"
 
 
-def rights_of(claims: Mapping[str, object], settings: WebSettings) -> frozenset[Right]:
+def read_permissions(claims: Mapping[str, object], settings: WebSettings) -> frozenset[Right]:
     """Return an operator's permissions. Any other permission implies ``look``.
 
     A provider sends a single group as a string, and several as a list.

@@ -15,19 +15,19 @@ from store.contract import Transaction
 from store.messaging import dead_letters
 from store.messaging.message_search import RECEIVED, ListedMessage
 from store.operations import message_history, unprocessed
-from store.operations.message_attempts import WORDS
+from store.operations.message_attempts import OUTCOME_LABELS
 from store.operations.message_history import MessageHistory
 from store.operations.unprocessed import Received
 from workers.operator_tools.operator_actions import (
     DISCARD,
     REPLAY,
+    build_replay_schedule,
     open_dead_letter,
     read_dead_letter,
-    spaced,
 )
 from workers.web.console import safe_text, search
-from workers.web.console.request_context import Visit
-from workers.web.console.safe_text import Shown
+from workers.web.console.request_context import ConsoleContext
+from workers.web.console.safe_text import SafeText
 
 _FOUND_MAX: Final = 20
 _NOT_RECEIVED: Final = "Nothing with this id, number or file name has been received."
@@ -38,18 +38,18 @@ _NOT_PROCESSED: Final = (
 REVEALED_SECONDS: Final = 120
 
 
-async def find(visit: Visit) -> Response:
+async def find(context: ConsoleContext) -> Response:
     """Go to the message with an id, or list the messages about a ticket, an account or a file."""
-    reference = visit.field("reference")
+    reference = context.field("reference")
     processed: Sequence[MessageHistory] = ()
     in_backlog: Sequence[Received] = ()
     if reference:
-        processed, in_backlog = await visit.site.store.read(lambda tx: _find_by_reference(tx, reference))
+        processed, in_backlog = await context.site.store.read(lambda tx: _find_by_reference(tx, reference))
     if not processed and not in_backlog:
-        has_backlog = (await visit.site.snapshots.latest()).status.backlog
-        return visit.refuse("/messages", _NOT_PROCESSED if has_backlog else _NOT_RECEIVED)
+        has_backlog = (await context.site.snapshots.latest()).status.backlog
+        return context.refuse("/messages", _NOT_PROCESSED if has_backlog else _NOT_RECEIVED)
     if len(processed) == 1 and not in_backlog:
-        return visit.go(f"/messages/{processed[0].seq}", "Found one message.")
+        return context.redirect(f"/messages/{processed[0].seq}", "Found one message.")
     matches = []
     for history in processed:
         received_at = history.events[0].at
@@ -60,10 +60,10 @@ async def find(visit: Visit) -> Response:
         matches.append(
             ListedMessage(None, message.kind, RECEIVED, message.sender, message.message_id, message.received_at)
         )
-    return await visit.page(
+    return await context.page(
         "messages",
-        f"{safe_text.counted(len(matches), 'message')} found",
-        rows=[search.shown_row(visit, match) for match in matches],
+        f"{safe_text.pluralize(len(matches), 'message')} found",
+        rows=[search.format_row(context, match) for match in matches],
         is_full=len(processed) == _FOUND_MAX,
         waiting=in_backlog,
     )
@@ -71,22 +71,24 @@ async def find(visit: Visit) -> Response:
 
 async def _find_by_reference(tx: Transaction, reference: str) -> tuple[Sequence[MessageHistory], Sequence[Received]]:
     """Read the inbox and the backlog in one transaction, so that a message that moves between them is not missed."""
-    return await message_history.trace(tx, reference, most=_FOUND_MAX), await unprocessed.with_id(tx, reference)
+    return await message_history.trace(tx, reference, limit=_FOUND_MAX), await unprocessed.find_by_message_id(
+        tx, reference
+    )
 
 
-async def message_page(visit: Visit, body: Shown | None = None) -> Response:
+async def message_page(context: ConsoleContext, body: SafeText | None = None) -> Response:
     """Show what happened to one message. Its content is shown only if the caller passes the revealed ``body``."""
-    seq: int = visit.request.path_params["seq"]
-    store = visit.site.store
+    seq: int = context.request.path_params["seq"]
+    store = context.site.store
     row = await store.read(lambda tx: message_history.get(tx, seq))
     if row is None:
-        return await visit.page("missing", f"There is no message {seq}", status=404)
-    history = await store.read(lambda tx: message_history.story(tx, row))
+        return await context.page("missing", f"There is no message {seq}", status=404)
+    history = await store.read(lambda tx: message_history.build_history(tx, row))
     letter = await store.read(lambda tx: dead_letters.newest_of_message(tx, seq))
     field_shapes: dict[str, str] = {}  # The name and type of each field, without its value.
     if letter:
-        _, field_shapes = open_dead_letter(letter, visit.site.settings.private_keys(), is_needed=False)
-    return await visit.page(
+        _, field_shapes = open_dead_letter(letter, context.site.settings.private_keys(), is_needed=False)
+    return await context.page(
         "message",
         f"Message {seq}",
         seq=seq,
@@ -96,38 +98,40 @@ async def message_page(visit: Visit, body: Shown | None = None) -> Response:
         letter=letter,
         fields=field_shapes,
         body=body,
-        outcomes=WORDS,
+        outcomes=OUTCOME_LABELS,
     )
 
 
-async def decide(visit: Visit) -> Response:
+async def decide(context: ConsoleContext) -> Response:
     """Rehearse, replay or discard a failed message, depending on the button that was pressed."""
-    path = visit.request.url.path
-    letter_number = max(visit.numbers("no"), default=0)
-    decision = visit.decision()  # None if the operator gave no reason for the audit trail.
-    button = visit.field("do")
+    path = context.request.url.path
+    letter_number = max(context.numbers("no"), default=0)
+    decision = context.decision()  # None if the operator gave no reason for the audit trail.
+    button = context.field("do")
     if button == "rehearse":
-        return visit.go(path, await _rehearse(visit, letter_number))
+        return context.redirect(path, await _rehearse(context, letter_number))
     if decision is None or button not in ("replay", "discard"):
-        return visit.refuse(path)
+        return context.refuse(path)
     if button == "replay":
-        due_times = spaced(visit.now, per_second=1, defer_days=visit.site.programme.policy.defer_days)
-        results = REPLAY.perform(visit.site.store, [letter_number], decision, due_times)
+        due_times = build_replay_schedule(
+            context.now, per_second=1, defer_days=context.site.programme.policy.defer_days
+        )
+        results = REPLAY.perform(context.site.store, [letter_number], decision, due_times)
         confirmation = "A relay handles it within seconds."
     else:
-        results = DISCARD.perform(visit.site.store, [letter_number], decision)
+        results = DISCARD.perform(context.site.store, [letter_number], decision)
         confirmation = "Discarded."
     were_applied = [was_applied async for _, was_applied in results]
     if were_applied != [True]:
-        return visit.refuse(path, "Nothing was done. This message is not open any more.")
-    return visit.go(path, confirmation)
+        return context.refuse(path, "Nothing was done. This message is not open any more.")
+    return context.redirect(path, confirmation)
 
 
-async def _rehearse(context: Visit, letter_number: int) -> str:
+async def _rehearse(context: ConsoleContext, letter_number: int) -> str:
     """Describe the outcome of a dry run of one dead letter. Its transaction is rolled back."""
     rehearsal = await context.site.rehearse([letter_number])
     if rehearsal.done:
-        mails = f", and {safe_text.counted(rehearsal.mails, 'e-mail')} would be sent" if rehearsal.mails else ""
+        mails = f", and {safe_text.pluralize(rehearsal.mails, 'e-mail')} would be sent" if rehearsal.mails else ""
         return f"Rehearsed: it would succeed{mails}. Nothing was changed."
     for outcome, codes in (
         ("be refused", rehearsal.refused),
@@ -139,17 +143,17 @@ async def _rehearse(context: Visit, letter_number: int) -> str:
     return "This message is not open any more."
 
 
-async def reveal(visit: Visit) -> Response:
+async def reveal(context: ConsoleContext) -> Response:
     """Record who sees the content of a failed message and why. Then show it for two minutes."""
-    path = f"/messages/{visit.request.path_params['seq']}"
-    letter_number = max(visit.numbers("no"), default=0)
-    decision = visit.decision()
+    path = f"/messages/{context.request.path_params['seq']}"
+    letter_number = max(context.numbers("no"), default=0)
+    decision = context.decision()
     if decision is None:
-        return visit.refuse(path)
-    letter = await read_dead_letter(visit.site.store, letter_number, decision)
-    if letter is None or letter["seq"] != visit.request.path_params["seq"]:
-        return visit.refuse(path, "There is no such content.")
-    body, _ = open_dead_letter(letter, visit.site.settings.private_keys(), is_needed=True)
-    page = await message_page(visit, safe_text.revealed(body.decode("utf-8", "replace")))
+        return context.refuse(path)
+    letter = await read_dead_letter(context.site.store, letter_number, decision)
+    if letter is None or letter["seq"] != context.request.path_params["seq"]:
+        return context.refuse(path, "There is no such content.")
+    body, _ = open_dead_letter(letter, context.site.settings.private_keys(), is_needed=True)
+    page = await message_page(context, safe_text.revealed(body.decode("utf-8", "replace")))
     page.headers["Refresh"] = f"{REVEALED_SECONDS}; url={path}"
     return page

@@ -1,7 +1,7 @@
 """The console's home page, Now: operator alerts, the traffic of the last 24 hours, and the processes. Also each alert's help.
 
-An operator alert (``Need``) is a condition that requires action by a person. ``Shown`` marks text as free of patient data, which
-templates require.
+An operator alert (``OperatorAlert``) is a condition that requires action by a person. ``SafeText`` marks text as free of patient
+data, which templates require.
 """
 
 from __future__ import annotations
@@ -14,12 +14,12 @@ from typing import Final
 from starlette.responses import Response
 
 from handlers.operations.alert_help import HELP
-from handlers.operations.operator_alerts import Need, running
-from store.operations.flow import Passed, totals
+from handlers.operations.operator_alerts import OperatorAlert, list_running_processes
+from store.operations.flow import SlotCount, sum_by_outcome
 from store.operations.overview import DAY
-from workers.web.console.request_context import Visit
-from workers.web.console.safe_text import Shown
-from workers.web.console.search import backlog_address
+from workers.web.console.request_context import ConsoleContext
+from workers.web.console.safe_text import SafeText
+from workers.web.console.search import backlog_url
 
 _BAR_DURATION: Final = timedelta(minutes=15)
 _BAR_COUNT: Final = 96
@@ -41,26 +41,26 @@ _ALERT_BUTTONS: Mapping[str, tuple[str, str]] = {
 """The label and path of each alert's button. Other alerts link to their help page."""
 
 
-async def now_page(visit: Visit) -> Response:
+async def now_page(context: ConsoleContext) -> Response:
     """Show the operator alerts first, and then the traffic and the processes."""
-    snapshot = await visit.site.snapshots.latest()
+    snapshot = await context.site.snapshots.latest()
     alerts = snapshot.needs
     status = snapshot.status
     traffic = status.passed
     recent_processes = [
         process for process in status.processes if status.seen_at - process.seen_at < timedelta(hours=1)
     ]
-    return await visit.page(
+    return await context.page(
         "now",
         _format_title(len(alerts)),
         needs=alerts,
         goes_to=_alert_button,
         checks=len(HELP),
         overview=status,
-        passed=totals(traffic),
-        backlog_address=backlog_address,
-        chart=chart(traffic, visit),
-        running=running(status),
+        passed=sum_by_outcome(traffic),
+        backlog_address=backlog_url,
+        chart=build_chart(traffic, context),
+        running=list_running_processes(status),
         processes=recent_processes,
     )
 
@@ -71,23 +71,23 @@ def _format_title(alert_count: int) -> str:
     return f"{alert_count} thing{'s need' if alert_count > 1 else ' needs'} a person"
 
 
-def _alert_button(alert: Need) -> tuple[Shown, Shown]:
+def _alert_button(alert: OperatorAlert) -> tuple[SafeText, SafeText]:
     """Return the label and the path of an alert's button."""
     label, path = _ALERT_BUTTONS.get(alert.name, ("What to do", f"/help/{alert.name}"))
     if alert.about and path == "/failures":
         path = f"{path}/{alert.about}"  # For these alerts, ``about`` is the ID of the failures' cause.
-    return Shown(label), Shown(path)
+    return SafeText(label), SafeText(path)
 
 
-def chart(passed: Iterable[Passed], visit: Visit) -> Mapping[str, object]:
+def build_chart(traffic: Iterable[SlotCount], context: ConsoleContext) -> Mapping[str, object]:
     """Return the bar chart of the last 24 hours. Failures have their own scale, because they would otherwise be invisible.
 
     Each input row has the ``number`` of messages of one kind with one outcome, in the five minutes that begin at ``slot``.
     """
-    now = visit.now
+    now = context.now
     handled = Counter[int]()
     failed = Counter[int]()
-    for row in passed:
+    for row in traffic:
         is_incoming = "." in row.kind or row.kind == "unknown"  # Outgoing kinds, such as "mail", have no dot.
         if not is_incoming:
             continue
@@ -98,7 +98,7 @@ def chart(passed: Iterable[Passed], visit: Visit) -> Mapping[str, object]:
             failed[index] += row.number
         else:
             handled[index] += row.number
-    labels = [_format_time(now - DAY, visit), _format_time(now - DAY / 2, visit), Shown("now")]
+    labels = [_format_time(now - DAY, context), _format_time(now - DAY / 2, context), SafeText("now")]
     largest = max(handled.values(), default=0)
     summary = (
         f"Handled: {sum(handled.values()):,}, at most {largest:,} in 15 minutes. Failed: {sum(failed.values()):,}."
@@ -109,7 +109,7 @@ def chart(passed: Iterable[Passed], visit: Visit) -> Mapping[str, object]:
         "handled": _lay_out_bars(handled, _HEIGHT),
         "failed": _lay_out_bars(failed, _FAILED_HEIGHT),
         "labels": labels,
-        "summary": Shown(summary),
+        "summary": SafeText(summary),
     }
 
 
@@ -122,15 +122,15 @@ def _lay_out_bars(counts: Mapping[int, int], height: int) -> Sequence[Mapping[st
     return bars
 
 
-def _format_time(timestamp: datetime, context: Visit) -> Shown:
-    return Shown(f"{timestamp.astimezone(context.site.programme.policy.zone):%H:%M %Z}")
+def _format_time(timestamp: datetime, context: ConsoleContext) -> SafeText:
+    return SafeText(f"{timestamp.astimezone(context.site.programme.policy.zone):%H:%M %Z}")
 
 
-async def help_page(visit: Visit) -> Response:
+async def help_page(context: ConsoleContext) -> Response:
     """Show when an alert fires, and the first steps to take."""
-    name = visit.request.path_params["name"]
+    name = context.request.path_params["name"]
     if name not in HELP:
-        return await visit.page("missing", "There is no such page", status=404)
-    snapshot = await visit.site.snapshots.latest()
+        return await context.page("missing", "There is no such page", status=404)
+    snapshot = await context.site.snapshots.latest()
     firing = [alert for alert in snapshot.needs if alert.name == name]
-    return await visit.page("help", HELP[name].title, help=HELP[name], present=firing)
+    return await context.page("help", HELP[name].title, help=HELP[name], present=firing)

@@ -12,16 +12,16 @@ from typing import Final
 
 from starlette.responses import Response
 
-from handlers.program.dates import age
+from handlers.program.dates import format_age
 from store.contract import Row, Transaction
 from store.messaging import bounces, outbox
 from store.messaging.outbox import Channel
-from store.operations.message_history import addressee
+from store.operations.message_history import format_destination
 from store.operations.overview import OutboxCount, Status
-from workers.operator_tools.operator_actions import NEVER_SEND, SEND_AGAIN, hurry_mails
+from workers.operator_tools.operator_actions import NEVER_SEND, SEND_AGAIN, retry_emails_now
 from workers.web.console import safe_text
-from workers.web.console.request_context import Visit
-from workers.web.console.safe_text import Shown
+from workers.web.console.request_context import ConsoleContext
+from workers.web.console.safe_text import SafeText
 
 _LISTED_MAX: Final = 100
 _DUE_MAX: Final = 10
@@ -30,26 +30,26 @@ _NOUNS = {"mail": "e-mail", "event": "event", "answer": "answer"}
 _STALLED_ALERTS: Final = ("mail_stands_still", "events_stand_still")
 
 
-async def outgoing_page(visit: Visit) -> Response:
+async def outgoing_page(context: ConsoleContext) -> Response:
     """Show whether sending has stalled, the undecided messages, and the messages that will be sent next."""
-    snapshot = await visit.site.snapshots.latest()
+    snapshot = await context.site.snapshots.latest()
     status = snapshot.status
     # The operator can filter the undecided messages by the name of their template or event, and by their state.
-    name = visit.request.query_params.get("name", "")
-    state = visit.request.query_params.get("state", "")
+    name = context.request.query_params.get("name", "")
+    state = context.request.query_params.get("state", "")
 
     async def read_outbox(tx: Transaction) -> tuple[Sequence[Row], Sequence[Row], list[Row]]:
-        due = [row for channel in CHANNELS for row in await outbox.next_due(tx, channel, most=_DUE_MAX)]
-        undecided = await outbox.undecided(tx, name=name, state=state, most=_LISTED_MAX)
+        due = [row for channel in CHANNELS for row in await outbox.next_due(tx, channel, limit=_DUE_MAX)]
+        undecided = await outbox.list_undecided(tx, name=name, state=state, limit=_LISTED_MAX)
         return await outbox.count_undecided(tx), undecided, due
 
-    undecided_groups, undecided, due = await visit.site.store.read(read_outbox)
-    suppressed_address_count = await visit.site.store.read(bounces.count_marked)
+    undecided_groups, undecided, due = await context.site.store.read(read_outbox)
+    suppressed_address_count = await context.site.store.read(bounces.count_suppressed)
     stalled_alerts = [alert for alert in snapshot.needs if alert.name in _STALLED_ALERTS]
     title = stalled_alerts[0].text if stalled_alerts else _describe_undecided(undecided_groups)
     mail_server_reply = status.last_reply  # Its reply to an email that it has not accepted yet.
     has_due_email = any(row["channel"] == "mail" for row in due)
-    return await visit.page(
+    return await context.page(
         "outgoing",
         title,
         still=stalled_alerts,
@@ -61,14 +61,14 @@ async def outgoing_page(visit: Visit) -> Response:
         held=undecided,
         others=due,
         can_hurry=has_due_email and bool(mail_server_reply),  # Whether to offer an immediate retry.
-        addressee=addressee,
+        addressee=format_destination,
         stopped=suppressed_address_count,
     )
 
 
 def _describe_undecided(groups: Sequence[Row]) -> str:
     count = sum(group["number"] for group in groups)
-    return f"{safe_text.counted(count, 'decision')} to make" if count else "Nothing to decide"
+    return f"{safe_text.pluralize(count, 'decision')} to make" if count else "Nothing to decide"
 
 
 def _count_sent_emails(status: Status) -> int:
@@ -76,39 +76,41 @@ def _count_sent_emails(status: Status) -> int:
     return sum(traffic.number for traffic in status.passed if traffic.kind == "mail" and traffic.outcome == "sent")
 
 
-def _describe_due(group: OutboxCount, now: datetime) -> Shown:
+def _describe_due(group: OutboxCount, now: datetime) -> SafeText:
     """Return a phrase such as "3 events due, the oldest for 4 min"."""
     plural = "s" if group.count > 1 else ""
-    text = f"{safe_text.at_most(group.count)} {_NOUNS[group.channel]}{plural} due"
+    text = f"{safe_text.capped_number(group.count)} {_NOUNS[group.channel]}{plural} due"
     if group.oldest_at is not None and group.oldest_at < now:
-        text += f", the oldest for {age(group.oldest_at, now)}"
-    return safe_text.words(text)
+        text += f", the oldest for {format_age(group.oldest_at, now)}"
+    return safe_text.sentence(text)
 
 
-async def decide(visit: Visit) -> Response:
+async def decide(context: ConsoleContext) -> Response:
     """Handle the page's buttons: send the selected messages again, never send them, or retry the waiting emails now."""
-    button = visit.field("do")
+    button = context.field("do")
     if button == "now":
-        return await _retry_emails_now(visit)
+        return await _retry_emails_now(context)
     # The form has the numbers of all listed messages in "listed", and those of the checked ones in "no".
-    numbers = visit.numbers("listed" if visit.field("all") else "no")
-    decision = visit.decision()
+    numbers = context.numbers("listed" if context.field("all") else "no")
+    decision = context.decision()
     action = {"again": SEND_AGAIN, "never": NEVER_SEND}.get(button)
     if not numbers or action is None:
-        return visit.refuse("/outgoing", "Nothing was done. Choose one or more lines first.")
+        return context.refuse("/outgoing", "Nothing was done. Choose one or more lines first.")
     if decision is None:  # The operator gave no reason for the audit trail.
-        return visit.refuse("/outgoing")
-    results = action.perform(visit.site.store, numbers, decision)
+        return context.refuse("/outgoing")
+    results = action.perform(context.site.store, numbers, decision)
     changed = [number async for number, was_applied in results if was_applied]
-    messages = safe_text.counted(len(changed), "message")
-    return visit.go("/outgoing", f"{messages} will {'be sent again' if action is SEND_AGAIN else 'never be sent'}.")
+    messages = safe_text.pluralize(len(changed), "message")
+    return context.redirect(
+        "/outgoing", f"{messages} will {'be sent again' if action is SEND_AGAIN else 'never be sent'}."
+    )
 
 
-async def _retry_emails_now(context: Visit) -> Response:
+async def _retry_emails_now(context: ConsoleContext) -> Response:
     decision = context.decision()
     if decision is None:
         return context.refuse("/outgoing")
-    count = await hurry_mails(context.site.store, decision)
+    count = await retry_emails_now(context.site.store, decision)
     if not count:
-        return context.go("/outgoing", "No e-mail waits for a later attempt.")
-    return context.go("/outgoing", f"{safe_text.counted(count, 'e-mail')} will be tried now.")
+        return context.redirect("/outgoing", "No e-mail waits for a later attempt.")
+    return context.redirect("/outgoing", f"{safe_text.pluralize(count, 'e-mail')} will be tried now.")

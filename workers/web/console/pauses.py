@@ -6,23 +6,23 @@ from starlette.responses import Response
 
 from handlers.sweeps import sweeps
 from store.operations import paused
-from workers.web.console.request_context import Visit
+from workers.web.console.request_context import ConsoleContext
 
 
-async def pause(visit: Visit) -> Response:
+async def pause(context: ConsoleContext) -> Response:
     """Pause or resume a queue, a relay or a scheduled job (sweep) on all machines."""
-    component = visit.field("part")
-    decision = visit.decision()
+    component = context.field("part")
+    decision = context.decision()
     path = "/schedule" if component in sweeps() else "/broker"
     if decision is None:  # The operator gave no reason for the audit trail.
-        return visit.refuse(path)
-    is_resuming = visit.field("do") == "resume"
+        return context.refuse(path)
+    is_resuming = context.field("do") == "resume"
     change = paused.resume if is_resuming else paused.pause
-    now = visit.now
-    was_changed = await visit.site.store.write(
-        lambda tx: change(tx, component, operator=decision.operator, why=decision.why, now=now)
+    now = context.now
+    was_changed = await context.site.store.write(
+        lambda tx: change(tx, component, operator=decision.operator, reason=decision.why, now=now)
     )
     if not was_changed:
-        return visit.refuse(path, "Nothing was done. It was so already.")
+        return context.refuse(path, "Nothing was done. It was so already.")
     effect = "works again" if is_resuming else "is paused on all machines within 10 seconds"
-    return visit.go(path, f"{component} {effect}.")
+    return context.redirect(path, f"{component} {effect}.")

@@ -8,30 +8,30 @@ from handlers.dispensing.deadlines import Overdue, overdue
 from store.contract import Transaction
 from store.dispensing import dispensers, submissions
 from workers.web.console import safe_text
-from workers.web.console.request_context import Visit
-from workers.web.console.safe_text import Shown
+from workers.web.console.request_context import ConsoleContext
+from workers.web.console.safe_text import SafeText
 
 
-async def reporting_page(visit: Visit) -> Response:
+async def reporting_page(context: ConsoleContext) -> Response:
     """Show which pharmacies have not reported."""
-    policy = visit.site.programme.policy
-    today = policy.local_date(visit.now)
+    policy = context.site.programme.policy
+    today = policy.local_date(context.now)
 
     async def read_reporting(tx: Transaction) -> tuple[int, int, list[Overdue]]:
         late = [pharmacy async for batch in overdue(tx, today, policy) for pharmacy in batch]
         return await dispensers.count_reporting(tx), await submissions.count_open_errors(tx), late
 
-    pharmacy_count, open_error_count, late = await visit.site.store.read(read_reporting)
+    pharmacy_count, open_error_count, late = await context.site.store.read(read_reporting)
     if not pharmacy_count:
         title = "No pharmacy is registered"
     elif late:
-        title = f"{safe_text.counted(len(late), 'pharmacy', 'pharmacies')} overdue"
+        title = f"{safe_text.pluralize(len(late), 'pharmacy', 'pharmacies')} overdue"
     else:
         title = "All pharmacies have reported"
-    return await visit.page(
+    return await context.page(
         "reporting",
         title,
-        note=Shown(f"{today:%A, %-d %B}: {pharmacy_count - len(late):,} of {pharmacy_count:,} have reported."),
+        note=SafeText(f"{today:%A, %-d %B}: {pharmacy_count - len(late):,} of {pharmacy_count:,} have reported."),
         errors=open_error_count,
         late=sorted(late, key=lambda pharmacy: (-pharmacy.business_days, pharmacy.name)),
     )

@@ -1,7 +1,7 @@
 """The request context of the console: read a signed-in operator's form, render a page, or redirect to one.
 
-Templates may print only ``Shown`` strings, which are marked as free of patient data. A dead letter is a message that has failed
-for good, and a cause groups the dead letters that failed for the same reason.
+Templates may print only ``SafeText`` strings, which are marked as free of patient data. A dead letter is a message that has
+failed for good, and a cause groups the dead letters that failed for the same reason.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ from starlette.requests import Request
 from starlette.responses import HTMLResponse, RedirectResponse, Response
 
 from handlers.context import Programme
-from store.contract import Store, as_moment
+from store.contract import Store, parse_timestamp
 from store.operations.audit import Operator
 from workers.broker.findings import Finding
 from workers.operator_tools.operator_actions import Decision
@@ -28,14 +28,14 @@ from workers.server_common.templates import load_templates
 from workers.settings import Settings
 from workers.settings.web import Right
 from workers.web.console import safe_text
-from workers.web.console.safe_text import Shown
+from workers.web.console.safe_text import SafeText
 from workers.web.console.sessions import Session, Sessions
-from workers.web.snapshot import Snapshots
+from workers.web.snapshot import SnapshotCache
 
 _FORM_BYTES_MAX = 64 * 1024
 _NUMBER_DIGITS_MAX = 18
 """A longer number might not fit the database's 64-bit integers."""
-WHY_BYTES_MAX: Final = 500
+REASON_LENGTH_MAX: Final = 500
 """An operator's reason for an action is cut to this length."""
 PAGES: Final = {
     "/": "Now",
@@ -48,25 +48,25 @@ PAGES: Final = {
     "/actions": "Actions",
 }
 _FILTERS: Final[Mapping[str, Callable[..., object]]] = {
-    "name": Shown,  # The name of a component or a sender, and never a value from a message.
-    "words": safe_text.words,
+    "name": SafeText,  # The name of a component or a sender, and never a value from a message.
+    "words": safe_text.sentence,
     "address": safe_text.address,
     "kind": safe_text.kind,
     "identifier": safe_text.identifier,
     "number": safe_text.number,
-    "counted": safe_text.counted,
-    "span": safe_text.span,
-    "exactly": safe_text.exactly,
-    "moment": as_moment,
+    "counted": safe_text.pluralize,
+    "span": safe_text.duration,
+    "exactly": safe_text.exact_time,
+    "moment": parse_timestamp,
 }
 """Templates get raw rows, and declare with a filter what each string is. A string without a filter raises an error."""
 
 
 @dataclass(frozen=True, slots=True)
-class Tried:
+class TrialResult:
     """The result of replaying one dead letter as a trial."""
 
-    text: Shown
+    text: SafeText
     is_good: bool
     """Whether the message succeeded."""
     why: str = ""
@@ -74,7 +74,7 @@ class Tried:
 
 
 @dataclass(frozen=True, slots=True)
-class Examined:
+class BrokerCheck:
     """The findings of `pmp doctor` about RabbitMQ, the worst first."""
 
     at: datetime
@@ -82,30 +82,30 @@ class Examined:
 
 
 @dataclass(slots=True)
-class Site:
+class ConsoleState:
     """The state that all pages of the console share."""
 
     store: Store
     settings: Settings
     programme: Programme
     clock: Callable[[], datetime]
-    snapshots: Snapshots
+    snapshots: SnapshotCache
     """The cached state of the database and the operator alerts."""
     sessions: Sessions
     rehearse: Callable[[Sequence[int]], Awaitable[Rehearsal]]
     """Replays the dead letters with these numbers as a dry run."""
     rehearsals: dict[str, Rehearsal] = field(default_factory=dict)
     """The last dry run of each cause."""
-    tries: dict[str, Tried] = field(default_factory=dict)
+    tries: dict[str, TrialResult] = field(default_factory=dict)
     """The last trial replay of each cause."""
-    examined: Examined | None = None
+    examined: BrokerCheck | None = None
     """The last check of RabbitMQ."""
     templates: Environment = field(init=False)
     _tasks: set[asyncio.Task[None]] = field(default_factory=set)
 
     def __post_init__(self) -> None:
         self.templates = load_templates("workers.web.console", _FILTERS, safe_text.finalize)
-        self.templates.globals["programme_name"] = Shown(self.settings.programme_name)
+        self.templates.globals["programme_name"] = SafeText(self.settings.programme_name)
 
     @property
     def cookie(self) -> str:
@@ -129,10 +129,10 @@ class Site:
 
 
 @dataclass(slots=True)
-class Visit:
+class ConsoleContext:
     """A request, its operator and its form."""
 
-    site: Site
+    site: ConsoleState
     request: Request
     session: Session
     form: Mapping[str, list[str]] = field(default_factory=dict)
@@ -159,15 +159,15 @@ class Visit:
 
     def decision(self) -> Decision | None:
         """Return the operator and their reason for the audit trail, or None if the form has no reason."""
-        reason = self.field("why")[:WHY_BYTES_MAX]
+        reason = self.field("why")[:REASON_LENGTH_MAX]
         operator = Operator(self.session.operator, self.site.settings.keys_of_audit(), "console")
         return Decision(operator, reason, self.site.clock) if reason else None
 
-    def at(self, moment: datetime) -> Shown:
+    def at(self, moment: datetime) -> SafeText:
         """Format a timestamp in the program's time zone."""
-        return safe_text.clock(moment, self.now, self.site.programme.policy.zone)
+        return safe_text.short_time(moment, self.now, self.site.programme.policy.zone)
 
-    def ago(self, moment: datetime | None) -> Shown:
+    def ago(self, moment: datetime | None) -> SafeText:
         """Format the time that has passed since a timestamp."""
         return safe_text.ago(moment, self.now)
 
@@ -185,14 +185,14 @@ class Visit:
         if "x-refresh" not in self.request.headers:
             self.session.said = None
         text = self.site.templates.get_template(f"{template}.html").render(
-            title=safe_text.words(title),
+            title=safe_text.sentence(title),
             pages=PAGES,
             counts=navigation_badges,
             here=self.request.url.path,
             said=flash_message,
             is_refusal=self.session.is_refusal,
-            operator=safe_text.words(self.session.operator),
-            checked_at=Shown(f"{self.now.astimezone(zone):%H:%M:%S %Z}"),
+            operator=safe_text.sentence(self.session.operator),
+            checked_at=SafeText(f"{self.now.astimezone(zone):%H:%M:%S %Z}"),
             at=self.at,
             ago=self.ago,
             zone=zone,
@@ -202,50 +202,52 @@ class Visit:
         )
         return HTMLResponse(text, status)
 
-    def go(self, path: str, said: str, *, is_refusal: bool = False) -> Response:
+    def redirect(self, path: str, message: str, *, is_refusal: bool = False) -> Response:
         """Redirect to a page that shows a flash message. Reloading that page does not repeat the action."""
-        self.session.said = safe_text.words(said)
+        self.session.said = safe_text.sentence(message)
         self.session.is_refusal = is_refusal
         self.site.snapshots.forget()  # The action may have changed the database.
         return RedirectResponse(path, 303)
 
     def refuse(self, path: str, why: str = "Nothing was done. Give a reason first.") -> Response:
         """Redirect to a page with an error message that explains why nothing was done."""
-        return self.go(path, why, is_refusal=True)
+        return self.redirect(path, why, is_refusal=True)
 
 
-Handler = Callable[[Visit], Awaitable[Response]]
+Handler = Callable[[ConsoleContext], Awaitable[Response]]
 
 
-def guarded(site: Site, right: Right, handler: Handler) -> Callable[[Request], Awaitable[Response]]:
+def require_permission(
+    site: ConsoleState, permission: Right, handler: Handler
+) -> Callable[[Request], Awaitable[Response]]:
     """Return an endpoint that checks the session and the permission on every request."""
-    return partial(_handle_request, site, right, handler)
+    return partial(_handle_request, site, permission, handler)
 
 
-async def _handle_request(site: Site, right: Right, handler: Handler, request: Request) -> Response:
+async def _handle_request(site: ConsoleState, right: Right, handler: Handler, request: Request) -> Response:
     session = site.sessions.find(request.cookies.get(site.cookie, ""), is_refresh="x-refresh" in request.headers)
     if session is None:
-        return signed_out(site, 401)
+        return signed_out_page(site, 401)
     if right not in session.rights:
-        return HTMLResponse(site.templates.get_template("forbidden.html").render(right=Shown(right)), 403)
+        return HTMLResponse(site.templates.get_template("forbidden.html").render(right=SafeText(right)), 403)
     form: Mapping[str, list[str]] = {}
     if request.method == "POST":
         # A form without a Content-Length counts as too large.
         if int(request.headers.get("content-length", _FORM_BYTES_MAX + 1)) > _FORM_BYTES_MAX:
             return HTMLResponse("This form is too large.", 413)
         form = parse_qs((await request.body()).decode("utf-8", "replace"))
-    return await handler(Visit(site, request, session, form))
+    return await handler(ConsoleContext(site, request, session, form))
 
 
-def signed_out(site: Site, status: int, why: str = "") -> Response:
+def signed_out_page(site: ConsoleState, status: int, reason: str = "") -> Response:
     """Return the page that tells how to sign in."""
     text = site.templates.get_template("signed_out.html").render(
-        why=safe_text.words(why), has_provider=bool(site.settings.oidc_issuer)
+        why=safe_text.sentence(reason), has_provider=bool(site.settings.oidc_issuer)
     )
     return HTMLResponse(text, status)
 
 
-def signed_in(site: Site, cookie: str) -> Response:
+def redirect_signed_in(site: ConsoleState, cookie: str) -> Response:
     """Redirect to the home page, and set the cookie of a new session."""
     response = RedirectResponse("/", 303)
     response.set_cookie(site.cookie, cookie, httponly=True, samesite="lax", secure=site.is_encrypted)

@@ -11,34 +11,34 @@ from datetime import date, datetime, timedelta, tzinfo
 
 from starlette.responses import Response
 
-from handlers.operations.operator_alerts import late_sweeps
+from handlers.operations.operator_alerts import list_late_sweeps
 from handlers.sweeps import AnySweep, ChoreSweep, IntervalSweep, sweeps
 from workers.operator_tools.operator_actions import run_sweep
 from workers.scheduler.scheduler import Scheduler
 from workers.web.console import safe_text
 from workers.web.console.pauses import pause
-from workers.web.console.request_context import Visit
-from workers.web.console.safe_text import Shown
+from workers.web.console.request_context import ConsoleContext
+from workers.web.console.safe_text import SafeText
 
 
-async def schedule_page(visit: Visit) -> Response:
+async def schedule_page(context: ConsoleContext) -> Response:
     """Show when each sweep ran and runs next."""
-    snapshot = await visit.site.snapshots.latest()
-    policy = visit.site.programme.policy
+    snapshot = await context.site.snapshots.latest()
+    policy = context.site.programme.policy
     missed_alert = next((alert for alert in snapshot.needs if alert.name == "sweep_missed"), None)
     title = "All sweeps are on time" if missed_alert is None else missed_alert.text
-    timetable = {name: _describe_schedule(sweep, visit.now, policy.zone) for name, sweep in sweeps().items()}
+    timetable = {name: _describe_schedule(sweep, context.now, policy.zone) for name, sweep in sweeps().items()}
     last_run_times = {run.sweep: run.ran_at for run in snapshot.status.sweeps}
     paused_components = {stop.part for stop in snapshot.pauses}
-    return await visit.page(
+    return await context.page(
         "schedule",
         title,
         missed=missed_alert,
         timetable=timetable,
         ran_at=last_run_times,
-        late=late_sweeps(snapshot.status, snapshot.pauses, policy),
+        late=list_late_sweeps(snapshot.status, snapshot.pauses, policy),
         paused=paused_components,
-        today=Shown(_today(visit).isoformat()),
+        today=SafeText(_today(context).isoformat()),
     )
 
 
@@ -46,31 +46,31 @@ def _describe_schedule(sweep: AnySweep, now: datetime, zone: tzinfo) -> tuple[st
     """Return how often a sweep runs, and when it runs next."""
     if isinstance(sweep, IntervalSweep):
         interval_start = sweep.slot(now)
-        return f"every {safe_text.span(sweep.every)}", interval_start + sweep.every
+        return f"every {safe_text.duration(sweep.every)}", interval_start + sweep.every
     next_run_at = datetime.combine(now.astimezone(zone).date(), sweep.at, tzinfo=zone)
     if next_run_at <= now:
         next_run_at += timedelta(days=1)
     return f"daily at {sweep.at:%H:%M}", next_run_at
 
 
-async def decide(visit: Visit) -> Response:
+async def decide(context: ConsoleContext) -> Response:
     """Show what a sweep would send on a date, run it for that date, or pause it."""
-    button = visit.field("do")
-    sweep = sweeps().get(visit.field("part"))  # The field "part" has the name of a component.
+    button = context.field("do")
+    sweep = sweeps().get(context.field("part"))  # The field "part" has the name of a component.
     if sweep is None or button in ("pause", "resume"):
-        return await pause(visit)
+        return await pause(context)
     try:
-        run_date = date.fromisoformat(visit.field("on"))
+        run_date = date.fromisoformat(context.field("on"))
     except ValueError:
-        return visit.refuse("/schedule", "Nothing was done. Choose a date first.")
-    scheduler = Scheduler(visit.site.store, visit.site.programme, visit.site.clock, visit.site.settings.machine)
+        return context.refuse("/schedule", "Nothing was done. Choose a date first.")
+    scheduler = Scheduler(context.site.store, context.site.programme, context.site.clock, context.site.settings.machine)
     if button == "rehearse":
         notification_counts = await scheduler.rehearse_sweep(sweep, run_date)
-        return visit.go("/schedule", _describe_dry_run(sweep, run_date, notification_counts))
-    return await _run_for_date(visit, scheduler, sweep, run_date)
+        return context.redirect("/schedule", _describe_dry_run(sweep, run_date, notification_counts))
+    return await _run_for_date(context, scheduler, sweep, run_date)
 
 
-async def _run_for_date(context: Visit, scheduler: Scheduler, sweep: AnySweep, run_date: date) -> Response:
+async def _run_for_date(context: ConsoleContext, scheduler: Scheduler, sweep: AnySweep, run_date: date) -> Response:
     if run_date > _today(context):
         return context.refuse("/schedule", "Nothing was done. A sweep cannot run for a future date.")
     decision = context.decision()
@@ -80,7 +80,7 @@ async def _run_for_date(context: Visit, scheduler: Scheduler, sweep: AnySweep, r
     if count is None:
         return context.refuse("/schedule", f"Nothing was done. {sweep.name} has already run for {run_date:%-d %B}.")
     noun = "row" if isinstance(sweep, ChoreSweep) else "message"
-    return context.go("/schedule", f"{sweep.name} ran for {run_date:%-d %B}: {safe_text.counted(count, noun)}.")
+    return context.redirect("/schedule", f"{sweep.name} ran for {run_date:%-d %B}: {safe_text.pluralize(count, noun)}.")
 
 
 def _describe_dry_run(sweep: AnySweep, run_date: date, notification_counts: Counter[str]) -> str:
@@ -89,9 +89,9 @@ def _describe_dry_run(sweep: AnySweep, run_date: date, notification_counts: Coun
     summary = "nothing."
     if notification_counts:
         details = ", ".join(f"{count:,} {name}" for name, count in sorted(notification_counts.items()))
-        summary = f"{safe_text.counted(notification_counts.total(), 'message')}: {details}. Nothing was sent now."
+        summary = f"{safe_text.pluralize(notification_counts.total(), 'message')}: {details}. Nothing was sent now."
     return f"For {run_date:%-d %B}, {sweep.name} would send {summary}"
 
 
-def _today(context: Visit) -> date:
+def _today(context: ConsoleContext) -> date:
     return context.site.programme.policy.local_date(context.now)

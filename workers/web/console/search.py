@@ -1,7 +1,7 @@
 """The console page that lists messages, with its filters.
 
-The backlog holds messages that were received but not yet processed. ``Shown`` marks text as free of patient data, which templates
-require. The filter ``before`` is the paging cursor.
+The backlog holds messages that were received but not yet processed. ``SafeText`` marks text as free of patient data, which
+templates require. The filter ``before`` is the paging cursor.
 """
 
 from __future__ import annotations
@@ -17,11 +17,17 @@ from starlette.responses import RedirectResponse, Response
 from messages.message import kinds
 from store.contract import Transaction
 from store.messaging import message_search
-from store.messaging.message_search import RECEIVED, UNKNOWN_KIND, Found, ListedMessage, WrongFilter
-from workers.operator_tools.message_filters import CUT_SHORT, FIELDS, STATES, find_messages, read_filters
+from store.messaging.message_search import RECEIVED, UNKNOWN_KIND, ListedMessage, SearchPage, WrongFilter
+from workers.operator_tools.message_filters import (
+    FIELDS,
+    INCOMPLETE_SEARCH_WARNING,
+    STATES,
+    find_messages,
+    parse_filters,
+)
 from workers.web.console import safe_text
-from workers.web.console.request_context import Visit
-from workers.web.console.safe_text import Shown
+from workers.web.console.request_context import ConsoleContext
+from workers.web.console.safe_text import SafeText
 
 _LISTED_MAX: Final = 50
 _SUGGESTED_SENDERS_MAX: Final = 500
@@ -30,58 +36,60 @@ _INVALID_VALUE: Final = "?"
 _LABELS: Final = {"kind": "Kind", "sender": "Sender", "state": "State", "since": "Since", "until": "Until"}
 
 
-async def submit(visit: Visit) -> Response:
+async def submit(context: ConsoleContext) -> Response:
     """Redirect to the URL of a search, which can be bookmarked. Only validated values get into the URL."""
-    raw_filters = {name: visit.field(name) for name in _LABELS}
-    return RedirectResponse(_search_url(await _sanitize_filters(visit, raw_filters)), 303)
+    raw_filters = {name: context.field(name) for name in _LABELS}
+    return RedirectResponse(_search_url(await _sanitize_filters(context, raw_filters)), 303)
 
 
-async def list_page(visit: Visit) -> Response:
+async def list_page(context: ConsoleContext) -> Response:
     """List the messages that match the URL's filters, or explain which filter is invalid."""
-    query = visit.request.query_params
-    zone = visit.site.programme.policy.zone
+    query = context.request.query_params
+    zone = context.site.programme.policy.zone
     raw_filters = {name: query.get(name, "").strip() for name in FIELDS}
-    filters = await _sanitize_filters(visit, {name: raw_filters[name] for name in _LABELS})
+    filters = await _sanitize_filters(context, {name: raw_filters[name] for name in _LABELS})
     try:
         _check_filter_names(query)
-        results = await find_messages(visit.site.store, raw_filters, zone, limit=_LISTED_MAX)
+        results = await find_messages(context.site.store, raw_filters, zone, limit=_LISTED_MAX)
     except WrongFilter as error:
-        form = await _build_form(visit, filters)
-        return await visit.page("search", "Nothing was searched", status=400, wrong=error, labels=_LABELS, form=form)
-    form = await _build_form(visit, filters)
-    retention_days = visit.site.programme.policy.inbox_days
-    incomplete_warning = Shown(CUT_SHORT) if results.is_cut_short else None  # Some messages were not searched.
-    first_page_url = Shown(_search_url(filters)) if raw_filters["before"] else None
-    return await visit.page(
+        form = await _build_form(context, filters)
+        return await context.page("search", "Nothing was searched", status=400, wrong=error, labels=_LABELS, form=form)
+    form = await _build_form(context, filters)
+    retention_days = context.site.programme.policy.inbox_days
+    incomplete_warning = (
+        SafeText(INCOMPLETE_SEARCH_WARNING) if results.is_cut_short else None
+    )  # Some messages were not searched.
+    first_page_url = SafeText(_search_url(filters)) if raw_filters["before"] else None
+    return await context.page(
         "search",
         "Messages",
         wrong=None,
         form=form,
         days=retention_days,
-        rows=[shown_row(visit, message) for message in results.messages],
+        rows=[format_row(context, message) for message in results.messages],
         in_backlog=results.in_backlog,
         cut_short=incomplete_warning,
-        backlog_path=backlog_address(filters),
+        backlog_path=backlog_url(filters),
         older=_older_page_url(filters, results),
         newest=first_page_url,
     )
 
 
-def shown_row(visit: Visit, message: ListedMessage) -> Mapping[str, object]:
+def format_row(context: ConsoleContext, message: ListedMessage) -> Mapping[str, object]:
     """Return the template variables for one row of a message list."""
     return {
         "seq": message.seq,
         "id": safe_text.identifier(message.message_id),
         "kind": safe_text.kind(message.kind),
-        "sender": Shown(message.sender),
-        "received": safe_text.exactly(message.received_at, visit.site.programme.policy.zone),
+        "sender": SafeText(message.sender),
+        "received": safe_text.exact_time(message.received_at, context.site.programme.policy.zone),
         "state": safe_text.state(message.state),
     }
 
 
-def backlog_address(filters: Mapping[str, str]) -> Shown:
+def backlog_url(filters: Mapping[str, str]) -> SafeText:
     """Return the URL that lists the messages in the backlog that match these filters."""
-    return Shown(_search_url({**filters, "state": RECEIVED}))
+    return SafeText(_search_url({**filters, "state": RECEIVED}))
 
 
 def _check_filter_names(query: QueryParams) -> None:
@@ -93,14 +101,14 @@ def _check_filter_names(query: QueryParams) -> None:
             raise WrongFilter(name, "Give this filter only once.")
 
 
-async def _sanitize_filters(context: Visit, raw_filters: Mapping[str, str]) -> dict[str, str]:
+async def _sanitize_filters(context: ConsoleContext, raw_filters: Mapping[str, str]) -> dict[str, str]:
     """Return the filters that are set, with a placeholder for each invalid value."""
 
     async def sanitize(tx: Transaction) -> dict[str, str]:
         sanitized = {name: value for name, value in raw_filters.items() if value}
         for name, value in sanitized.items():
             try:
-                await read_filters(tx, {name: value}, context.site.programme.policy.zone)
+                await parse_filters(tx, {name: value}, context.site.programme.policy.zone)
             except WrongFilter:
                 sanitized[name] = _INVALID_VALUE
         return sanitized
@@ -108,7 +116,7 @@ async def _sanitize_filters(context: Visit, raw_filters: Mapping[str, str]) -> d
     return await context.site.store.read(sanitize)
 
 
-async def _build_form(context: Visit, filters: Mapping[str, str]) -> Mapping[str, object]:
+async def _build_form(context: ConsoleContext, filters: Mapping[str, str]) -> Mapping[str, object]:
     """Return the current values and the suggestions of the search form."""
     zone = context.site.programme.policy.zone
     senders = await context.site.store.read(lambda tx: message_search.senders(tx, limit=_SUGGESTED_SENDERS_MAX))
@@ -129,8 +137,10 @@ def _format_local_time(text: str, zone: tzinfo) -> str:
     return local.replace(tzinfo=None).isoformat(timespec="seconds" if local.second else "minutes")
 
 
-def _older_page_url(filters: Mapping[str, str], results: Found) -> Shown | None:
-    return None if results.next_before is None else Shown(_search_url({**filters, "before": str(results.next_before)}))
+def _older_page_url(filters: Mapping[str, str], results: SearchPage) -> SafeText | None:
+    return (
+        None if results.next_before is None else SafeText(_search_url({**filters, "before": str(results.next_before)}))
+    )
 
 
 def _search_url(filters: Mapping[str, str]) -> str:

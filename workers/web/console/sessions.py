@@ -11,7 +11,7 @@ from typing import Final, get_args
 from store.contract import Store
 from store.operations import sign_ins
 from workers.settings.web import Right
-from workers.web.console.safe_text import Shown
+from workers.web.console.safe_text import SafeText
 
 RIGHTS: Final[tuple[Right, ...]] = get_args(Right)
 
@@ -27,7 +27,7 @@ class Session:
     rights: frozenset[str]
     begun_at: datetime
     used_at: datetime
-    said: Shown | None = None
+    said: SafeText | None = None
     """The flash message about the last action, which the next page shows."""
     is_refusal: bool = False
     """Whether the flash message is an error."""
@@ -39,7 +39,8 @@ class Sessions:
 
     store: Store
     clock: Callable[[], datetime]
-    _by_cookie: dict[str, Session] = field(default_factory=dict)
+    _open: dict[str, Session] = field(default_factory=dict)
+    """The open sessions, by cookie value."""
 
     async def use_link(self, link_secret: str) -> str | None:
         """Use a one-time link. Return the value of the new cookie, or None if the link is not valid."""
@@ -53,19 +54,17 @@ class Sessions:
     def begin(self, operator: str, rights: frozenset[str]) -> str:
         """Begin the session of an operator. Return the value of the new cookie."""
         now = self.clock()
-        self._by_cookie = {
-            value: session for value, session in self._by_cookie.items() if not self._is_expired(session, now)
-        }
+        self._open = {value: session for value, session in self._open.items() if not self._is_expired(session, now)}
         cookie = secrets.token_urlsafe(32)
-        self._by_cookie[cookie] = Session(operator, rights, begun_at=now, used_at=now)
+        self._open[cookie] = Session(operator, rights, begun_at=now, used_at=now)
         return cookie
 
     def find(self, cookie: str, *, is_refresh: bool) -> Session | None:
         """Return the session of a cookie. A page that updates itself does not count as activity."""
-        session = self._by_cookie.get(cookie)
+        session = self._open.get(cookie)
         now = self.clock()
         if session is None or self._is_expired(session, now):
-            self._by_cookie.pop(cookie, None)
+            self._open.pop(cookie, None)
             return None
         if not is_refresh:
             session.used_at = now
@@ -73,7 +72,7 @@ class Sessions:
 
     def end(self, cookie: str) -> None:
         """Sign the operator out."""
-        self._by_cookie.pop(cookie, None)
+        self._open.pop(cookie, None)
 
     @staticmethod
     def _is_expired(session: Session, now: datetime) -> bool:

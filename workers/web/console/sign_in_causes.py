@@ -13,7 +13,7 @@ from authlib.integrations.starlette_client import OAuthError
 from httpx2 import HTTPError, HTTPStatusError
 from joserfc.errors import JoseError
 
-from messages.tls import why_untrusted
+from messages.tls import explain_certificate_error
 from workers.settings.web import WebSettings
 
 _CHECK_CLIENT = "Check PMP_OIDC_CLIENT_ID and PMP_OIDC_CLIENT_SECRET. The secret may have expired."
@@ -43,7 +43,7 @@ _CLAIM = re.compile(r"\b(iss|aud|azp|sub|exp|iat|nbf|nonce|at_hash)\b")
 _GROUP_ID = re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}", re.IGNORECASE)
 
 
-def why_failed(error: Exception) -> str:
+def explain_failure(error: Exception) -> str:
     """Return the cause of an error in the exchange with the provider, and what to do."""
     if isinstance(error, OAuthError):
         return _explain_oauth_error(error)
@@ -78,12 +78,12 @@ def _explain_http_error(error: HTTPError) -> str:
     if isinstance(error, HTTPStatusError):
         status = error.response.status_code
         return f"The provider answers with HTTP {status}. {_TRY_AGAIN if status >= 500 else 'Check PMP_OIDC_ISSUER.'}"
-    if reason := why_untrusted(error):
+    if reason := explain_certificate_error(error):
         return f"This machine does not trust the provider's certificate: {reason}. SSL_CERT_FILE names an authority of your own."
     return f"The identity provider does not answer ({type(error).__name__}). {_TRY_AGAIN}"
 
 
-def why_no_rights(claims: Mapping[str, object], settings: WebSettings) -> str:
+def explain_missing_permissions(claims: Mapping[str, object], settings: WebSettings) -> str:
     """Explain why none of the groups that the provider sent has a console permission, without naming these groups."""
     claim = settings.oidc_groups
     claim_value = claims.get(claim)

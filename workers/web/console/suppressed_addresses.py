@@ -12,12 +12,12 @@ from urllib.parse import urlencode
 
 from starlette.responses import RedirectResponse, Response
 
-from messages.message import normalise_address
-from store.messaging.bounces import StoppedAddress
+from messages.message import normalize_address
+from store.messaging.bounces import SuppressedAddress
 from store.messaging.message_search import WrongFilter
-from workers.operator_tools.suppressed_addresses import RESTORE, cause_of, find_stopped
+from workers.operator_tools.suppressed_addresses import RESTORE, describe_bounce_cause, find_suppressed_addresses
 from workers.web.console import safe_text
-from workers.web.console.request_context import Visit
+from workers.web.console.request_context import ConsoleContext
 
 _PATH: Final = "/outgoing/stopped"
 _LISTED_MAX: Final = 100
@@ -25,73 +25,73 @@ _FILTERS: Final = ("domain", "status", "since", "until", "only")
 """``only`` is the number of one address. The address itself is personal, so it never gets into a URL."""
 
 
-async def stopped_page(visit: Visit) -> Response:
+async def suppressed_page(context: ConsoleContext) -> Response:
     """List the suppressed addresses that match the filters."""
-    filters = {name: visit.request.query_params.get(name, "").strip() for name in _FILTERS}
+    filters = {name: context.request.query_params.get(name, "").strip() for name in _FILTERS}
     try:
-        suppressions = await _find_suppressions(visit, filters)
+        suppressions = await _find_suppressions(context, filters)
     except WrongFilter as error:
-        return _reject_filter(visit, error)
-    return await visit.page(
+        return _reject_filter(context, error)
+    return await context.page(
         "stopped",
         "Stopped addresses",
         filters=filters,
         rows=suppressions[:_LISTED_MAX],
         number=len(suppressions),
-        cause_of=cause_of,
+        cause_of=describe_bounce_cause,
     )
 
 
-async def submit(visit: Visit) -> Response:
+async def submit(context: ConsoleContext) -> Response:
     """Validate the search form, and redirect to the filtered list."""
-    filters = {name: visit.field(name) for name in _FILTERS}
+    filters = {name: context.field(name) for name in _FILTERS}
     # The first field takes a domain, with or without a leading @, or a whole address. An address is replaced by its number.
     is_whole_address = "@" in filters["domain"][1:]
-    address = normalise_address(filters.pop("domain")) if is_whole_address else None
+    address = normalize_address(filters.pop("domain")) if is_whole_address else None
     try:
-        suppressions = await _find_suppressions(visit, filters)
+        suppressions = await _find_suppressions(context, filters)
     except WrongFilter as error:
-        return _reject_filter(visit, error)
+        return _reject_filter(context, error)
     if address is not None:
-        numbers = [suppression.no for suppression in suppressions if normalise_address(suppression.address) == address]
+        numbers = [suppression.no for suppression in suppressions if normalize_address(suppression.address) == address]
         if not numbers:
-            return visit.refuse(_list_url(filters), "This address is not among the stopped ones.")
+            return context.refuse(_list_url(filters), "This address is not among the stopped ones.")
         filters["only"] = str(numbers[0])
     return RedirectResponse(_list_url(filters), 303)
 
 
-async def restore(visit: Visit) -> Response:
+async def restore(context: ConsoleContext) -> Response:
     """Restore the checked addresses, or all that match the filters if their count is still what the operator saw."""
-    filters = {name: visit.field(name) for name in _FILTERS}
-    decision = visit.decision()
+    filters = {name: context.field(name) for name in _FILTERS}
+    decision = context.decision()
     try:
-        matching = [suppression.no for suppression in await _find_suppressions(visit, filters)]
+        matching = [suppression.no for suppression in await _find_suppressions(context, filters)]
     except WrongFilter as error:
-        return _reject_filter(visit, error)
+        return _reject_filter(context, error)
     list_url = _list_url(filters)
     # The checkbox "All" sends the number of matches that the page showed. Otherwise this list is empty.
-    displayed_count = visit.numbers("all")
+    displayed_count = context.numbers("all")
     if displayed_count and displayed_count != [len(matching)]:
-        return visit.refuse(list_url, "Nothing was done, because the list has changed. Look at it again.")
-    numbers = matching if displayed_count else visit.numbers("no")
+        return context.refuse(list_url, "Nothing was done, because the list has changed. Look at it again.")
+    numbers = matching if displayed_count else context.numbers("no")
     if not numbers:
-        return visit.refuse(list_url, "Nothing was done. Choose one or more lines first.")
+        return context.refuse(list_url, "Nothing was done. Choose one or more lines first.")
     if decision is None:  # The operator gave no reason for the audit trail.
-        return visit.refuse(list_url)
-    results = RESTORE.perform(visit.site.store, numbers, decision)
+        return context.refuse(list_url)
+    results = RESTORE.perform(context.site.store, numbers, decision)
     restored = [number async for number, was_restored in results if was_restored]
-    return visit.go(_PATH, f"{safe_text.counted(len(restored), 'address', 'addresses')} restored.")
+    return context.redirect(_PATH, f"{safe_text.pluralize(len(restored), 'address', 'addresses')} restored.")
 
 
-async def _find_suppressions(context: Visit, filters: Mapping[str, str]) -> list[StoppedAddress]:
+async def _find_suppressions(context: ConsoleContext, filters: Mapping[str, str]) -> list[SuppressedAddress]:
     selected_number = filters["only"]
     if selected_number and not (selected_number.isascii() and selected_number.isdigit()):
         raise WrongFilter("address", "Type it into the first field.")
-    suppressions = await find_stopped(context.site.store, filters, context.site.programme.policy.zone)
+    suppressions = await find_suppressed_addresses(context.site.store, filters, context.site.programme.policy.zone)
     return [suppression for suppression in suppressions if selected_number in ("", str(suppression.no))]
 
 
-def _reject_filter(context: Visit, error: WrongFilter) -> Response:
+def _reject_filter(context: ConsoleContext, error: WrongFilter) -> Response:
     return context.refuse(_PATH, f'The filter "{error.field}" is wrong, so all addresses are listed. {error.text}')
 
 

@@ -43,7 +43,7 @@ class FieldRow(NamedTuple):
 
 
 @cache
-def fields_of(model: type[Message]) -> Sequence[FieldRow]:
+def describe_fields(model: type[Message]) -> Sequence[FieldRow]:
     """Return all fields of a JSON message. The fields of an object or of a list's entries follow it."""
     schema = model.model_json_schema()
     return tuple(_list_fields(schema, schema.get("$defs", {}), ""))

@@ -18,14 +18,14 @@ from starlette.staticfiles import StaticFiles
 from messages.envelope import ASAP, JSON
 from messages.errors import Permanent, UnknownKind
 from messages.message import Message, kinds
-from messages.problems import problems, refusals_of
-from messages.samples import sample_of
+from messages.problems import list_refusal_codes, problems
+from messages.samples import load_sample
 from notifier.styles import PROGRAMME_NAME
 from workers.server_common.guard import HEADERS
 from workers.server_common.styles import stylesheet_route
 from workers.server_common.templates import load_templates
 from workers.web import specifications
-from workers.web.guide.fields import fields_of
+from workers.web.guide.fields import describe_fields
 
 _TEMPLATES = load_templates("workers.web.guide")
 _Render = Callable[..., Response]
@@ -48,7 +48,7 @@ def guide_routes(programme_name: str = PROGRAMME_NAME) -> Sequence[BaseRoute]:
 
 async def _list_kinds(render: _Render, _: Request) -> Response:
     families = [(name, list(group)) for name, group in groupby(kinds().values(), lambda model: model.family)]
-    return render("kinds.html", families=families, meaning=meaning_of)
+    return render("kinds.html", families=families, meaning=summarize_kind)
 
 
 async def _show_kind(render: _Render, request: Request) -> Response:
@@ -58,13 +58,13 @@ async def _show_kind(render: _Render, request: Request) -> Response:
     return render(
         "kind.html",
         kind=model.kind,
-        meaning=meaning_of(model),
+        meaning=summarize_kind(model),
         waits_for=model.builds_on,  # The field that names a prerequisite, such as an account.
         content_type=model.content_type,
         is_file=model.content_type == ASAP,  # The pharmacy industry's file format for dispensation records.
-        sample=sample_of(model),
-        refusals=refusals_of(model.kind),  # The problems with which this kind can be rejected.
-        fields=fields_of(model) if model.content_type == JSON else (),
+        sample=load_sample(model),
+        refusals=list_refusal_codes(model.kind),  # The problems with which this kind can be rejected.
+        fields=describe_fields(model) if model.content_type == JSON else (),
         address=request.base_url,
     )
 
@@ -78,7 +78,7 @@ async def _show_problem(render: _Render, request: Request) -> Response:
     problem = problems().get(request.path_params["code"])
     if problem is None:
         raise Permanent("There is no code with this name.", code="unknown_address")
-    affected_kinds = [kind for kind in kinds() if problem in refusals_of(kind)]
+    affected_kinds = [kind for kind in kinds() if problem in list_refusal_codes(kind)]
     return render("problem.html", problem=problem, seen_in=affected_kinds)
 
 
@@ -97,7 +97,7 @@ def _render_page(programme_name: str, template: str, **values: object) -> Respon
     return HTMLResponse(_TEMPLATES.get_template(template).render(values), headers=HEADERS)
 
 
-def meaning_of(model: type[Message]) -> str:
+def summarize_kind(model: type[Message]) -> str:
     """Return the first paragraph of a message model's docstring, as plain text on one line."""
     first_paragraph = (model.__doc__ or "").split("\n\n")[0]
     return " ".join(first_paragraph.replace("``", "").split())

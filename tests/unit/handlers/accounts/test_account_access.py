@@ -7,11 +7,11 @@ from typing import Any, get_args
 
 import pytest
 
-from handlers.accounts.states import GROUNDS, NEXT, Decision, State
+from handlers.accounts.states import NEXT_ACCOUNT_STATE, REASON_TEXTS, Decision, State
 from handlers.outcomes import Done, Outcome, Refuse
 from messages.account import AccountDeactivated, AccountReinstated, AccountRevoked, AccountSuspended, Ground
 from store.accounts import delegates, suspensions
-from store.contract import as_moment
+from store.contract import parse_timestamp
 from tests.helpers.account_life import ROBIN, account, causes, csp, log_in, open_as, suspension
 from tests.unit.handlers.bench import NOW, Bench
 
@@ -47,7 +47,7 @@ async def test_rule_20_the_table_decides_which_changes_are_possible(bench: Bench
     if reached_by := reach[state]:
         await bench.send(_act(reached_by))
     assert (await account(bench)).state == state
-    outcome, becomes = await bench.send(_act(act)), NEXT[state][act]
+    outcome, becomes = await bench.send(_act(act)), NEXT_ACCOUNT_STATE[state][act]
     if becomes is None:
         assert _code(outcome) == "not_possible"
         assert bench.sent == []
@@ -81,9 +81,11 @@ async def test_rule_20_the_history_has_the_reason_and_the_administrator(bench: B
     ]
 
 
-async def _history(tx: Any) -> list[suspensions.Change]:
+async def _history(tx: Any) -> list[suspensions.AccountChange]:
     return [
-        suspensions.Change(row["what"], row["ground"], row["actor"], row["reason"], as_moment(row["changed_at"]))
+        suspensions.AccountChange(
+            row["what"], row["ground"], row["actor"], row["reason"], parse_timestamp(row["changed_at"])
+        )
         for row in reversed(await tx.rows("every.account_history", after=0, most=1000))
         if row["account_id"] == "REG-1"
     ]
@@ -91,7 +93,7 @@ async def _history(tx: Any) -> list[suspensions.Change]:
 
 def test_every_reason_has_a_text_for_emails() -> None:
     deactivation = get_args(AccountDeactivated.model_fields["ground"].annotation)
-    assert set(get_args(Ground)) | set(deactivation) == set(GROUNDS)
+    assert set(get_args(Ground)) | set(deactivation) == set(REASON_TEXTS)
 
 
 async def test_rule_20_a_temporary_suspension_ends_on_its_date(bench: Bench) -> None:
@@ -176,7 +178,7 @@ async def test_rule_23_delegates_get_an_email_when_their_supervisor_loses_access
     await open_as(bench, "SUP", "Dentist", email="sam@example.org")
     for name, state in (("D1", "approved"), ("D2", "refused"), ("D3", "approved"), ("D4", "approved")):
         await open_as(bench, name, "Prescriber Delegate – Licensed", email=f"{name}@example.org")
-        await bench.store.write(lambda tx, name=name: delegates.ask(tx, name, "SUP", now=NOW))  # type: ignore[misc]
+        await bench.store.write(lambda tx, name=name: delegates.request_link(tx, name, "SUP", now=NOW))  # type: ignore[misc]
         await bench.store.write(
             lambda tx, name=name, state=state: delegates.decide(tx, name, "SUP", state, now=NOW)  # type: ignore[misc]
         )

@@ -16,7 +16,7 @@ from messages.account import (
     AccountTermsPublished,
 )
 from store.accounts import terms
-from store.contract import as_text
+from store.contract import format_db_timestamp
 from tests.helpers.account_life import ROBIN, account, fail, forget_traces, log_in, result, suspension
 from tests.unit.handlers.bench import NOW, PASSWORD, Bench
 from tests.unit.handlers.conftest import OpenBench
@@ -94,7 +94,9 @@ async def test_rule_37_locks_are_remembered_until_the_password_expires(bench: Be
     for days, minutes in ((0, 10), (89, 20), (89 + 92, 10)):
         bench.now = NOW + timedelta(days=days)
         await forget_traces(bench, bench.now.date())
-        assert [await fail(bench) for _ in range(4)][3]["locked_until"] == as_text(bench.now + minutes * MINUTE)
+        assert [await fail(bench) for _ in range(4)][3]["locked_until"] == format_db_timestamp(
+            bench.now + minutes * MINUTE
+        )
 
 
 @pytest.mark.parametrize("address", [ROBIN, STRANGER])

@@ -7,7 +7,7 @@ from datetime import UTC, date, datetime, timedelta
 
 import pytest
 
-from handlers.accounts.states import lapses_on
+from handlers.accounts.states import compute_lapse_date
 from handlers.outcomes import Defer, Done, Outcome, Refuse
 from handlers.program.policy import Policy
 from messages.credential import CredentialChanged, CredentialRosterReceived, CspHolder
@@ -188,7 +188,7 @@ async def test_rule_21_a_new_account_gets_the_numbers_on_the_form(bench: Bench) 
         assert registration is not None
         await accounts.open_account(tx, registration, set_on=NOW.date(), expires_on=NOW.date(), now=NOW)
         kinds: tuple[credentials.Kind, ...] = ("csp", "dea", "license")
-        held = [await credentials.number_of(tx, "REG-1", kind) for kind in kinds]
+        held = [await credentials.get_number(tx, "REG-1", kind) for kind in kinds]
         return [*held, await terms.accepted_at(tx, "REG-1", "2026-01")]
 
     assert await bench.store.write(unit) == ["CSP1", "AB1234563", None, NOW]
@@ -282,4 +282,4 @@ async def test_rule_5_a_holder_gets_an_invitation_once_a_month(bench_of: OpenBen
 def test_rule_21_a_credential_ends_on_its_expiry_or_on_the_day_of_the_report(
     status: str, expires_on: date | None, first_day_without: date
 ) -> None:
-    assert lapses_on(status, expires_on, Policy().local_date(NOW)) == first_day_without
+    assert compute_lapse_date(status, expires_on, Policy().local_date(NOW)) == first_day_without

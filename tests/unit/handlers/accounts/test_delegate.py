@@ -38,7 +38,7 @@ def unlinked(by: By, supervisor: str = SAM) -> DelegateUnlinked:
 
 
 async def _may_act(bench: Bench, supervisor_id: str = "ALEX") -> bool:
-    return await bench.store.read(lambda tx: delegates.linked_since(tx, "ROBIN", supervisor_id)) is not None
+    return await bench.store.read(lambda tx: delegates.get_approval_time(tx, "ROBIN", supervisor_id)) is not None
 
 
 def _code(outcome: Outcome) -> str:

@@ -6,7 +6,12 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from handlers.accounts.passwords import hash_first_password, hash_new_password, is_common, weaknesses
+from handlers.accounts.passwords import (
+    hash_first_password,
+    hash_new_password,
+    is_common_password,
+    list_unmet_requirements,
+)
 from handlers.context import PrepareContext
 from handlers.outcomes import Refuse
 from handlers.program.policy import Policy
@@ -53,16 +58,16 @@ LACKS = {
 )
 def test_rule_30_the_refusal_names_what_a_password_lacks(password: str, lacks: list[str]) -> None:
     """Letters of all scripts count. A space is no symbol."""
-    assert list(weaknesses(password, POLICY)) == [LACKS[one] for one in lacks]
+    assert list(list_unmet_requirements(password, POLICY)) == [LACKS[one] for one in lacks]
 
 
 def test_rule_30_the_programme_can_ask_for_a_longer_password() -> None:
-    assert weaknesses("Abcdef1!", Policy(password_length_min=12)) == ("at least 12 characters",)
+    assert list_unmet_requirements("Abcdef1!", Policy(password_length_min=12)) == ("at least 12 characters",)
 
 
 @given(st.text(max_size=40))
 def test_rule_30_a_password_with_all_requirements_is_accepted(password: str) -> None:
-    assert weaknesses(password + "Aa-" + "x" * 8, POLICY) == ()
+    assert list_unmet_requirements(password + "Aa-" + "x" * 8, POLICY) == ()
 
 
 def test_rule_38_a_good_password_becomes_a_hash() -> None:
@@ -108,4 +113,4 @@ def test_rule_38_a_refusal_does_not_contain_the_password(sealed: str, code: str)
     ],
 )
 def test_rule_30_common_words_are_found_behind_digits_and_symbols(password: str, is_one: bool) -> None:
-    assert is_common(password) is is_one
+    assert is_common_password(password) is is_one

@@ -7,7 +7,7 @@ import pytest
 
 from handlers.outcomes import DONE, Done
 from handlers.secrets import Vault, new_private_key
-from handlers.secrets.one_time_codes import code_at, step_of
+from handlers.secrets.one_time_codes import find_time_step, generate_code
 from messages.account import AccountFactorRemoved, AccountLoginSucceeded
 from messages.session import SessionCodeEntered, session_hash
 from store.accounts import factors
@@ -38,8 +38,8 @@ async def enter(bench, code, browser="one"):
 
 @pytest.mark.parametrize(("seconds", "code"), RFC_6238.items())
 def test_codes_are_those_of_rfc_6238_and_may_be_one_step_off(seconds, code):
-    assert code_at(SEED, datetime.fromtimestamp(seconds, UTC)) == code[2:]
-    steps = [step_of(SEED, code[2:], datetime.fromtimestamp(seconds + off, UTC)) for off in (0, 30, 60)]
+    assert generate_code(SEED, datetime.fromtimestamp(seconds, UTC)) == code[2:]
+    steps = [find_time_step(SEED, code[2:], datetime.fromtimestamp(seconds + off, UTC)) for off in (0, 30, 60)]
     assert steps == [seconds // 30, seconds // 30, None]
 
 
@@ -56,7 +56,7 @@ async def test_a_new_user_can_sign_in_to_enroll_and_has_no_rights_before(bench):
     user = await who(bench)
     assert (user.factor, user.recovery_codes_left, "administer" in user.rights) == ("enrolled", 10, True)
     assert await who(bench, "other") is None
-    assert (await sign_in(bench, "two", code=code_at(SEED, bench.now))).code == "code_wrong"
+    assert (await sign_in(bench, "two", code=generate_code(SEED, bench.now))).code == "code_wrong"
 
 
 @pytest.mark.parametrize(
@@ -76,7 +76,7 @@ async def test_weak_secrets_are_refused(bench, given, field):
 
 
 async def test_rule_122_every_login_needs_a_code_that_works_once(enrolled):
-    bench, code = enrolled, code_at(SEED, enrolled.now)
+    bench, code = enrolled, generate_code(SEED, enrolled.now)
     assert (await sign_in(bench, None)).code == "code_required"
     assert (await bench.send(AccountLoginSucceeded(address=ROBIN))).code == "code_required"
     assert (await sign_in(bench, password="No-Horse", code=code)).code == "wrong"
@@ -88,7 +88,7 @@ async def test_rule_122_every_login_needs_a_code_that_works_once(enrolled):
     assert (await sign_in(bench, "two", code="１２３４５é")).code == "code_wrong"
     bench.now += timedelta(seconds=30)
     assert isinstance(
-        await bench.send(AccountLoginSucceeded(address=ROBIN, code=bench.seal(code_at(SEED, bench.now)))), Done
+        await bench.send(AccountLoginSucceeded(address=ROBIN, code=bench.seal(generate_code(SEED, bench.now)))), Done
     )
 
 
@@ -108,7 +108,7 @@ async def test_the_right_password_does_not_clear_wrong_codes(enrolled):
         await sign_in(enrolled, browser)
         codes.append((await enter(enrolled, "000000", browser)).code)
     assert codes == ["code_wrong", "code_wrong", "code_wrong", "locked"]
-    assert (await enter(enrolled, code_at(SEED, enrolled.now), "a")).code == "locked"
+    assert (await enter(enrolled, generate_code(SEED, enrolled.now), "a")).code == "locked"
 
 
 async def test_after_100_wrong_codes_only_a_recovery_code_helps(enrolled):
@@ -117,9 +117,9 @@ async def test_after_100_wrong_codes_only_a_recovery_code_helps(enrolled):
     assert (await sign_in(bench, code="000000")).code == "code_wrong"
     await reset(bench)
     await sign_in(bench, password="Other-Horse")
-    assert (await enter(bench, code_at(SEED, bench.now))).code == "code_unusable"
+    assert (await enter(bench, generate_code(SEED, bench.now))).code == "code_unusable"
     assert isinstance(await enter(bench, RECOVERY_CODES[0]), Done)
-    assert isinstance(await sign_in(bench, "two", password="Other-Horse", code=code_at(SEED, bench.now)), Done)
+    assert isinstance(await sign_in(bench, "two", password="Other-Horse", code=generate_code(SEED, bench.now)), Done)
 
 
 async def test_a_half_finished_login_ends_with_time_and_with_access(enrolled):
@@ -138,8 +138,8 @@ async def test_replacing_needs_the_password(enrolled):
     assert (await bench.send(factor_added(bench, seed=seed, current_password=bench.seal("No-Horse")))).code == "wrong"
     assert await bench.send(factor_added(bench, seed=seed, current_password=bench.seal(PASSWORD))) == DONE
     bench.now += timedelta(seconds=30)
-    assert (await sign_in(bench, code=code_at(SEED, bench.now))).code == "code_wrong"
-    assert isinstance(await sign_in(bench, code=code_at(seed, bench.now)), Done)
+    assert (await sign_in(bench, code=generate_code(SEED, bench.now))).code == "code_wrong"
+    assert isinstance(await sign_in(bench, code=generate_code(seed, bench.now)), Done)
 
 
 async def test_only_another_administrator_removes_it(enrolled):
@@ -160,7 +160,7 @@ async def test_the_seed_moves_to_a_new_key(bench):
     def use(keys):
         bench.programme = replace(bench.programme, vault=Vault(keys, hasher=hasher))
         bench.now += timedelta(minutes=1)
-        return code_at(SEED, bench.now)
+        return generate_code(SEED, bench.now)
 
     use(old)
     await bench.open_account()
@@ -168,7 +168,7 @@ async def test_the_seed_moves_to_a_new_key(bench):
     assert (await sign_in(bench, code=use(new))).code == "code_unusable"
     assert isinstance(await sign_in(bench, code=use(new | old)), Done)
     await bench.sweep(bench.today, "factor_seeds")
-    assert await bench.store.read(factors.per_key) == {"new": 1}
+    assert await bench.store.read(factors.count_by_key) == {"new": 1}
     assert isinstance(await sign_in(bench, "two", code=use(new)), Done)
 
 

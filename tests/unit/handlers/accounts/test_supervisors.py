@@ -44,7 +44,7 @@ async def _state(bench: Bench) -> str:
 
 
 async def _may_act(bench: Bench, supervisor_id: str) -> bool:
-    return await bench.store.read(lambda tx: delegates.linked_since(tx, "REG-1", supervisor_id)) is not None
+    return await bench.store.read(lambda tx: delegates.get_approval_time(tx, "REG-1", supervisor_id)) is not None
 
 
 def _code(outcome: Outcome) -> str:

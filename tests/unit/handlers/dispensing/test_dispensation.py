@@ -22,7 +22,7 @@ from handlers.dispensing.submissions import (
 )
 from handlers.outcomes import Done, Outcome, Refuse
 from handlers.program.policy import Policy
-from handlers.registry import outcome_of
+from handlers.registry import run_handler
 from handlers.secrets import Vault
 from messages.codec import Limits, decode
 from messages.dispensation import DispensationFileSubmitted
@@ -96,7 +96,7 @@ class Gateway:
 
         async def unit(tx: Transaction) -> Outcome:
             context = handler_context(tx, envelope, message, self.programme, seq=self.seq, now=NOW, prepared=prepared)
-            outcome = await outcome_of(handle, context)
+            outcome = await run_handler(handle, context)
             self.notices = [staged.name for staged in context.outgoing if staged.channel == "mail"]
             return outcome
 
@@ -122,7 +122,7 @@ class Gateway:
 
     async def open_errors(self) -> int:
         """How many records wait for a correction."""
-        return sum([row["open_errors"] for row in await self.store.read(submissions.listed)])
+        return sum([row["open_errors"] for row in await self.store.read(submissions.load_page)])
 
     async def records(self, *bodies: dict[str, Any]) -> list[Outcome]:
         """Hand in JSON records in one batch."""
@@ -191,7 +191,7 @@ async def test_check_f11_a_transaction_sent_again_changes_nothing(gateway: Gatew
     assert (other["verdict"], other["pharmacies"]) == ("failed", [])
     assert [(fault["check"], fault["severity"]) for fault in other["faults"]] == [("F11", "file")]
     assert gateway.notices == ["submission.failed"]
-    newest, oldest = await gateway.store.read(submissions.listed)
+    newest, oldest = await gateway.store.read(submissions.load_page)
     assert (newest["verdict"], oldest["verdict"]) == ("failed", "accepted")
     assert await gateway.file(file("T1", dispensing("1"))) == first
 

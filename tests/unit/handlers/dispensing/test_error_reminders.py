@@ -14,7 +14,7 @@ from handlers.program.policy import Policy
 from handlers.program.publishers import Publishers
 from messages.dispensation import DispensationRecordSubmitted
 from messages.message import GROUPS
-from notifier.render import preview_of
+from notifier.render import build_preview
 from store.contract import Transaction
 from store.dispensing import submissions
 from store.dispensing.submissions import UncorrectedSubmission
@@ -44,7 +44,7 @@ async def test_rule_47_errors_are_reminded_of_for_seven_days(bench: Bench) -> No
 
     async def unit(tx: Transaction) -> list[Sequence[UncorrectedSubmission]]:
         until = TODAY + timedelta(days=8 - 7 - 1)
-        return [page async for page in submissions.uncorrected(tx, reported_from=date.min, reported_to=until)]
+        return [page async for page in submissions.page_uncorrected(tx, reported_from=date.min, reported_to=until)]
 
     ((left,),) = await bench.store.read(unit)
     assert (left.sender, left.transaction_control, left.errors) == ("gateway", "T1", 2)
@@ -64,7 +64,7 @@ async def test_rule_47_a_reminder_says_what_is_wrong_and_until_when(bench: Bench
     await hand_in(bench, file("T1", dispensing("700111", DSP09="none"), dispensing("700222", DSP09="none")))
     await hand_in(bench, file("T2", dispensing("700222")))
     await bench.sweep(TODAY + timedelta(days=1), "error_reminders")
-    email = preview_of(bench.written[-1])
+    email = build_preview(bench.written[-1])
     assert email.subject == "Action needed: 1 record still not stored – file T1"
     for part in (" ".join(email.text.split()), email.html):
         assert "Monday, June 15, 2026" in part
@@ -80,7 +80,7 @@ async def test_rule_47_one_morning_brings_one_reminder_of_all_files(bench: Bench
         await hand_in(bench, file(f"T{number}", dispensing(f"{number}", DSP09="none")))
     (reminder,) = await bench.sweep(TODAY + timedelta(days=1), "error_reminders")
     assert reminder.facts["errors"] == 3
-    assert len(preview_of(bench.written[-1]).text.split("first reported")) == 4
+    assert len(build_preview(bench.written[-1]).text.split("first reported")) == 4
 
 
 async def test_rule_61_a_submitter_gets_no_reminder_if_it_may_no_longer_send(bench: Bench) -> None:

@@ -16,10 +16,10 @@ from handlers.dispensing.json_records import parse_record_list
 from handlers.dispensing.parsing import read_file
 from handlers.patients.originals import read_ingredients, read_original
 from handlers.program.policy import Policy
-from messages.asap.reader import Reading, check_file
+from messages.asap.reader import FileReader, check_file
 from messages.asap.table import VERSIONS
 from messages.dispensation import DispensationRecordsSubmitted
-from store.dispensing.registrants import registrant_of
+from store.dispensing.registrants import read_registrant
 from tests.helpers import records
 from tests.helpers.asap_files import (
     COMPOUND,
@@ -98,7 +98,7 @@ def stored(read):
     return (
         [one._replace(original=shown(one.original)) for one in contents(read)],
         details,
-        registrant_of(read.pharmacies[0].fields),
+        read_registrant(read.pharmacies[0].fields),
     )
 
 
@@ -167,7 +167,7 @@ def test_an_empty_required_text_keeps_out_only_its_own_record():
 
 
 def records_in(body):
-    reading = Reading(body, rules())
+    reading = FileReader(body, rules())
     found = [one for chunk in reading.chunks() for one in chunk]
     assert reading.faults == ()
     return found

@@ -14,7 +14,7 @@ from handlers.dispensing.json_records import parse_record_list
 from handlers.dispensing.parsing import ParsedSubmission, read_file
 from handlers.outcomes import Done
 from handlers.program.policy import Policy
-from messages.asap.table import Field, table
+from messages.asap.table import Field, get_segment_fields
 from messages.dispensation import (
     DispensationFileSubmitted,
     DispensationRecordsSubmitted,
@@ -42,7 +42,9 @@ from tests.unit.handlers.bench import NOW, Bench
 
 POLICY = Policy()
 MADE_AT = NOW - timedelta(hours=1)
-FIELDS = {field.name: field for fields in table(VERSION).values() for field in fields if field.name in JSON_NAMES}
+FIELDS = {
+    field.name: field for fields in get_segment_fields(VERSION).values() for field in fields if field.name in JSON_NAMES
+}
 NUMBERS = {"DSP04": 99, "DSP06": 99, "DSP10": 999, "DSP13": 99, "CDI01": 99}
 NUMBERED = {
     "PHA01": ("1234567893", "1234567890"), "PHA02": ("0700006", "0700004"), "PHA03": ("AB1234563", "ab1234563", "AB1234567"),

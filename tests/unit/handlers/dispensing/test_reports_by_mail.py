@@ -14,7 +14,7 @@ import pytest
 
 from handlers.program.policy import Policy
 from messages.dispensation import DispensationFileSubmitted
-from notifier.render import Preview, preview_of
+from notifier.render import Preview, build_preview
 from tests.helpers.asap_writer import Dispensing, write_transaction, write_void, write_zero_report
 from tests.helpers.pharmacy_files import CREATED, PHARMACY, as_test, dispensing, file
 from tests.unit.handlers.bench import Bench
@@ -27,7 +27,7 @@ async def emails_about(bench: Bench, body: bytes, file_name: str = "example.dat"
     """Return the e-mails that a file caused, as readers see them."""
     before = len(bench.written)
     await bench.send(DispensationFileSubmitted(body=body), sender="gateway", file_name=file_name)
-    return [preview_of(mail) for mail in bench.written[before:]]
+    return [build_preview(mail) for mail in bench.written[before:]]
 
 
 async def text_of(bench: Bench, body: bytes) -> tuple[str, str]:

@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from datetime import timedelta
 
-from notifier.render import Preview, preview_of
+from notifier.render import Preview, build_preview
 from tests.helpers.pharmacy_files import dispensing, file, hand_in, register
 from tests.unit.handlers.bench import Bench
 
 
 def last(bench: Bench) -> Preview:
     """Return the last e-mail as its reader sees it."""
-    return preview_of(bench.written[-1])
+    return build_preview(bench.written[-1])
 
 
 async def test_rule_47_a_duplicate_with_a_warning_is_not_said_to_be_stored(bench: Bench) -> None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from datetime import timedelta
 
 from messages.dispensation import DispensationFileSubmitted, DispensationFileUploaded
-from notifier.render import preview_of
+from notifier.render import build_preview
 from tests.helpers.asap_writer import write_transaction
 from tests.helpers.pharmacy_files import CREATED, PHARMACY, dispensing, file, hand_in, register
 from tests.unit.handlers.bench import Bench
@@ -30,7 +30,7 @@ async def test_rule_47_each_pharmacy_reads_of_its_own_records_only(bench: Bench)
     await register(bench, dea="AS1234563", npi=None, ncpdp=None, contact_email=OTHERS, submitters=("new",))
     both = [(PHARMACY, [dispensing("700111", **BAD)]), (OTHER, [dispensing("700222", **BAD), dispensing("700333")])]
     await hand_in(bench, write_transaction("4.2B", "T1", CREATED, both), sender="new")
-    first, second = (preview_of(mail) for mail in bench.written[-2:])
+    first, second = (build_preview(mail) for mail in bench.written[-2:])
     assert [first.to, second.to] == [OWN, OTHERS]
     assert "700111" in first.text
     assert "700222" not in first.text

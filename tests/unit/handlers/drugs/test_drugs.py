@@ -150,15 +150,15 @@ async def test_rule_44_a_package_is_found_before_its_product(tmp_path: Path) -> 
     package = Drug("99901000120", "PACKAGE", "III", "", "over_48_hours", True)
     asked = ["99901000120", "99901000121", "12345678901"]
     try:
-        assert await store.read(lambda tx: drugs.by_ndc(tx, asked)) is None
+        assert await store.read(lambda tx: drugs.load_by_ndc(tx, asked)) is None
 
         async def put(tx: Transaction) -> None:
             await drugs.put_all(tx, [product, package], now=NOW)
 
         await store.write(put)
-        found = await store.read(lambda tx: drugs.by_ndc(tx, asked))
+        found = await store.read(lambda tx: drugs.load_by_ndc(tx, asked))
         assert found == {"99901000120": package, "99901000121": product}
-        assert await store.read(lambda tx: drugs.by_ndc(tx, ["12345678901"])) == {}
+        assert await store.read(lambda tx: drugs.load_by_ndc(tx, ["12345678901"])) == {}
 
         async def pages(tx: Transaction) -> list[Sequence[Drug]]:
             return [page async for page in drugs.listed(tx, page=1)]

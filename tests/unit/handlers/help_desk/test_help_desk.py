@@ -9,7 +9,7 @@ from hypothesis import example, given, settings
 from hypothesis import strategies as st
 from pydantic import ValidationError
 
-from handlers.help_desk.targets import add_open_time, promise
+from handlers.help_desk.targets import add_business_hours, compute_target_times
 from handlers.program.dates import help_desk_is_open
 from handlers.program.policy import Policy, ResolutionTargets, ResponseTargets
 from messages.ticket import Category
@@ -47,7 +47,7 @@ def _counted(start: datetime, end: datetime, policy: Policy) -> timedelta:
 @settings(max_examples=30)
 def test_rule_72_a_span_ends_at_the_first_minute_that_fills_it(policy: Policy, start: datetime, minutes: int) -> None:
     """One minute earlier it is not complete (rule 71)."""
-    end = add_open_time(start, minutes * MINUTE, policy)
+    end = add_business_hours(start, minutes * MINUTE, policy)
     assert _counted(start, end, policy) == minutes * MINUTE
     assert _counted(start, end - MINUTE, policy) == (minutes - 1) * MINUTE
 
@@ -56,14 +56,14 @@ def test_rule_72_a_span_ends_at_the_first_minute_that_fills_it(policy: Policy, s
 def test_rule_71_two_spans_in_a_row_are_one(policy: Policy, start: datetime, first: int, second: int) -> None:
     """Adding two times one after the other gives the same as adding their sum."""
     one, two = timedelta(seconds=first), timedelta(seconds=second)
-    between = add_open_time(start, one, policy)
-    assert add_open_time(between, two, policy) == add_open_time(start, one + two, policy)
+    between = add_business_hours(start, one, policy)
+    assert add_business_hours(between, two, policy) == add_business_hours(start, one + two, policy)
 
 
 def test_a_span_of_nothing_ends_where_it_begins() -> None:
     """Also while the help desk is closed."""
     night = datetime(2026, 11, 28, 3, 0, tzinfo=UTC)
-    assert add_open_time(night, timedelta(0), CONNECTICUT) == night
+    assert add_business_hours(night, timedelta(0), CONNECTICUT) == night
 
 
 MONDAY_15 = datetime(2026, 6, 15, 19, 0, tzinfo=UTC)
@@ -88,15 +88,17 @@ EVE_1730 = datetime(2026, 11, 25, 22, 30, tzinfo=UTC)  # the evening before Than
 )
 def test_rule_71_targets_per_category(category: Category, what: TargetName, since: datetime, due: str) -> None:
     """For critical tickets all time counts, for others only help-desk hours. A business day has nine of them."""
-    due_at = promise(what, category, since, CONNECTICUT).due_at
+    due_at = compute_target_times(what, category, since, CONNECTICUT).due_at
     assert due_at.astimezone(CONNECTICUT.zone).strftime("%Y-%m-%d %H:%M") == due
 
 
 def test_rule_74_the_warning_comes_at_80_percent() -> None:
     """Of the help-desk hours, not of all hours."""
-    made = promise("response", "medium", EVE_1730, CONNECTICUT)
+    made = compute_target_times("response", "medium", EVE_1730, CONNECTICUT)
     assert _counted(EVE_1730, made.warn_at, CONNECTICUT) == timedelta(hours=9) * 0.8
-    assert promise("response", "critical", SATURDAY, CONNECTICUT).warn_at == SATURDAY + timedelta(minutes=24)
+    assert compute_target_times("response", "critical", SATURDAY, CONNECTICUT).warn_at == SATURDAY + timedelta(
+        minutes=24
+    )
 
 
 def test_rule_71_targets_are_settings() -> None:
@@ -104,8 +106,8 @@ def test_rule_71_targets_are_settings() -> None:
     policy = Policy(
         ticket_response=ResponseTargets(high="1 hour"), ticket_resolution=ResolutionTargets(low="1 business day")
     )
-    assert promise("response", "high", MONDAY_15, policy).due_at == MONDAY_15 + timedelta(hours=1)
-    assert promise("resolution", "low", MONDAY_15, policy).due_at == MONDAY_15 + timedelta(days=1)
+    assert compute_target_times("response", "high", MONDAY_15, policy).due_at == MONDAY_15 + timedelta(hours=1)
+    assert compute_target_times("resolution", "low", MONDAY_15, policy).due_at == MONDAY_15 + timedelta(days=1)
     with pytest.raises(ValidationError):
         ResponseTargets(high="soon")
     with pytest.raises(ValidationError):

@@ -7,7 +7,7 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from handlers.outcomes import DONE, Done, Refuse
-from store.contract import as_text
+from store.contract import format_db_timestamp
 from store.help_desk import tickets
 from store.help_desk.tickets import Act, Ticket
 from tests.helpers.help_desk import STAFF, opened, recategorised, ticket_acts
@@ -82,7 +82,7 @@ async def test_rule_73_an_escalation_names_target_reason_and_actor(bench: Bench)
     ticket = await _ticket(bench)
     (_, last) = await bench.store.read(lambda tx: tx.rows("every.ticket_history", after=0, most=1000))
     assert ticket.escalated_to == last["target"] == "vendor"
-    assert (last["actor"], last["acted_at"], last["seq"]) == (STAFF, as_text(bench.now), 2)
+    assert (last["actor"], last["acted_at"], last["seq"]) == (STAFF, format_db_timestamp(bench.now), 2)
     assert last["text"] is not None
 
 

@@ -150,4 +150,4 @@ async def test_missed_targets_are_listed_for_the_digest(bench: Bench) -> None:
 
 
 async def _collected(tx: Transaction, now: datetime) -> list[MissedTarget]:
-    return [one async for page in ticket_targets.missed(tx, now, page=2) for one in page]
+    return [one async for page in ticket_targets.iter_missed(tx, now, page=2) for one in page]

@@ -101,7 +101,9 @@ async def test_rule_96_a_request_of_an_investigator_waits_in_the_list(bench: Ben
     """The row names the request and who asked."""
     office = Office(bench.store)
     await open_account(bench.store, "KIM", OFFICER)
-    await bench.store.write(lambda tx: agencies.train(tx, "KIM", trained_on=NOW.date(), by="a@example.org", now=NOW))
+    await bench.store.write(
+        lambda tx: agencies.record_training(tx, "KIM", trained_on=NOW.date(), by="a@example.org", now=NOW)
+    )
     await office.send(ReviewCaseOpened(account_id="KIM", case_number="C-1"))
     await office.defer("KIM", "Robin", "Example", "1980-01-31", request_id="P-1", case_number="C-1")
     listed = await bench.store.read(lambda tx: requests_waiting(digest(office, tx)))
@@ -114,8 +116,10 @@ async def test_rule_117_doubtful_patients_are_counted_and_not_named(bench: Bench
     one, two, three = ("a" * 32, "b" * 32, "c" * 32)
 
     async def unit(tx: Transaction) -> None:
-        await proposals.propose(tx, one, two, ["same street"], now=NOW)
-        await proposals.propose(tx, three, "", ["two persons in one report: request P-1"], now=NOW, text="Not mine.")
+        await proposals.propose_match(tx, one, two, ["same street"], now=NOW)
+        await proposals.propose_match(
+            tx, three, "", ["two persons in one report: request P-1"], now=NOW, text="Not mine."
+        )
 
     await bench.store.write(unit)
     for days, expected in ((1, "1 new, 1 waiting"), (2, "")):

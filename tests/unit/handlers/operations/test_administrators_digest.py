@@ -9,7 +9,7 @@ import pytest
 from handlers.digest import ROWS_MAX, sections
 from messages.account import AccountProfileChanged
 from messages.mail import MailBounced
-from notifier.render import preview_of
+from notifier.render import build_preview
 from store.operations import audit
 from tests.helpers.people import open_account
 from tests.helpers.pharmacy_files import dispensing, file, hand_in, register
@@ -44,14 +44,14 @@ async def test_rule_11_each_administrator_gets_one_a_day(bench: Bench) -> None:
 async def test_rule_60_it_contains_the_heads_of_the_audit_trail(bench: Bench) -> None:
     """`pmp audit verify --expect` accepts the line. On Mondays there is always an e-mail because of it."""
     await bench.change("UPDATE audit_heads SET place = 285, hash = 'ce6b12ab34cd56efce6b' WHERE chain = 0")
-    heads = audit.as_short_text(await bench.store.read(audit.heads))
+    heads = audit.format_heads(await bench.store.read(audit.heads))
     assert await bench.sweep(TODAY, "administrators_digest") == []
     await bench.sweep(TODAY + timedelta(days=6), "administrators_digest")
     assert bench.digest == {"Heads of the audit trail (1)": [heads]}
     await bench.change(DEAD)
     await bench.sweep(TODAY + timedelta(days=7), "administrators_digest")
     assert bench.digest["Heads of the audit trail"] == [heads]
-    assert heads in preview_of(bench.written[-1]).text
+    assert heads in build_preview(bench.written[-1]).text
 
 
 async def test_rule_60_the_heads_of_all_chains_stay_on_one_line(bench: Bench) -> None:
@@ -59,9 +59,9 @@ async def test_rule_60_the_heads_of_all_chains_stay_on_one_line(bench: Bench) ->
     await bench.change("UPDATE audit_heads SET place = 12345678, hash = 'ce6b12ab34cd56efce6b12ab34cd56ef'")
     await bench.change(DEAD)
     await bench.sweep(TODAY, "administrators_digest")
-    heads = audit.as_short_text(await bench.store.read(audit.heads))
+    heads = audit.format_heads(await bench.store.read(audit.heads))
     assert heads.count(",") == 15
-    assert heads in preview_of(bench.written[-1]).text
+    assert heads in build_preview(bench.written[-1]).text
 
 
 @pytest.mark.parametrize(
@@ -119,7 +119,7 @@ async def test_rule_11_every_section_says_what_to_do(bench: Bench) -> None:
     assert all(section.to_do.endswith(".") for section in sections())
     await bench.change(DEAD)
     await bench.sweep(TODAY, "administrators_digest")
-    preview = preview_of(bench.written[-1])
+    preview = build_preview(bench.written[-1])
     for shown in (" ".join(preview.text.split()), preview.html):
         assert "Forward this list to your system operator." in shown
 
@@ -134,6 +134,6 @@ async def test_rule_22_a_reported_change_is_listed_with_a_link_and_without_its_v
     await bench.send(AccountProfileChanged(account_id="REG-1", last_name="Okafor"))
     await bench.sweep(bench.now.date() + timedelta(days=1), "administrators_digest")
     assert bench.digest["Changes that users reported (1)"] == ["REG-1: new last name"]
-    html = preview_of(bench.written[-1]).html
+    html = build_preview(bench.written[-1]).html
     assert '/admin/accounts/REG-1"' in html
     assert "Okafor" not in html

@@ -7,10 +7,10 @@ from datetime import date
 import pytest
 
 from handlers.context import Context
-from handlers.digest import Entry, Rows, Section, first_rows, kept_rows
+from handlers.digest import DigestEntry, Section, SectionRows, first_rows, load_section_rows
 from handlers.lists import today as today_list
 from handlers.operations import sweeps
-from notifier.render import preview_of
+from notifier.render import build_preview
 from store.operations import digest_sections
 from tests.helpers.people import example_renderer, open_account
 
@@ -57,11 +57,11 @@ async def users(bench):
     ],
 )
 async def test_a_reworded_row_keeps_its_link_and_its_user(bench, monkeypatch, is_slow, text, separator, shown):
-    only_section(monkeypatch, first_rows([Entry(text, "ADA", by=RANDOM, separator=separator)]), is_slow=is_slow)
+    only_section(monkeypatch, first_rows([DigestEntry(text, "ADA", by=RANDOM, separator=separator)]), is_slow=is_slow)
     await bench.sweep(TODAY, "administrators_digest")
     assert await portal_rows(bench) == [("ADA", "Sam Alder", shown)]
     assert bench.digest == {"Waiting (1)": [f"ADA{separator} {text.format(by=RANDOM)}"]}
-    mail = preview_of(bench.written[-1])
+    mail = build_preview(bench.written[-1])
     assert f"  - Account ADA{separator} {text.format(by='a user')}\n" in mail.text
     assert '/admin/accounts/ADA"' in mail.html
     assert RANDOM not in mail.html
@@ -69,44 +69,44 @@ async def test_a_reworded_row_keeps_its_link_and_its_user(bench, monkeypatch, is
 
 async def test_a_text_that_looks_like_ids_stays_as_it_is(bench, monkeypatch):
     text = f"Stop, by ADA {{by}}: file {RANDOM}.dat"
-    only_section(monkeypatch, first_rows([Entry(text)]))
+    only_section(monkeypatch, first_rows([DigestEntry(text)]))
     await bench.sweep(TODAY, "administrators_digest")
     assert await portal_rows(bench) == [(None, None, text)]
-    mail = preview_of(bench.written[-1])
+    mail = build_preview(bench.written[-1])
     assert f"  - {text}\n" in mail.text
     assert "/admin/accounts/" not in mail.html
 
 
 async def test_the_number_of_rows_left_out_is_no_link(bench, monkeypatch):
-    only_section(monkeypatch, first_rows([Entry("waits", f"A{no}") for no in range(53)]))
+    only_section(monkeypatch, first_rows([DigestEntry("waits", f"A{no}") for no in range(53)]))
     await bench.sweep(TODAY, "administrators_digest")
-    mail = preview_of(bench.written[-1])
+    mail = build_preview(bench.written[-1])
     assert "  - Account A49, waits\n  - and 3 more\n" in mail.text
     assert mail.html.count("/admin/accounts/") == 50
 
 
-@pytest.mark.parametrize("make", [first_rows, lambda rows: Rows(tuple(rows), 1)])
+@pytest.mark.parametrize("make", [first_rows, lambda rows: SectionRows(tuple(rows), 1)])
 async def test_a_section_that_returns_sentences_keeps_its_links(bench, monkeypatch, make):
     sentence = f"ADA: by {RANDOM}, asked today"
     only_section(monkeypatch, make([sentence]))
     await bench.sweep(TODAY, "administrators_digest")
     assert await portal_rows(bench) == [("ADA", "Sam Alder", "by Sam Birch, asked today")]
     assert bench.digest == {"Waiting (1)": [sentence]}
-    assert '/admin/accounts/ADA"' in preview_of(bench.written[-1]).html
+    assert '/admin/accounts/ADA"' in build_preview(bench.written[-1]).html
 
 
 async def test_rows_that_0_4_0_stored_keep_their_links(bench, monkeypatch):
-    section = only_section(monkeypatch, Rows(), is_slow=always)
-    await bench.store.write(lambda tx: digest_sections.keep(tx, 1, TODAY, '[["ADA, guessing, once"], 3, 2]'))
+    section = only_section(monkeypatch, SectionRows(), is_slow=always)
+    await bench.store.write(lambda tx: digest_sections.save(tx, 1, TODAY, '[["ADA, guessing, once"], 3, 2]'))
     assert await portal_rows(bench) == [("ADA", "Sam Alder", "guessing, once")]
-    kept = await bench.store.read(lambda tx: kept_rows(context_of(bench, tx), section))
-    assert kept == (TODAY, Rows(("ADA, guessing, once",), 3, 2))
+    kept = await bench.store.read(lambda tx: load_section_rows(context_of(bench, tx), section))
+    assert kept == (TODAY, SectionRows(("ADA, guessing, once",), 3, 2))
 
 
 async def test_after_a_rollback_0_4_0_reads_the_stored_sentences(bench, monkeypatch):
-    only_section(monkeypatch, first_rows([Entry("twice", "BO"), Entry("once", "ADA")]), is_slow=always)
+    only_section(monkeypatch, first_rows([DigestEntry("twice", "BO"), DigestEntry("once", "ADA")]), is_slow=always)
     await bench.sweep(TODAY, "administrators_digest")
-    _, stored = await bench.store.read(lambda tx: digest_sections.kept(tx, 1))
+    _, stored = await bench.store.read(lambda tx: digest_sections.load(tx, 1))
     rows, number, left_out = json.loads(stored)
     assert (tuple(rows), number, left_out) == (("BO, twice", "ADA, once"), 2, 0)
 
@@ -114,6 +114,6 @@ async def test_after_a_rollback_0_4_0_reads_the_stored_sentences(bench, monkeypa
 def test_an_email_that_0_4_0_left_in_the_outbox_keeps_its_links():
     rows = [f"{RANDOM}: active, number also used by {RANDOM[::-1]}", "and 3 more"]
     facts = {"date": "2026-01-02", "sections": [{"title": "T", "to_do": "D", "page": "admin_account", "rows": rows}]}
-    mail = preview_of(example_renderer().preview("administrators.digest", facts))
+    mail = build_preview(example_renderer().preview("administrators.digest", facts))
     assert "  - Account: active, number also used by a user\n  - and 3 more\n" in mail.text
     assert mail.html.count("/admin/accounts/") == mail.html.count(f'/admin/accounts/{RANDOM}"') == 1

@@ -8,13 +8,13 @@ from datetime import datetime, timedelta
 import pytest
 
 from handlers.operations import operator_alerts
-from handlers.operations.bounces import statuses_of_site
+from handlers.operations.bounces import count_wave_recipients
 from handlers.outcomes import DONE, Outcome, Refuse
 from handlers.program.policy import Policy
 from messages.mail import MailAddressRestored, MailBounced, Permanence
 from store.messaging import bounces
 from store.operations import overview
-from store.operations.flow import Passed
+from store.operations.flow import SlotCount
 from tests.unit.handlers.bench import Bench
 
 ROBIN = "robin@example.org"
@@ -29,7 +29,7 @@ async def _restore(bench: Bench, address: str = ROBIN) -> Outcome:
 
 
 async def _is_marked(bench: Bench) -> bool:
-    return ROBIN in await bench.store.read(lambda tx: bounces.marked_among(tx, {ROBIN}))
+    return ROBIN in await bench.store.read(lambda tx: bounces.select_suppressed(tx, {ROBIN}))
 
 
 async def test_a_permanent_bounce_marks_the_address(bench: Bench) -> None:
@@ -91,7 +91,7 @@ def _others(number):
 
 
 async def _alerts(bench):
-    seen = await bench.store.read(lambda tx: operator_alerts.look(tx, Policy(), bench.now))
+    seen = await bench.store.read(lambda tx: operator_alerts.take_snapshot(tx, Policy(), bench.now))
     return [need.about for need in seen.needs if need.name == "bounces_for_site"]
 
 
@@ -107,7 +107,7 @@ async def test_one_status_for_many_is_an_alert_for_a_day(bench):
     await _bounce(bench, "5.1.90", _others(4))
     assert await _alerts(bench) == []
     await _bounce(bench, "5.1.90", [ROBIN])
-    assert (await _alerts(bench), await bench.store.read(bounces.count_marked)) == (["5.1.90"], 0)
+    assert (await _alerts(bench), await bench.store.read(bounces.count_suppressed)) == (["5.1.90"], 0)
     bench.now += timedelta(days=1)
     assert await _alerts(bench) == []
 
@@ -125,7 +125,7 @@ async def test_one_status_for_many_takes_back_its_strikes(bench):
 async def test_ordinary_bounces_are_no_alert(bench):
     """Many mailboxes that are gone, and one failure a day."""
     await _bounce(bench, "5.1.1", _others(8))
-    assert (await _alerts(bench), await bench.store.read(bounces.count_marked)) == ([], 8)
+    assert (await _alerts(bench), await bench.store.read(bounces.count_suppressed)) == ([], 8)
     for address in _others(6):
         bench.now += timedelta(days=1)
         await _bounce(bench, "5.7.1", [address])
@@ -136,8 +136,8 @@ async def test_a_few_full_mailboxes_of_a_large_site_are_no_alert(bench):
     for status in ("5.2.2", "5.0.0", "5.1.90"):
         await _bounce(bench, status, _others(5))
     site = await bench.store.read(lambda tx: overview.status(tx, bench.now))
-    busy = replace(site, passed=(Passed(slot=bench.now, kind="mail", outcome="sent", number=5000),))
-    assert await bench.store.read(lambda tx: statuses_of_site(tx, busy)) == {"5.1.90": 5}
+    busy = replace(site, passed=(SlotCount(slot=bench.now, kind="mail", outcome="sent", number=5000),))
+    assert await bench.store.read(lambda tx: count_wave_recipients(tx, busy)) == {"5.1.90": 5}
     assert await _alerts(bench) == ["5.0.0", "5.1.90", "5.2.2"]
 
 

@@ -14,7 +14,7 @@ async def test_a_start_sends_an_alert_only_if_it_stays_true(bench, is_healthy, t
     async def leaving():
         until = bench.now + timedelta(hours=1)
         leased = await bench.store.write(
-            lambda tx: lease_mails(tx, RecipientRules(), now=bench.now, leased_until=until, leased_by="relay", most=9)
+            lambda tx: lease_mails(tx, RecipientRules(), now=bench.now, leased_until=until, leased_by="relay", limit=9)
         )
         return [one.facts["state"] for one in leased]
 

@@ -38,7 +38,7 @@ async def patients_of(bench: Bench, *keys: str) -> Sequence[str]:
     """The patient that each key stands for."""
 
     async def unit(tx: Transaction) -> list[str]:
-        return [await patients.patient_of(tx, key) for key in keys]
+        return [await patients.find_patient_id(tx, key) for key in keys]
 
     return await bench.store.read(unit)
 

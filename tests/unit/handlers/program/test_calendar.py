@@ -6,7 +6,7 @@ from datetime import UTC, date, datetime
 
 import pytest
 
-from handlers.program.dates import help_desk_is_open, is_business_day, next_business_day, next_opening
+from handlers.program.dates import help_desk_is_open, is_business_day, next_business_day, next_help_desk_opening
 from handlers.program.policy import Policy
 
 POLICY = Policy()
@@ -43,13 +43,13 @@ def test_rule_40_the_next_business_day() -> None:
 )
 def test_rule_72_help_desk_hours(moment: datetime, is_open: bool) -> None:
     assert help_desk_is_open(moment, POLICY) is is_open
-    assert (next_opening(moment, POLICY) is None) is is_open
+    assert (next_help_desk_opening(moment, POLICY) is None) is is_open
 
 
 def test_rule_74_the_next_opening_is_on_a_business_day() -> None:
     eve = datetime(2026, 11, 26, 1, 0, tzinfo=UTC)
     friday = datetime(2026, 11, 27, 23, 0, tzinfo=UTC)
-    opening, after = next_opening(eve, POLICY), next_opening(friday, POLICY)
+    opening, after = next_help_desk_opening(eve, POLICY), next_help_desk_opening(friday, POLICY)
     assert opening is not None
     assert after is not None
     assert (opening.date(), opening.hour) == (date(2026, 11, 27), 8)

@@ -18,7 +18,7 @@ from store.reviews import reviews
 from tests.helpers import people
 from tests.helpers.histories import Office
 from tests.unit.handlers.bench import decision, document_received
-from workers.factory import renderer_of
+from workers.factory import build_renderer
 from workers.settings import load_settings
 
 ADMIN = {"administrator": "a@example.org"}
@@ -80,7 +80,7 @@ async def test_rule_3_every_impossible_value_is_named_by_every_way_in(bench):
 
 async def test_numbers_are_stored_as_pharmacies_report_them(bench):
     await bench.open_account(role="Dentist", dea_number=" ab 123-4563", npi="123 456 7893")
-    assert list(await bench.store.read(lambda tx: reviews.numbers_of(tx, "REG-1"))) == [DEA, NPI]
+    assert list(await bench.store.read(lambda tx: reviews.load_prescriber_numbers(tx, "REG-1"))) == [DEA, NPI]
 
 
 async def test_rule_26_consent_names_published_terms(bench):
@@ -137,7 +137,9 @@ async def test_a_hospitals_number_is_personal_only_with_its_suffix(bench, form):
     for name in "AB":
         await bench.open_account(name, email=f"{name}@x.example.org", **form(f"{name}12"))
         await bench.open_account(f"{name}0", email=f"{name}0@x.example.org", role=RESIDENT, institution_dea_number=DEA)
-    assert {*await bench.store.read(lambda tx: reviews.numbers_of(tx, "A"))} & {DEA, f"{DEA}-A12"} == {f"{DEA}-A12"}
+    assert {*await bench.store.read(lambda tx: reviews.load_prescriber_numbers(tx, "A"))} & {DEA, f"{DEA}-A12"} == {
+        f"{DEA}-A12"
+    }
     assert (await bench.send(bench.registration(**form("a12")))).code == "number_in_use"
 
 
@@ -217,7 +219,7 @@ async def test_anyone_reads_the_programme(bench):
 
 async def test_the_request_for_documents_names_the_blank_form_and_the_fax_number(bench):
     url = "https://example.org/form.pdf"
-    bench._renderer = renderer_of(load_settings(contact_fax="860-555-0199", identity_form_url=url))
+    bench._renderer = build_renderer(load_settings(contact_fax="860-555-0199", identity_form_url=url))
     await bench.register()
     await bench.send(bench.email_verified())
     mail = message_from_bytes(bench.written[-1].content, policy=policy.default)

@@ -16,7 +16,7 @@ from messages.registration import (
     RegistrationVerificationRequested,
     RegistrationWithdrawn,
 )
-from notifier.render import preview_of
+from notifier.render import build_preview
 from store.registration import registrations
 from tests.unit.handlers.bench import OPTIONAL, Bench, document_received
 
@@ -61,7 +61,7 @@ async def test_rule_1_an_address_is_no_name(bench: Bench, name: str) -> None:
 )
 async def test_rule_1_any_name_is_accepted_and_none_becomes_a_link(bench, first_name, last_name, greeted):
     await bench.open_account(first_name=first_name, last_name=last_name)
-    approval = preview_of(bench.written[-1])
+    approval = build_preview(bench.written[-1])
     assert f"Hello {greeted}," in approval.text and f"Name: {greeted}\n" in approval.text
     assert "evil.test" not in approval.text + approval.html
 
@@ -75,7 +75,7 @@ async def test_rule_13_emails_to_an_unverified_address_contain_no_name(bench: Be
         await bench.sweep(bench.today + timedelta(days=days), "registration_ageing")
     names = [one.subject for one in bench.written]
     assert len(names) == 4
-    assert all("Robin" not in preview_of(mail).text + preview_of(mail).html for mail in bench.written)
+    assert all("Robin" not in build_preview(mail).text + build_preview(mail).html for mail in bench.written)
 
 
 @pytest.mark.parametrize("role", ["Physician", "Physician ; Assistant", "Nobody"])

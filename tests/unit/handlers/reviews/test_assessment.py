@@ -13,7 +13,7 @@ from handlers.reviews.assessment import Span, assess
 from handlers.reviews.clinical_alerts import find_alerts, list_enabled_rules
 from handlers.reviews.refills import adjust_for_refills
 from handlers.reviews.supply import build_supply, daily_mme
-from store.dispensing.drugs import Composition, Drug, Knowledge
+from store.dispensing.drugs import Composition, Drug, DrugLookup
 from store.reviews.treatments import PatientRecord
 
 FIRST = date(2026, 1, 1)
@@ -28,7 +28,7 @@ DRUGS = {
         ("alp2", "benzodiazepine", "alprazolam", "1 mg", "tablet"),
     )
 }
-KNOWN = Knowledge(DRUGS, {"syrup": "Cherry syrup"})
+KNOWN = DrugLookup(DRUGS, {"syrup": "Cherry syrup"})
 
 
 def on(day):
@@ -113,7 +113,7 @@ def test_a_number_that_is_no_ndc_is_not_looked_up():
 
 
 def test_an_unknown_strength_may_hide_that_a_refill_waits_into_an_overlap():
-    vague = Knowledge(DRUGS | {"oxy2": replace(DRUGS["oxy2"], composition=Composition())}, {})
+    vague = DrugLookup(DRUGS | {"oxy2": replace(DRUGS["oxy2"], composition=Composition())}, {})
     for known, result in ((KNOWN, "reached"), (vague, "cannot_tell")):
         supplies = adjust_for_refills([fill(0), fill(25, "oxy2", known=known), fill(57, "alp")])
         assert assess("opioid_with_benzodiazepine", supplies, Span(FIRST, on(99)), POLICY).result == result
@@ -129,7 +129,7 @@ def test_rule_93_less_knowledge_never_turns_reached_into_not_reached():
             facts = {"number": str(number), "by": chance.choice("AAAB"), "at": chance.choice("CD")}
             story.append((day, chance.choice([*DRUGS, "syrup"]), facts | {"days": chance.choice((7, 30, 30))}))
         vague = {name: chance.choice((one, replace(one, composition=Composition()))) for name, one in DRUGS.items()}
-        less = Knowledge({name: one for name, one in vague.items() if chance.random() < 0.8}, {})
+        less = DrugLookup({name: one for name, one in vague.items() if chance.random() < 0.8}, {})
         whole, part = (
             adjust_for_refills(fill(day, name, known=known, **facts) for day, name, facts in story)
             for known in (KNOWN, less)

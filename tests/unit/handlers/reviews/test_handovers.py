@@ -13,7 +13,7 @@ from handlers.reviews.assessment import Span, assess
 from handlers.reviews.clinical_alerts import find_alerts, sum_daily_mme
 from handlers.reviews.refills import adjust_for_refills
 from handlers.reviews.supply import build_alert_supply, daily_mme
-from store.dispensing.drugs import Composition, Knowledge
+from store.dispensing.drugs import Composition, DrugLookup
 from store.reviews.treatments import PatientRecord
 from tests.unit.handlers.reviews.test_assessment import DRUGS, FIRST, POLICY, fill, on, used
 
@@ -23,7 +23,7 @@ ONLY_MME = Policy(alert_daily_mme=90)
 
 def known_as(name, *composition, like="oxy", **fields):
     drug = replace(DRUGS[like], ndc=name, composition=Composition(*composition), **fields)
-    return {"product": name, "known": Knowledge({name: complete_drug(drug)}, {})}
+    return {"product": name, "known": DrugLookup({name: complete_drug(drug)}, {})}
 
 
 OXY_10, OXY_5 = known_as("oxy10", "oxycodone", "10 mg", "tablet"), known_as("oxy5", "oxycodone", "5 mg", "tablet")

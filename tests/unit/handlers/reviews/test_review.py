@@ -40,7 +40,9 @@ async def clinic(bench: Bench) -> Bench:
 
 async def train(bench: Bench, officer: str) -> None:
     """The officer has completed the training."""
-    await bench.store.write(lambda tx: agencies.train(tx, officer, trained_on=NOW.date(), by="a@example.org", now=NOW))
+    await bench.store.write(
+        lambda tx: agencies.record_training(tx, officer, trained_on=NOW.date(), by="a@example.org", now=NOW)
+    )
 
 
 def review(reviewer: str, on_behalf_of: str | None = None, **changes: Any) -> ReviewRecorded:
@@ -64,7 +66,7 @@ def code(outcome: Outcome) -> str | None:
 
 async def reviewed(bench: Bench, patient_id: str) -> set[tuple[str, ...]]:
     """The numbers and days of a patient's reviews."""
-    found = await bench.store.read(lambda tx: reviews.since(tx, {patient_id: ""}))
+    found = await bench.store.read(lambda tx: reviews.load_reviews_by_start_day(tx, {patient_id: ""}))
     return {(*sorted(one.numbers), one.reviewed_on) for one in found}
 
 

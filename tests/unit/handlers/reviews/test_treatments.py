@@ -16,7 +16,7 @@ from handlers.reviews.treatments import (
     join_courses,
     list_reminder_due_dates,
 )
-from store.reviews.treatments import PatientRecord, Treatment, month_of
+from store.reviews.treatments import PatientRecord, Treatment, to_month_number
 
 POLICY = Policy()
 FIRST = date(2026, 1, 1)
@@ -30,7 +30,7 @@ def on(day: int) -> str:
 def record(day: int, days_supply: int = 30) -> PatientRecord:
     """A record that was filled on a day and written on the same day."""
     return PatientRecord(
-        month_of(on(day)), "P", on(day), "D", f"{day}", 0, "30", 0, "", "AB1234563", on(day), days_supply, "1", 1
+        to_month_number(on(day)), "P", on(day), "D", f"{day}", 0, "30", 0, "", "AB1234563", on(day), days_supply, "1", 1
     )
 
 

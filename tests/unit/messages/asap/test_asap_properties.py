@@ -10,10 +10,10 @@ from unittest.mock import patch
 from hypothesis import example, given
 from hypothesis import strategies as st
 
-from messages.asap.normalization import plain_fields
-from messages.asap.reader import Reading
+from messages.asap.normalization import normalize_fields
+from messages.asap.reader import FileReader
 from messages.asap.records import SegmentReader
-from messages.asap.table import VERSIONS, table
+from messages.asap.table import VERSIONS, get_segment_fields
 from messages.asap.values import Record
 from tests.helpers.asap_files import CREATED_AT, GOOD, TODAY, check, file_of, record, rules
 from tests.helpers.asap_writer import Dispensing, Style, write_transaction
@@ -22,7 +22,10 @@ GOOD_FILE = file_of(record(), record({"DSP02": "RX1002", "PAT07": "Zoë"}), reco
 TEXT = st.text(st.characters(codec="utf-8", exclude_categories=["C", "Z"], exclude_characters="*~|^"), max_size=12)
 ANY_TEXT = st.text(st.characters(codec="utf-8", exclude_categories=["C", "Zl", "Zp"]), max_size=12)
 RECORD_FIELDS = sorted(
-    field.name for name, fields in table("5.0").items() if name in {"PAT", "DSP", "PRE", "AIR"} for field in fields
+    field.name
+    for name, fields in get_segment_fields("5.0").items()
+    if name in {"PAT", "DSP", "PRE", "AIR"}
+    for field in fields
 )
 # Values on both sides of every check's border, so that random records come close to being right.
 LIKELY = st.sampled_from(
@@ -58,7 +61,7 @@ CHANGES = st.dictionaries(st.sampled_from(RECORD_FIELDS), LIKELY | TEXT, max_siz
 
 def read(body: bytes) -> list[Record]:
     """Read all records of a file."""
-    reading = Reading(body, rules())
+    reading = FileReader(body, rules())
     chunks = list(reading.chunks())
     assert not reading.failed, reading.faults
     assert all(len(chunk) <= rules().chunk_records for chunk in chunks)
@@ -67,7 +70,7 @@ def read(body: bytes) -> list[Record]:
 
 def some_of(*segments: str) -> st.SearchStrategy[dict[str, str]]:
     """Generate texts for some fields of a segment."""
-    fields = [field.name for segment in segments for field in table("5.0")[segment]]
+    fields = [field.name for segment in segments for field in get_segment_fields("5.0")[segment]]
     return st.dictionaries(st.sampled_from(fields), ANY_TEXT, max_size=12)
 
 
@@ -126,7 +129,7 @@ def test_a_written_file_is_read_back_equal(
         for pharmacy, records in blocks
     ]
     body = write_transaction(version, control, CREATED_AT, blocks, source=writable(source, style), style=style)
-    reading = Reading(body, rules())
+    reading = FileReader(body, rules())
     found = [record for chunk in reading.chunks() for record in chunk]
     assert reading.header is not None
     assert (reading.header.version, reading.header.control_number) == (version, control)
@@ -135,7 +138,9 @@ def test_a_written_file_is_read_back_equal(
     assert [each.pharmacy for each in found] == [place for place, _ in written]
 
     def cut(segment: str, values: Mapping[str, str]) -> list[str]:
-        return plain_fields([segment, *(values.get(field.name, "") for field in table(version)[segment])])[1:]
+        return normalize_fields(
+            [segment, *(values.get(field.name, "") for field in get_segment_fields(version)[segment])]
+        )[1:]
 
     for each, (_, one) in zip(found, written, strict=True):
         for segment, fields in (("PAT", each.pat), ("DSP", each.dsp), ("PRE", each.pre), ("AIR", each.air)):
@@ -154,7 +159,7 @@ def test_the_quick_check_agrees_with_the_full_check(version: str, changes: list[
     quick = read(body)
 
     def never_clean(reader: SegmentReader, text: str) -> tuple[list[str], bool]:
-        return reader.read_plain(text), False
+        return reader.read_normalized(text), False
 
     with patch.object(SegmentReader, "read", never_clean):
         careful = read(body)
@@ -228,6 +233,6 @@ def test_a_record_has_its_original_text_and_standard_values() -> None:
 
 def test_a_date_in_the_future_depends_on_today() -> None:
     body = file_of(record({"DSP05": "20261125", "DSP17": "20261125"}))
-    later = Reading(body, type(rules())(today=TODAY + timedelta(days=1)))
+    later = FileReader(body, type(rules())(today=TODAY + timedelta(days=1)))
     assert [found.is_valid for chunk in later.chunks() for found in chunk] == [True]
     assert [found.is_valid for found in read(body)] == [False]

@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 
 import pytest
 
-from messages.asap.reader import Reading, check_file
+from messages.asap.reader import FileReader, check_file
 from messages.asap.values import iso_date
 from tests.helpers.asap_files import (
     COMPOUND,
@@ -166,7 +166,7 @@ def test_rule_48_a_void_needs_only_the_identifying_fields() -> None:
     """Its date sold does not count as a report (rule 42)."""
     bare = {name: "" for name in GOOD if name not in IDENTITY}
     body = file_of(record({**bare, "DSP01": "02", "DSP17": "20991231"}), record())
-    reading = Reading(body, rules())
+    reading = FileReader(body, rules())
     void, new = [one for chunk in reading.chunks() for one in chunk]
     assert (void.status, void.is_valid, void.sold_on, void[3:8]) == ("void", True, "", new[3:8])
     assert reading.report().faults == ()

@@ -9,7 +9,7 @@ from zoneinfo import ZoneInfo
 
 import pytest
 
-from messages.asap.reader import Reading, check_file
+from messages.asap.reader import FileReader, check_file
 from messages.asap.severities import CheckRules
 from messages.errors import Misconfigured
 from tests.helpers.asap_files import (
@@ -157,7 +157,7 @@ def test_a_file_fails_with_its_first_cause(body: bytes, expected: Faults) -> Non
     assert report.faults_total == len(expected)
     failed = any(severity == F for _, severity, _ in expected)
     assert (report.verdict == "failed") is failed
-    reading = Reading(body, rules())
+    reading = FileReader(body, rules())
     assert reading.failed is failed
     assert bool(list(reading.chunks())) is not failed
 
@@ -248,7 +248,7 @@ def test_a_void_of_a_transaction_has_no_records() -> None:
 
 
 def test_a_test_file_is_checked_and_marked() -> None:
-    reading = Reading(file_of(record({"DSP10": "0"}), file_type="T"), rules())
+    reading = FileReader(file_of(record({"DSP10": "0"}), file_type="T"), rules())
     (chunk,) = reading.chunks()
     assert reading.header is not None and reading.header.is_test
     assert reading.form == "test"

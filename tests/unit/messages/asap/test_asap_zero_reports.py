@@ -7,7 +7,7 @@ from datetime import date
 
 import pytest
 
-from messages.asap.reader import Reading
+from messages.asap.reader import FileReader
 from messages.asap.severities import Setting
 from messages.asap.values import ZeroReport
 from tests.helpers.asap_files import CREATED_AT, PHARMACY, fault_keys, file_of, recounted, rules, segments
@@ -18,9 +18,9 @@ ZERO = write_zero_report(
 )
 
 
-def read(body: bytes) -> Reading:
+def read(body: bytes) -> FileReader:
     """Read a file to its end."""
-    reading = Reading(body, rules())
+    reading = FileReader(body, rules())
     assert [record for chunk in reading.chunks() for record in chunk] == []
     return reading
 
@@ -104,7 +104,7 @@ def test_a_pharmacy_cannot_have_records_and_a_zero_report(comes_first: bool) -> 
     body = recounted([*records[:place], *zero, *records[place:]])
     given: Sequence[tuple[Setting, bool]] = (("warning", True), ("error", False))
     for severity, counts in given:
-        reading = Reading(body, rules({"R27": severity}))
+        reading = FileReader(body, rules({"R27": severity}))
         assert [one.is_valid for chunk in reading.chunks() for one in chunk] == [True]
         assert [zero.is_valid for zero in reading.zero_reports] == [counts]
         assert fault_keys(reading.faults) == {("R27", severity, "PAT07")}
@@ -123,7 +123,7 @@ def test_a_zero_report_may_have_all_segments() -> None:
 def test_one_pharmacy_has_records_and_another_a_zero_report() -> None:
     zero = segments(ZERO)[2:-1]
     records = segments(file_of())
-    reading = Reading(recounted([*records[:-1], *zero, records[-1]]), rules())
+    reading = FileReader(recounted([*records[:-1], *zero, records[-1]]), rules())
     assert sum(len(chunk) for chunk in reading.chunks()) == 1
     assert reading.form == "records"
     assert [zero.pharmacy for zero in reading.zero_reports] == [1]

@@ -8,15 +8,15 @@ from datetime import date
 import pytest
 
 from messages.asap.severities import CHECKS, CheckRules
-from messages.asap.table import VERSIONS, named, table
-from messages.asap.validation_errors import Finding, Ledger
+from messages.asap.table import VERSIONS, get_field, get_segment_fields
+from messages.asap.validation_errors import ErrorCollector, Finding
 
 
 @pytest.mark.parametrize("check", CHECKS)
 def test_rule_47_each_check_says_what_is_wrong_and_what_to_do(check: str) -> None:
     """The text for the pharmacy has whole sentences without technical names."""
     finding = Finding(check, "DSP09", "FOUND.", "EXPECTED")
-    fault = Ledger(CheckRules(date(2026, 6, 15))).note(finding, 7, pharmacy="DEA AB1234563")
+    fault = ErrorCollector(CheckRules(date(2026, 6, 15))).note(finding, 7, pharmacy="DEA AB1234563")
     assert fault is not None
     text = f"{fault.message} {fault.ending}".rstrip()
     sentences = re.split(r"(?<=[.]) ", text)
@@ -29,8 +29,8 @@ def test_rule_47_each_check_says_what_is_wrong_and_what_to_do(check: str) -> Non
 @pytest.mark.parametrize("version", VERSIONS)
 def test_every_field_has_a_plain_name(version: str) -> None:
     """An example is "Add the prescriber's last name"."""
-    fields = [field for segment in table(version).values() for field in segment]
+    fields = [field for segment in get_segment_fields(version).values() for field in segment]
     assert all(re.match("(the|an) ", field.plain_name) for field in fields)
-    field = named("PRE05")
+    field = get_field("PRE05")
     assert field is not None
     assert field.plain_name == "the prescriber's last name"

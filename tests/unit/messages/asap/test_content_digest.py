@@ -6,7 +6,7 @@ from datetime import date
 
 import pytest
 
-from messages.asap.reader import Reading
+from messages.asap.reader import FileReader
 from messages.asap.severities import CheckRules
 from tests.helpers.asap_files import TODAY
 
@@ -18,7 +18,7 @@ BODY = (
 
 def digest(body: bytes, today: date = TODAY) -> str:
     """Return the digest of a file."""
-    return Reading(body, CheckRules(today=today)).content_digest
+    return FileReader(body, CheckRules(today=today)).content_digest
 
 
 @pytest.mark.parametrize(

@@ -2,7 +2,7 @@
 
 import pytest
 
-from messages.asap.fields import PLACEHOLDERS, species_of
+from messages.asap.fields import PLACEHOLDERS, resolve_species
 
 OWN = ("Peña-Umber", "Pat", "Quinn", "", "Jr")
 FILLERS = (
@@ -21,12 +21,18 @@ NAMES = (
 
 @pytest.mark.parametrize("filler", FILLERS)
 def test_a_filler_is_no_name(filler):
-    assert [species_of(code, filler, OWN) for code in ("", "01", "02")] == ["", "01", "02"]
+    assert [resolve_species(code, filler, OWN) for code in ("", "01", "02")] == ["", "01", "02"]
 
 
 @pytest.mark.parametrize("name", NAMES)
 def test_a_name_means_an_animal_only_without_a_species(name):
-    assert [species_of(code, name, OWN) for code in ("", "Unknown", "~", "01", "03")] == ["02", "02", "02", "01", "03"]
+    assert [resolve_species(code, name, OWN) for code in ("", "Unknown", "~", "01", "03")] == [
+        "02",
+        "02",
+        "02",
+        "01",
+        "03",
+    ]
 
 
 @pytest.mark.parametrize(
@@ -37,9 +43,9 @@ def test_a_name_means_an_animal_only_without_a_species(name):
     ],
 )
 def test_the_usual_words_for_a_species_decide(words, code):
-    assert {species_of(word, name) for word in words for name in ("", "Rex", "Unspecified")} == {code}
+    assert {resolve_species(word, name) for word in words for name in ("", "Rex", "Unspecified")} == {code}
 
 
 @pytest.mark.parametrize("word", ["99", "-2", "Other", "Patient", "Non-Veterinary", "not an animal", "02 Human"])
 def test_a_species_that_is_not_understood_is_no_animal(word):
-    assert species_of(word, "Rex") == word
+    assert resolve_species(word, "Rex") == word

@@ -10,7 +10,7 @@ from messages.values.identifiers import (
     dea_is_valid,
     is_digits,
     ncpdp_is_valid,
-    normalise_ndc,
+    normalize_ndc,
     npi_is_valid,
     prescribing_number,
 )
@@ -97,7 +97,7 @@ def test_an_ncpdp_id_has_a_check_digit(text: str, expected: bool) -> None:
 )
 def test_an_ndc_gets_its_standard_form(text: str, digits: int, expected: str | None) -> None:
     """With hyphens a short group gets a zero. Ten digits without hyphens are ambiguous."""
-    assert normalise_ndc(text, digits) == expected
+    assert normalize_ndc(text, digits) == expected
 
 
 def test_only_ascii_digits_count() -> None:

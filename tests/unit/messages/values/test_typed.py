@@ -9,7 +9,7 @@ from messages.codec import Limits, decode
 from messages.envelope import Envelope
 from messages.errors import Invalid
 from messages.message import kinds
-from messages.samples import sample_of
+from messages.samples import load_sample
 from messages.values import typed
 
 
@@ -51,7 +51,7 @@ def test_a_wrong_or_ambiguous_value_gets_an_example(read, example, wrong):
 
 def decoded(kind, path, value):
     """Return the sample of a kind with one value changed."""
-    body = part = json.loads(sample_of(kinds()[kind]))
+    body = part = json.loads(load_sample(kinds()[kind]))
     *above, name = path.split(".")
     for step in above:
         part = part[int(step) if step.isdigit() else step]

@@ -12,7 +12,7 @@ from contextlib import closing
 import pytest
 
 from messages.errors import BrokerAway
-from workers.broker.connection import open_connection, with_our_errors
+from workers.broker.connection import open_connection, translate_connection_errors
 
 
 def free_port() -> int:
@@ -65,5 +65,5 @@ async def test_what_was_given_up_is_closed_here() -> None:
 
 def test_a_connection_cut_before_the_login_is_no_bug() -> None:
     """aiormq raises this error then. As a bug it would stop a consumer for minutes."""
-    with pytest.raises(BrokerAway), with_our_errors("amqp://127.0.0.1/"):
+    with pytest.raises(BrokerAway), translate_connection_errors("amqp://127.0.0.1/"):
         raise StopAsyncIteration

@@ -24,7 +24,7 @@ from yarl import URL
 from messages.envelope import BEGINNING_BYTES
 from tests.helpers.mail_sink import certificate
 from tests.helpers.memory import grows_at_most
-from workers.broker.amqp_frames import BufferedTransport, Delivered, DeliveryBuffer, DeliveryStream, properties_of
+from workers.broker.amqp_frames import BufferedTransport, Delivered, DeliveryBuffer, DeliveryStream, parse_properties
 from workers.broker.connection import to_envelope
 
 HEARTBEAT = Heartbeat().marshal()
@@ -138,7 +138,7 @@ def test_properties_are_read_as_pamqp_reads_them(said: spec.Basic.Properties) ->
     expected.unmarshal(wire)
     named = {"message_type": "type"}
     known = {named.get(name, name): value for name, value in expected.properties if value is not None}
-    assert {name: value for name, value in properties_of(wire[12:]).items() if value} == {
+    assert {name: value for name, value in parse_properties(wire[12:]).items() if value} == {
         name: value for name, value in known.items() if value
     }
 
@@ -146,12 +146,14 @@ def test_properties_are_read_as_pamqp_reads_them(said: spec.Basic.Properties) ->
 @given(st.binary(max_size=80))
 def test_no_bytes_of_a_sender_stop_the_line(wire: bytes) -> None:
     """Text that is none, moments out of all calendars, tables of unknown types, an end too early: a message it still is."""
-    assert to_envelope(Delivered(1, False, "a.b", properties_of(wire), b"{}")).body == b"{}"
+    assert to_envelope(Delivered(1, False, "a.b", parse_properties(wire), b"{}")).body == b"{}"
 
 
 def test_an_envelope_says_what_amqp_said() -> None:
     """Property by property; a moment in milliseconds is one in seconds; what is no text is none."""
-    envelope = to_envelope(Delivered(1, False, "key", properties_of(ContentHeader(0, 2, SENT).marshal()[12:]), b"{}"))
+    envelope = to_envelope(
+        Delivered(1, False, "key", parse_properties(ContentHeader(0, 2, SENT).marshal()[12:]), b"{}")
+    )
     assert (envelope.message_id, envelope.kind, envelope.sender, envelope.app_id) == (
         "m1",
         "ticket.opened",
@@ -161,17 +163,19 @@ def test_an_envelope_says_what_amqp_said() -> None:
     assert (envelope.reply_to, envelope.correlation_id, envelope.file_name) == ("answers", "c1", "a.dat")
     assert envelope.sent_at == datetime(2026, 3, 1, 12, tzinfo=UTC)
     milliseconds = b"\x00\x40" + int(envelope.sent_at.timestamp() * 1000).to_bytes(8, "big")
-    assert properties_of(milliseconds) == {"timestamp": envelope.sent_at}
-    assert properties_of(b"\x00\x40" + b"\xff" * 8) == {"timestamp": None}
-    assert properties_of(b"\x80\x00\x02\xff\xfe") == {"content_type": r"\xff\xfe"}
-    assert properties_of(b"\x20\x80\x00\x00\x00\x03\x01a?\x02m1") == {"headers": {}, "message_id": "m1"}
+    assert parse_properties(milliseconds) == {"timestamp": envelope.sent_at}
+    assert parse_properties(b"\x00\x40" + b"\xff" * 8) == {"timestamp": None}
+    assert parse_properties(b"\x80\x00\x02\xff\xfe") == {"content_type": r"\xff\xfe"}
+    assert parse_properties(b"\x20\x80\x00\x00\x00\x03\x01a?\x02m1") == {"headers": {}, "message_id": "m1"}
 
 
 def test_ids_that_are_no_utf8_stay_two() -> None:
     """Also those that differ in their last byte: taken for one message, the second would have no effect."""
     ids = [b"\xe9" * 254 + last for last in (b"\xe9", b"\xe8")]
     wires = [b"\x00\x80" + bytes([len(one)]) + one for one in ids]
-    first, second = (to_envelope(Delivered(1, False, "a.b", properties_of(wire), b"{}")).message_id for wire in wires)
+    first, second = (
+        to_envelope(Delivered(1, False, "a.b", parse_properties(wire), b"{}")).message_id for wire in wires
+    )
     assert first.startswith(r"\xe9\xe9")
     assert first != second
 
@@ -182,7 +186,7 @@ def test_tables_in_tables_without_end_stop_no_line() -> None:
     for _ in range(15_000):
         table = b"\x01aF" + len(table).to_bytes(4, "big") + table
     wire = b"\x20\x80" + len(table).to_bytes(4, "big") + table + b"\x02m1"
-    assert properties_of(wire) == {"headers": {}, "message_id": "m1"}
+    assert parse_properties(wire) == {"headers": {}, "message_id": "m1"}
 
 
 @pytest.mark.parametrize("scheme", ["amqp", "amqps"])

@@ -13,7 +13,7 @@ from workers.broker.management import Management
 from workers.broker.replicas import check_nodes, check_replicas
 from workers.broker.snapshot import BrokerState, QueueState
 from workers.broker.topology import FILES, JOURNAL, plan
-from workers.infrastructure.service_loop import Failures
+from workers.infrastructure.service_loop import FailureTracker
 
 NOW = datetime(2026, 3, 2, tzinfo=UTC)
 
@@ -43,11 +43,11 @@ async def test_the_alert_ends_with_the_new_replica(tmp_path, monkeypatch):
 
     monkeypatch.setattr(Management, "ask", ask)
     async with sqlite_store(tmp_path / "pmp.db") as store:
-        failures = Failures(store, lambda: NOW, "app1")
+        failures = FailureTracker(store, lambda: NOW, "app1")
 
         async def is_raised():
             await check_replicas(Management("", "pmp"), failures)
-            seen = await store.read(lambda tx: operator_alerts.look(tx, Policy(), NOW + timedelta(seconds=1)))
+            seen = await store.read(lambda tx: operator_alerts.take_snapshot(tx, Policy(), NOW + timedelta(seconds=1)))
             return any(need.name == "replicas_missing" and JOURNAL in need.text for need in seen.needs)
 
         assert [await is_raised(), await is_raised()] == [False, True]
@@ -71,11 +71,11 @@ async def test_a_node_that_is_down_is_named_until_it_is_back(tmp_path, monkeypat
 
     monkeypatch.setattr(Management, "ask", ask)
     async with sqlite_store(tmp_path / "pmp.db") as store:
-        failures = Failures(store, lambda: NOW, "app1:1")
+        failures = FailureTracker(store, lambda: NOW, "app1:1")
 
         async def check():
             await check_nodes(Management("", "pmp"), failures)
-            snapshot = await store.read(lambda tx: operator_alerts.look(tx, Policy(), NOW))
+            snapshot = await store.read(lambda tx: operator_alerts.take_snapshot(tx, Policy(), NOW))
             return [(need.urgency, need.text) for need in snapshot.needs if need.name == "broker_node_down"]
 
         assert [await check(), await check()] == [[], []]

@@ -13,8 +13,8 @@ from messages.errors import Misconfigured
 from messages.message import families, kinds
 from workers.broker.comparison import compare
 from workers.broker.declare import changes, declare
-from workers.broker.definitions import files, permissions_of
-from workers.broker.management import Management, vhost_of
+from workers.broker.definitions import build_permissions, files
+from workers.broker.management import Management, parse_vhost
 from workers.broker.snapshot import (
     Alarm,
     BindingState,
@@ -143,7 +143,7 @@ def test_nothing_else_is_deployed_as_definitions() -> None:
 
 def test_a_publisher_may_say_its_kinds_and_nothing_else() -> None:
     """A publisher's topic permission fits its own kinds only (rule 61)."""
-    written = permissions_of({"gateway": ["dispensation.file_submitted"]}, vhost="pmp")
+    written = build_permissions({"gateway": ["dispensation.file_submitted"]}, vhost="pmp")
     (topic,) = TypeAdapter(list[dict[str, str]]).validate_python(written["topic_permissions"])
     assert re.search(topic["write"], "dispensation.file_submitted")
     assert not re.search(topic["write"], "dispensation.file_submitted.more")
@@ -154,7 +154,7 @@ def test_a_publisher_may_say_its_kinds_and_nothing_else() -> None:
 
 def test_a_publisher_reads_only_what_is_its_own() -> None:
     publishers = {"portal": ["ticket.opened"], "portal.east": ["ticket.opened"], "pmp": ["ticket.opened"]}
-    written = permissions_of(publishers | {"gateway": ["dispensation.file_submitted"]}, vhost="pmp")
+    written = build_permissions(publishers | {"gateway": ["dispensation.file_submitted"]}, vhost="pmp")
     names = [
         "portal.a",
         "portal.east",
@@ -194,7 +194,7 @@ async def test_without_a_management_url_declaring_says_what_to_do() -> None:
 )
 def test_the_virtual_host_is_the_path_of_the_url(url: str, vhost: str) -> None:
     """An AMQP URL names its virtual host as aio-pika reads it."""
-    assert vhost_of(url) == vhost
+    assert parse_vhost(url) == vhost
 
 
 def test_a_management_url_hides_its_password() -> None:

@@ -18,7 +18,7 @@ from store.messaging import dead_letters, deferred, inbox, outbox
 from store.messaging.dead_letters import Reason
 from store.messaging.outbox import OutgoingMessage, SendingOutcome
 from store.operations import audit
-from store.operations.audit import Entry, Operator
+from store.operations.audit import AuditEntry, Operator
 from tests.helpers.databases import sqlite_with_tables
 
 NOW = datetime.now(UTC) - timedelta(hours=1)
@@ -53,15 +53,15 @@ async def fill(tx: Transaction) -> None:
         await dead_letters.put(
             tx, seq=seq[one], envelope=message(one), reason=reason, origin="process", attempts=1, now=NOW
         )
-    await dead_letters.discard(tx, 2, operator=Operator("ada"), why="a test of theirs", now=NOW)
+    await dead_letters.discard(tx, 2, operator=Operator("ada"), reason="a test of theirs", now=NOW)
     expected = {"good": "done", "no": "refused address_taken", "broken": "dead invalid", "dropped": "dead invalid"}
-    entries = [Entry("portal", "ticket.opened", outcome, message_id=one) for one, outcome in expected.items()]
-    await audit.append(tx, entries, now=NOW, keys=audit.Keys())
+    entries = [AuditEntry("portal", "ticket.opened", outcome, message_id=one) for one, outcome in expected.items()]
+    await audit.append(tx, entries, now=NOW, keys=audit.AuditKeys())
     staged = [OutgoingMessage("mail", "ticket.opened", "a@example.org", {}, key="k", seq=seq["good"])]
     await outbox.stage_all(
         tx, [*staged, OutgoingMessage("event", "ticket.opened", "ticket.opened", {}, seq=seq["good"])], NOW
     )
-    leased = await outbox.lease(tx, "mail", now=NOW, leased_until=due, leased_by="relay", most=1)
+    leased = await outbox.lease(tx, "mail", now=NOW, leased_until=due, leased_by="relay", limit=1)
     settled = SendingOutcome(leased[0].no, "sent", 1, NOW, "250 taken as 77")
     await outbox.settle_all(tx, [settled], "relay", NOW)
 

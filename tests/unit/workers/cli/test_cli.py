@@ -16,6 +16,7 @@ from pathlib import Path
 
 import pytest
 
+from handlers.program.dates import format_count, format_duration
 from messages.errors import BrokerAway, Invalid, Misconfigured, PmpError, StoreAway, StoreUnusable
 from store.contract import Conflict
 from tests.helpers.site import locked
@@ -23,9 +24,20 @@ from tests.unit.workers.cli.filled_store import SAMPLES, Pmp, rows
 from workers.broker.doctor import refuse_to_start
 from workers.broker.findings import Finding, finding
 from workers.broker.topology import plan
-from workers.cli.app import AT_FAULT, AWAY, BUG, CONFIGURATION, GOOD, READER_GONE, USAGE, WrongUse, exit_code
+from workers.cli.app import (
+    EXIT_BROKEN_PIPE,
+    EXIT_BUG,
+    EXIT_CONFIGURATION,
+    EXIT_FAILURE,
+    EXIT_OK,
+    EXIT_UNAVAILABLE,
+    EXIT_USAGE,
+    WrongUse,
+    exit_code,
+)
 from workers.cli.commands import COMMANDS, EXITS
-from workers.cli.output import clean, counted, moment, print_table, say_folded, span
+from workers.cli.output import format_timestamp, print_table, print_wrapped
+from workers.command_support.terminal import sanitize_text
 from workers.infrastructure.process import EXIT_CODE
 
 
@@ -57,7 +69,15 @@ def test_help_names_every_exit_code(pmp: Pmp) -> None:
     out = pmp("--help")[1]
     assert all(f"{code} {meaning}" in " ".join(out.split()) for code, (meaning, _) in EXITS.items())
     assert max(map(len, out.splitlines())) <= 80
-    assert {GOOD, AT_FAULT, USAGE, AWAY, EXIT_CODE, CONFIGURATION, READER_GONE} < EXITS.keys()
+    assert {
+        EXIT_OK,
+        EXIT_FAILURE,
+        EXIT_USAGE,
+        EXIT_UNAVAILABLE,
+        EXIT_CODE,
+        EXIT_CONFIGURATION,
+        EXIT_BROKEN_PIPE,
+    } < EXITS.keys()
 
 
 @pytest.mark.parametrize("name", COMMANDS)
@@ -97,7 +117,7 @@ def test_a_pipe_that_breaks_elsewhere_is_not_taken_for_a_reader_gone() -> None:
         "sys.exit(workers.cli.main(['roles']))"
     )
     done = run(script, subprocess.PIPE)
-    assert (done.returncode, "BrokenPipeError" in done.stderr) == (BUG, True)
+    assert (done.returncode, "BrokenPipeError" in done.stderr) == (EXIT_BUG, True)
 
 
 def test_a_fault_of_ours_is_not_one_of_the_input(pmp: Pmp, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -284,15 +304,15 @@ def test_keys_are_ones_that_settings_take(site: Path, pmp: Pmp, monkeypatch: pyt
 )  # fmt: skip
 def test_ages_are_words(length: timedelta, words: str) -> None:
     """The largest unit that fits."""
-    assert span(length) == words
+    assert format_duration(length) == words
 
 
 def test_moments_and_numbers_are_words() -> None:
     """To the second, always with its zone; a date stays a date; one of a thing is not several."""
-    assert moment("2026-11-24T15:59:42.706484Z") == "2026-11-24 15:59:42 UTC"
-    assert moment("2026-11-24T15:55") == "2026-11-24 15:55 UTC"
-    assert moment("2026-11-24") == "2026-11-24"
-    assert (counted(1, "attempt"), counted(3, "attempt")) == ("1 attempt", "3 attempts")
+    assert format_timestamp("2026-11-24T15:59:42.706484Z") == "2026-11-24 15:59:42 UTC"
+    assert format_timestamp("2026-11-24T15:55") == "2026-11-24 15:55 UTC"
+    assert format_timestamp("2026-11-24") == "2026-11-24"
+    assert (format_count(1, "attempt"), format_count(3, "attempt")) == ("1 attempt", "3 attempts")
 
 
 class Terminal(io.StringIO):
@@ -320,7 +340,7 @@ def test_a_list_of_fields_is_folded_between_words(monkeypatch: pytest.MonkeyPatc
     monkeypatch.setattr("sys.stdout", terminal)
     monkeypatch.setenv("COLUMNS", "40")
     names = [f"field_number_{site}" for site in range(9)]
-    say_folded(f"registrations: {', '.join(names)}", indent="    ")
+    print_wrapped(f"registrations: {', '.join(names)}", indent="    ")
     shown = terminal.getvalue().splitlines()
     assert all(len(line) <= 40 and line.startswith("    ") for line in shown)
     assert " ".join(line.strip() for line in shown) == f"registrations: {', '.join(names)}"
@@ -328,5 +348,5 @@ def test_a_list_of_fields_is_folded_between_words(monkeypatch: pytest.MonkeyPatc
 
 def test_no_control_character_reaches_a_terminal() -> None:
     """What a sender wrote cannot move the cursor or colour the screen."""
-    assert "\x1b" not in clean("\x1b[31mred\x9b")
-    assert clean("line\nline") == "line\nline"
+    assert "\x1b" not in sanitize_text("\x1b[31mred\x9b")
+    assert sanitize_text("line\nline") == "line\nline"

@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 
 from messages.envelope import Envelope
-from store.contract import Transaction, as_moment
+from store.contract import Transaction, parse_timestamp
 from store.messaging import dead_letters, inbox, outbox
 from store.messaging.dead_letters import Reason
 from store.messaging.outbox import OutgoingMessage, SendingOutcome, State
@@ -44,7 +44,7 @@ def test_replays_are_spaced(site: Path, pmp: Pmp) -> None:
     in_store(site, many_dead)
     code, out, _ = pmp("dead-letters", "replay", "--all-matching", "--why", "mended", "--per-second", "10")
     assert (code, "Replayed: 30." in out, "in 3 s" in out) == (0, True, True)
-    due = [as_moment(one) for (one,) in rows(site, "SELECT due_at FROM deferred ORDER BY seq")]
+    due = [parse_timestamp(one) for (one,) in rows(site, "SELECT due_at FROM deferred ORDER BY seq")]
     assert [moment - due[0] for moment in due] == [timedelta(seconds=site / 10) for site in range(MANY)]
     assert pmp("reconcile")[0] == 0
 
@@ -124,7 +124,7 @@ async def one_mail_in_each_state(tx: Transaction) -> None:
         for name in ("opened", "closed", "opened", "opened")
     ]
     await outbox.stage_all(tx, [*mails, OutgoingMessage("event", "ticket.opened", "ticket.opened", {})], NOW)
-    await outbox.lease(tx, "mail", now=NOW, leased_until=NOW, leased_by="relay", most=4)
+    await outbox.lease(tx, "mail", now=NOW, leased_until=NOW, leased_by="relay", limit=4)
     states: list[State] = ["due", "refused", "unknown", "held"]
     await outbox.settle_all(
         tx, [SendingOutcome(no, state, 1, NOW, "") for no, state in enumerate(states, 1)], "relay", NOW

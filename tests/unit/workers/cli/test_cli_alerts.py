@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from messages.patient import PatientAlertPosted
-from messages.samples import sample_of
+from messages.samples import load_sample
 from store.contract import Transaction
 from store.patients import alerts
 from tests.unit.workers.cli.filled_store import Pmp, in_store, rows
@@ -26,7 +26,7 @@ def alerted(site: Path) -> Path:
     async def unit(tx: Transaction) -> None:
         for name in ("ALERT-1", "ALERT-2"):
             given = {"alert_id": name, "author": "DR-1", "concern": "diversion", "text": TEXT}
-            sample = PatientAlertPosted.model_validate_json(sample_of(PatientAlertPosted))
+            sample = PatientAlertPosted.model_validate_json(load_sample(PatientAlertPosted))
             message = sample.model_copy(update=given)
             await alerts.post(tx, message, patient_key=KEY, part="", now=NOW, seq=1)
         await alerts.withdraw(tx, "ALERT-2", by="DR-1", now=NOW)

@@ -9,7 +9,7 @@ import sys
 import pytest
 
 from messages.errors import BrokerAway
-from notifier.delivery_reports import BYTES_READ
+from notifier.delivery_reports import EMAIL_BYTES_READ_MAX
 from tests.unit.notifier.test_delivery_reports import GONE, REPORT, changed, failed, report_of
 from workers.client import Publisher
 
@@ -85,7 +85,7 @@ def addresses(published):
 def test_an_mbox_is_read_to_its_end_and_stays_the_same_file(pmp, published, tmp_path, form, source):
     mbox = tmp_path / "mail" / "bounces"
     mbox.parent.mkdir()
-    mbox.write_bytes(form(mbox_of(ADA, REPORT + b"x" * 3 * BYTES_READ, BO)))
+    mbox.write_bytes(form(mbox_of(ADA, REPORT + b"x" * 3 * EMAIL_BYTES_READ_MAX, BO)))
     with mbox.open("rb") as waiting_server:
         assert pmp("mail", "bounce", str(mbox.parent / source), "--delete")[0] == 0
         assert waiting_server.read() == b""
@@ -94,7 +94,7 @@ def test_an_mbox_is_read_to_its_end_and_stays_the_same_file(pmp, published, tmp_
 
 
 def test_an_mbox_keeps_what_was_not_understood(pmp, published, mbox):
-    damaged, large = changed("Status: 5.1.1", "Status: ?"), REPLY + b"line\n" * (BYTES_READ // 2)
+    damaged, large = changed("Status: 5.1.1", "Status: ?"), REPLY + b"line\n" * (EMAIL_BYTES_READ_MAX // 2)
     mbox.write_bytes(mbox_of(ADA, large, damaged, BO, REPLY))
     code, _, errors = pmp("mail", "bounce", str(mbox), "--delete")
     assert (code, addresses(published)) == (1, ["ada", "bo"])
@@ -111,7 +111,7 @@ def test_an_mbox_is_only_read_without_delete_and_from_a_pipe(pmp, published, mbo
 @pytest.mark.parametrize(
     "content",
     [ADA + BO.replace(b"Content", b"From: a@example.org\nContent", 1), ADA + mbox_of(BO), ADA.removesuffix(b"--b--\n"),
-     report_of(failed("ada@example.org"), "X-Note: " + "x" * BYTES_READ, "", failed("bo@example.org")),
+     report_of(failed("ada@example.org"), "X-Note: " + "x" * EMAIL_BYTES_READ_MAX, "", failed("bo@example.org")),
      mbox_of(ADA, BO).replace(b"\n", b"\r")],
     ids=["joined", "no first envelope", "unfinished", "oversized", "CR"],
 )  # fmt: skip

@@ -25,9 +25,9 @@ from workers._legacy import read_unpacked
 from workers.broker.channel import PublishingChannel
 from workers.cli import main
 from workers.cli.program_staff.history import write_page
-from workers.cli.program_staff.submissions import show_answer
+from workers.cli.program_staff.submissions import print_reply
 from workers.client import Publisher
-from workers.command_support.files import Body, packed
+from workers.command_support.files import Body, pack_file
 
 SAMPLE = SAMPLES / "accepted.clean.version-5.0.dat"
 MOST = 1024 * 1024
@@ -38,12 +38,12 @@ def test_a_large_file_is_gzipped_by_itself(tmp_path: Path) -> None:
     small, large = tmp_path / "small", tmp_path / "large"
     small.write_bytes(b"x" * 65535)
     large.write_bytes(b"x" * 65536)
-    assert packed(small, use_gzip=None, bytes_max=MOST) == Body(small.read_bytes())
-    body = packed(large, use_gzip=None, bytes_max=MOST)
+    assert pack_file(small, use_gzip=None, bytes_max=MOST) == Body(small.read_bytes())
+    body = pack_file(large, use_gzip=None, bytes_max=MOST)
     assert (body.content_encoding, gzip.decompress(body.wire)) == ("gzip", large.read_bytes())
-    assert packed(large, use_gzip=None, bytes_max=MOST) == body
-    assert packed(large, use_gzip=False, bytes_max=MOST) == Body(large.read_bytes())
-    assert packed(small, use_gzip=True, bytes_max=MOST).content_encoding == "gzip"
+    assert pack_file(large, use_gzip=None, bytes_max=MOST) == body
+    assert pack_file(large, use_gzip=False, bytes_max=MOST) == Body(large.read_bytes())
+    assert pack_file(small, use_gzip=True, bytes_max=MOST).content_encoding == "gzip"
 
 
 @pytest.mark.parametrize("use_gzip", [None, True, False])
@@ -51,7 +51,7 @@ def test_a_gzipped_file_travels_as_it_is(tmp_path: Path, use_gzip: bool | None) 
     """It is not packed twice, and the workers read what was in it."""
     file = tmp_path / "file.dat.gz"
     file.write_bytes(gzip.compress(SAMPLE.read_bytes()))
-    body = packed(file, use_gzip=use_gzip, bytes_max=MOST)
+    body = pack_file(file, use_gzip=use_gzip, bytes_max=MOST)
     assert body == Body(file.read_bytes(), "gzip")
     envelope = Envelope(
         message_id="m", kind="dispensation.file_submitted", sender="s", body=body.wire, content_type=ASAP,
@@ -64,9 +64,9 @@ def test_a_file_that_the_workers_would_refuse_is_not_sent(tmp_path: Path) -> Non
     """Its size on the way counts, not its size here."""
     file = tmp_path / "file"
     file.write_bytes(b"x" * 5000)
-    assert packed(file, use_gzip=True, bytes_max=1000).content_encoding == "gzip"
+    assert pack_file(file, use_gzip=True, bytes_max=1000).content_encoding == "gzip"
     with pytest.raises(Malformed, match="At most 1000 are allowed"):
-        packed(file, use_gzip=False, bytes_max=1000)
+        pack_file(file, use_gzip=False, bytes_max=1000)
 
 
 def test_check_reads_gzipped_files(site: Path, pmp: Pmp, tmp_path: Path) -> None:
@@ -238,7 +238,7 @@ def test_a_refused_file_is_shown_with_its_report(site: Path, pmp: Pmp, monkeypat
 def test_a_record_s_verdict_is_no_report(capsys: pytest.CaptureFixture[str]) -> None:
     """A record in JSON is answered with a verdict and without counts (rule 45): the answer is shown as it is."""
     kind = "dispensation.record_submitted"
-    show_answer("m1", Answer(status="accepted", message_id="m1", kind=kind, result={"verdict": "voided"}))
+    print_reply("m1", Answer(status="accepted", message_id="m1", kind=kind, result={"verdict": "voided"}))
     assert capsys.readouterr().out == 'm1: accepted. {"verdict": "voided"}\n'
 
 

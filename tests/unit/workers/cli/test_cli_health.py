@@ -19,7 +19,7 @@ from tests.helpers.web import Browser
 from tests.unit.workers.cli.filled_store import Pmp, change, fill, in_store
 from workers.settings import load_settings
 from workers.web.health import health_app
-from workers.web.snapshot import Snapshots
+from workers.web.snapshot import SnapshotCache
 
 RULES_TEST = ROOT / "deploy/prometheus/rules_test.yml"
 NEED = 'pmp_need{need="mail_stands_still",urgency="now"}'
@@ -46,7 +46,7 @@ def test_the_exit_code_tells_how_urgent_it_is(site: Path, pmp: Pmp) -> None:
 async def metrics(site: Path) -> str:
     """What Prometheus reads from this store."""
     async with sqlite_store(site) as store:
-        snapshots = Snapshots(store, load_settings().programme, real_time)
+        snapshots = SnapshotCache(store, load_settings().programme, real_time)
         return (await Browser(health_app(store, dict, snapshots)).get("/metrics")).text
 
 

@@ -10,7 +10,7 @@ from messages.codec import Limits, decode
 from messages.envelope import JSON, Envelope
 from messages.message import kinds
 from tests.unit.workers.cli.filled_store import Pmp
-from workers.cli.senders.kinds import model_of, schema_of
+from workers.cli.senders.kinds import build_json_schema, find_model
 
 
 def test_every_kind_is_listed(pmp: Pmp) -> None:
@@ -31,7 +31,7 @@ def test_a_message_made_of_what_is_shown_is_taken(pmp: Pmp, kind: str) -> None:
     envelope = Envelope(
         message_id="m1", kind=properties["type"], sender="portal", body=body, content_type=properties["content_type"]
     )
-    assert (code, type(decode(envelope, Limits()))) == (0, model_of(kind))
+    assert (code, type(decode(envelope, Limits()))) == (0, find_model(kind))
     assert (shown["schema"] is None) == (properties["content_type"] != JSON)
     if shown["schema"]:
         assert (
@@ -44,7 +44,7 @@ def test_for_people_the_schema_can_be_copied(pmp: Pmp) -> None:
     code, out, err = pmp("kinds", "show", "ticket.opened")
     written = out.partition("Body: ")[2].partition("Sample: ")[0]
     assert json.loads(out.partition("Answer: ")[2])["properties"].keys() >= {"status", "code", "text", "result"}
-    assert (code, err, json.loads(written)) == (0, "", schema_of(model_of("ticket.opened")))
+    assert (code, err, json.loads(written)) == (0, "", build_json_schema(find_model("ticket.opened")))
     assert "user_id" in out
 
 

@@ -10,7 +10,7 @@ import pytest
 
 from handlers.secrets import Vault, new_private_key
 from handlers.secrets.stored_bodies import seal_body
-from messages.redaction import shapes_of
+from messages.redaction import describe_redacted_body
 from store.contract import Transaction
 from store.messaging import dead_letters, inbox
 from store.messaging.dead_letters import Reason
@@ -91,11 +91,11 @@ def test_mail_folder(site: Path, pmp: Pmp) -> None:
 
 def test_shapes_of_other_bodies() -> None:
     """An ASAP file is told by its segments, anything else by its size."""
-    asap = dict(shapes_of((SAMPLES / "accepted.clean.version-5.0.dat").read_bytes()))
+    asap = dict(describe_redacted_body((SAMPLES / "accepted.clean.version-5.0.dat").read_bytes()))
     assert asap["TH"] == "1 segment"
     assert asap["DSP"] == "3 segments"
-    assert shapes_of(b"\xff\xfe") == [("body", "2 bytes, not JSON")]
-    assert shapes_of(b"[" * 100_000) == [("body", "100000 bytes, not JSON")]
+    assert describe_redacted_body(b"\xff\xfe") == [("body", "2 bytes, not JSON")]
+    assert describe_redacted_body(b"[" * 100_000) == [("body", "100000 bytes, not JSON")]
 
 
 def test_a_sealed_body_is_opened_by_the_key_of_the_site(store: Path, pmp: Pmp) -> None:

@@ -10,7 +10,7 @@ from zoneinfo import ZoneInfo
 import pytest
 
 from tests.unit.workers.cli.filled_store import Pmp, change
-from workers.cli.app import WrongUse, moment_of
+from workers.cli.app import WrongUse, parse_time_option
 
 ZONE = ZoneInfo("America/New_York")
 
@@ -56,7 +56,7 @@ def test_an_id_that_just_fits_is_taken(site: Path, pmp: Pmp) -> None:
 )
 def test_a_day_or_moment_without_a_zone_is_the_programmes(text: str, moment: datetime) -> None:
     """A day begins at the programme's midnight, in summer another than in winter."""
-    assert moment_of(text, ZONE, option="--since") == moment
+    assert parse_time_option(text, ZONE, option="--since") == moment
 
 
 @pytest.mark.parametrize("text", ["yesterday", "2000", "2026-02-30", "24.11.2026", "9999-12-31T23:59", "1;DROP", " "])
@@ -65,7 +65,7 @@ def test_what_is_no_day_is_2(store: Path, pmp: Pmp, text: str) -> None:
     code, out, err = pmp("audit", "show", "--since", text)
     assert (code, out, "2026-11-24T13:00Z" in err) == (2, "", True)
     with pytest.raises(WrongUse):
-        moment_of(text, ZONE, option="--since")
+        parse_time_option(text, ZONE, option="--since")
 
 
 def test_rule_60_acts_since_a_moment_in_another_zone(store: Path, pmp: Pmp) -> None:

@@ -9,7 +9,7 @@ import pytest
 
 from workers.cli.app import _app
 from workers.client import Publisher
-from workers.command_support.files import refuse_unwritable
+from workers.command_support.files import check_writable
 
 PATIENT = "--last Example --first Robin --born 1980-01-31 --as doctor"
 COPY = f"history copy {PATIENT} --document-kind passport"
@@ -127,5 +127,5 @@ def test_trying_an_output_changes_nothing(tmp_path):
     (tmp_path / "old").write_text("old")
     os.mkfifo(tmp_path / "pipe")
     for name in ("old", "pipe", "new"):
-        refuse_unwritable(tmp_path / name)
+        check_writable(tmp_path / name)
     assert ({file.name for file in tmp_path.iterdir()}, (tmp_path / "old").read_text()) == ({"old", "pipe"}, "old")

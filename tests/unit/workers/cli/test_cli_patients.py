@@ -20,8 +20,10 @@ def proposed(site: Path) -> Path:
     """Two patients who may be one, and a report that may show two."""
 
     async def unit(tx: Transaction) -> None:
-        await proposals.propose(tx, ONE, OTHER, ["same street", "one prescription: 4711 of pharmacy 7"], now=NOW)
-        await proposals.propose(tx, ONE, "", ["two persons in one report: request P-1"], now=NOW, text="Not mine.")
+        await proposals.propose_match(tx, ONE, OTHER, ["same street", "one prescription: 4711 of pharmacy 7"], now=NOW)
+        await proposals.propose_match(
+            tx, ONE, "", ["two persons in one report: request P-1"], now=NOW, text="Not mine."
+        )
 
     in_store(site, unit)
     return site

@@ -13,7 +13,7 @@ from handlers.program.publishers import Publishers
 from messages.dispensation import DispensationFileSubmitted
 from messages.dispenser import DispenserRegistered
 from messages.errors import BrokerAway
-from messages.samples import sample_of
+from messages.samples import load_sample
 from store.dispensing import dispensers, publishers
 from store.dispensing.dispensers import Dispenser
 from tests.helpers.databases import create_tables
@@ -40,7 +40,7 @@ def broker(site, monkeypatch):
     async def fill(tx):
         for dea in ("AB1234563", "AS1234563"):
             one = Dispenser(dea, "EXAMPLE", "pharmacy", "", dea, "", "", "pharmacy@example.org", ())
-            await dispensers.register(tx, one, on=date(2026, 6, 1), seq=1)
+            await dispensers.register_dispenser(tx, one, on=date(2026, 6, 1), seq=1)
 
     monkeypatch.setattr(Management, "ask", ask)
     monkeypatch.setenv("PMP_AMQP_URL", "amqps://pmp:made-up@broker.invalid/pmp")
@@ -104,10 +104,10 @@ async def test_an_added_sender_is_reminded_of_its_errors(site):
 
 async def test_a_login_for_the_sample_pharmacy_can_send_the_sample_file(site):
     bench = await open_bench(site)
-    pharmacy = DispenserRegistered.model_validate_json(sample_of(DispenserRegistered))
+    pharmacy = DispenserRegistered.model_validate_json(load_sample(DispenserRegistered))
     await bench.send(pharmacy)
     await bench.store.write(lambda tx: publishers.add(tx, "main-street", [pharmacy.dea]))
-    report = await hand_in(bench, sample_of(DispensationFileSubmitted).encode(), sender="main-street")
+    report = await hand_in(bench, load_sample(DispensationFileSubmitted).encode(), sender="main-street")
     await bench.store.close()
     assert report["verdict"] == "accepted"
     assert "R21" not in {check for check, *_ in faults(report)}

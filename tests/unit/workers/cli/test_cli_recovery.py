@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from messages.envelope import ASAP, Envelope
-from store.contract import as_text
+from store.contract import format_db_timestamp
 from store.messaging import backlog
 from store.operations import unprocessed
 from tests.helpers.pharmacy_files import CREATED, dispensing, file
@@ -37,7 +37,7 @@ def test_a_proof_does_not_give_an_unknown_count_as_zero(site, pmp, monkeypatch, 
     async def queues_of(_):
         return [Depth(f"pmp.q{no}", 0, 1, count) for no, count in enumerate(counts)], None
 
-    monkeypatch.setattr("workers.cli.operators.integrity_check.queues_of", queues_of)
+    monkeypatch.setattr("workers.cli.operators.integrity_check.read_queue_depths", queues_of)
     monkeypatch.setattr("workers.cli.operators.integrity_check._DEAD_LETTERS_MOVE_SECONDS", 0)
     assert pmp("migrate")[0] == 0
     assert json.loads(pmp("prove", "--json")[1])["hidden"] == hidden
@@ -50,7 +50,7 @@ def recovered(site, pmp, monkeypatch):
     async def fill(tx):
         envelope = Envelope("a1", "dispensation.file_submitted", "chain", file("a1", dispensing("a1")), ASAP)
         await backlog.put_all(tx, "pmp.files", [backlog.Arrival(envelope, CREATED)])
-        await unprocessed.mark(tx, "pmp.files", CREATED)
+        await unprocessed.set_watermark(tx, "pmp.files", CREATED)
 
     async def no_journal(*_):
         return False
@@ -69,7 +69,7 @@ def recovered(site, pmp, monkeypatch):
 
 
 def test_an_incomplete_recovery_holds_the_reports_on_the_backlog_because_they_may_have_been_sent(recovered):
-    assert rows(recovered, "SELECT state, received_at FROM inbox") == [("done", as_text(CREATED))]
+    assert rows(recovered, "SELECT state, received_at FROM inbox") == [("done", format_db_timestamp(CREATED))]
     assert rows(recovered, "SELECT state FROM outbox WHERE destination = 'reports@example.org'") == [("held",)]
 
 

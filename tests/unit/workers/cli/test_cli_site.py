@@ -11,11 +11,11 @@ from typing import Any
 import pytest
 
 from handlers.secrets import SealingKey, Vault
-from notifier.catalog import catalogue
+from notifier.catalog import load_catalog
 from notifier.folder import read_folder
 from tests.unit.workers.cli.filled_store import Pmp
 from workers.settings import load_settings
-from workers.settings.descriptions import masked
+from workers.settings.descriptions import mask_url
 
 
 def by_name(pmp: Pmp) -> dict[str, dict[str, str]]:
@@ -176,8 +176,8 @@ def test_addresses_are_shown_without_their_password(site: Path, pmp: Pmp, monkey
     """Which store and which broker is no secret at three in the morning."""
     monkeypatch.setenv("PMP_AMQP_URL", "amqps://site:pa55@broker.example.org:5671/pmp")
     assert by_name(pmp)["PMP_AMQP_URL"]["value"] == "amqps://site:***@broker.example.org:5671/pmp"
-    assert masked("postgresql://db.example.org/pmp?password=pa55") == "postgresql://db.example.org/pmp?***"
-    assert masked(".local/pmp.db") == ".local/pmp.db"
+    assert mask_url("postgresql://db.example.org/pmp?password=pa55") == "postgresql://db.example.org/pmp?***"
+    assert mask_url(".local/pmp.db") == ".local/pmp.db"
 
 
 def test_rule_38_rotation_new_key_seals_older_ones_open(site: Path, pmp: Pmp, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -214,7 +214,7 @@ def sealing_key(public: dict[str, Any]) -> SealingKey:
 def test_every_notice_is_listed(site: Path, pmp: Pmp) -> None:
     """When, to whom, by which rule, and what happens when nobody knows whether it arrived."""
     listed = json.loads(pmp("mail", "templates", "--json")[1])
-    assert [one["name"] for one in listed] == [one.name for one in catalogue()]
+    assert [one["name"] for one in listed] == [one.name for one in load_catalog()]
     expiring = next(one for one in listed if one["name"] == "account.password_expiring")
     assert (expiring["rule"], expiring["audience"], expiring["on_unknown"]) == (33, "user", "resend")
     assert expiring["facts"]["days_left"] == "number"

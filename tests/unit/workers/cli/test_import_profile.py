@@ -254,7 +254,7 @@ def test_many_patients_are_estimated_in_bounded_memory():
     patients = profile._Distinct()
     for first in range(0, 90_000, 2500):
         patients.add({f"P{number}" for number in range(first, first + 5000)})
-    assert patients.amount() == profile.Amount(pytest.approx(92_500, rel=0.03), is_estimate=True)
+    assert patients.amount() == profile.DistinctCount(pytest.approx(92_500, rel=0.03), is_estimate=True)
     assert len(patients._hashes) <= profile._HASHES_MAX
 
 

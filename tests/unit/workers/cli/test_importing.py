@@ -11,8 +11,8 @@ from pathlib import Path
 
 import pytest
 
-from handlers.program.publishers import Publishers, all_rights
-from handlers.secrets.one_time_codes import code_at
+from handlers.program.publishers import Publishers, build_full_permissions
+from handlers.secrets.one_time_codes import generate_code
 from messages.account import AccountLoginAttempted, AccountLoginSucceeded
 from messages.credential import CredentialChanged
 from messages.delegate import DelegateUnlinked
@@ -80,7 +80,7 @@ async def state(tmp_path, monkeypatch, capsys):
     changed = {"publishers": users, "speaks_for": dict.fromkeys(users, GROUPS)}
     async with portal_in(tmp_path, programme={"second_factor_required": True}, **changed) as portal:
         made = State(portal, DirectPublisher("operator", portal.processor, portal.counted), tmp_path, capsys)
-        monkeypatch.setattr(commands, "site_settings", load_settings)
+        monkeypatch.setattr(commands, "load_site_settings", load_settings)
         for module in (commands, run):
             monkeypatch.setattr(module, "broker_url", lambda _: "")
             monkeypatch.setattr(module, "Publisher", lambda *_, **__: nullcontext(made.publisher))
@@ -267,7 +267,7 @@ async def first_sign_in(state):
     await browser.open(link := await portal.link(address, "Set a new password"))
     await browser.press("Set", {"Link from": link, "New password": password, "Confirm": password})
     await browser.press("Sign in", {"E-mail address": address, "Password": password})
-    await browser.press("Add the app", {"Code": code_at(key_of(browser), portal.clock())})
+    await browser.press("Add the app", {"Code": generate_code(key_of(browser), portal.clock())})
     await browser.follow("I have saved my codes")
     await browser.press("Accept", {"I have read": True})
     return browser
@@ -307,7 +307,7 @@ async def test_the_pattern_for_everything_does_not_allow_an_import(state):
     state.publisher = DirectPublisher("test", state.portal.processor, state.portal.counted)
     with pytest.raises(NotAuthorised, match=r"import\.\*"):
         await state.imports("accounts", [account("DOC")])
-    own = all_rights("pmp")
+    own = build_full_permissions("pmp")
     assert "import.accounts" in Publishers(own["publishers"], own["speaks_for"]).kinds_of("pmp")
 
 
@@ -342,7 +342,7 @@ def test_any_table_with_the_day_first_needs_a_date_format(tmp_path, sheet, row, 
 @pytest.mark.parametrize("sheet", [ACCOUNTS, DELEGATES, DISPENSERS, LICENSES, REVIEWS], ids=lambda sheet: sheet.name)
 def test_an_import_reads_what_an_export_writes(tmp_path, sheet):
     message = sheet.batch.model_validate_json(sheet.batch.sample.replace("Example Office", "=Example"))
-    cells = dict(zip(sheet.header, sheet.cells_of(message.rows[0]), strict=True))
+    cells = dict(zip(sheet.header, sheet.format_row(message.rows[0]), strict=True))
     assert not any(cell.startswith("=") for cell in cells.values())
     (batch,) = SheetReader(sheet, ColumnMap(), UTC).batches(spreadsheet(tmp_path / "out.csv", [cells]))
     assert batch.message.model_dump() == message.model_dump()

@@ -17,7 +17,7 @@ from handlers.secrets import Vault
 from messages.answer import Answer
 from messages.codec import Limits
 from messages.envelope import ASAP, Envelope
-from notifier.render import Notice, preview_of
+from notifier.render import Notice, build_preview
 from tests.helpers.asap_writer import write_zero_report
 from tests.helpers.databases import sqlite_store
 from tests.helpers.people import example_renderer
@@ -95,7 +95,7 @@ def test_every_channel_tells_the_same_status(
     assert (answer.result["status"], answer.result["text"]) == (status, text)
 
     ((name, facts),) = counted.rows("SELECT name, facts FROM outbox WHERE channel = 'mail'")
-    mail = preview_of(example_renderer().render(Notice(name, "files@example.org", "key", json.loads(facts), NOW)))
+    mail = build_preview(example_renderer().render(Notice(name, "files@example.org", "key", json.loads(facts), NOW)))
     assert told_by_mail(name, mail.subject, " ".join(mail.text.split())) == (status, code or "")
 
     (listed,) = json.loads(pmp("submissions", "list", "--json")[1])

@@ -9,7 +9,7 @@ import pytest
 
 from messages.answer import Answer
 from messages.errors import BrokerAway
-from messages.files.uploads import message_id_of
+from messages.files.uploads import derive_message_id
 from workers.cli.senders import watch
 from workers.cli.senders.watched_folder import WatchedFolder, write_report
 
@@ -111,7 +111,7 @@ async def test_a_file_that_was_not_taken_is_sent_again_as_one_new_message(tmp_pa
     put(file, "first")
     for answer in (None, status, status):
         await publisher.run_once(answer)
-    assert publisher.ids == [message_id_of("a.dat", b"first")] * 2, "Release 0.4.0 may have sent it."
+    assert publisher.ids == [derive_message_id("a.dat", b"first")] * 2, "Release 0.4.0 may have sent it."
 
     reported_at = report.stat().st_ctime_ns
     if how != "write the file again":

@@ -14,7 +14,7 @@ from messages.errors import FieldFault, Invalid, Malformed, NotAuthorised, Unkno
 from store.contract import Conflict
 from store.messaging.dead_letters import Reason
 from store.messaging.deferred import Deferred
-from workers.consumer.attempt import Attempt, Dead, Wait, after_defer, after_failure
+from workers.consumer.attempt import Attempt, Dead, Wait, decide_after_defer, decide_after_failure
 
 NOW = datetime(2026, 11, 24, 15, 0, tzinfo=UTC)
 POLICY = Policy(retry_seconds=5, retry_attempts_max=5, defer_seconds=60, defer_days=7)
@@ -44,14 +44,14 @@ def waited(number: int, gives_up_at: datetime, code: str = "ticket_unknown") -> 
 def test_a_permanent_error_makes_a_dead_letter_at_once(error: Exception, reason: Reason) -> None:
     """A new attempt cannot help. The reason is that of the error."""
     dead = Dead(replace(reason, is_senders_mistake=True))
-    assert after_failure(error, Attempt([TICKET], NOW), NOW, POLICY) == dead
+    assert decide_after_failure(error, Attempt([TICKET], NOW), NOW, POLICY) == dead
 
 
 @pytest.mark.parametrize(("error", "code"), [(KeyError("x"), "handler_failed"), (Conflict("x"), "conflict")])
 @pytest.mark.parametrize(("number", "seconds"), [(1, 5), (2, 20), (3, 80), (4, 320)])
 def test_a_bug_or_a_conflict_is_tried_again(error: Exception, code: str, number: int, seconds: int) -> None:
     """Each pause is four times as long as the one before."""
-    decision = after_failure(error, Attempt([TICKET], NOW, number), NOW, POLICY)
+    decision = decide_after_failure(error, Attempt([TICKET], NOW, number), NOW, POLICY)
     assert isinstance(decision, Wait)
     assert (decision.code, decision.due_at, decision.attempts) == (code, NOW + timedelta(seconds=seconds), number)
 
@@ -59,14 +59,14 @@ def test_a_bug_or_a_conflict_is_tried_again(error: Exception, code: str, number:
 @pytest.mark.parametrize("number", [5, 6, 50])
 def test_after_its_last_attempt_a_message_is_a_dead_letter(number: int) -> None:
     """The reason names the class of the error. The text of the error may contain a person's data."""
-    decision = after_failure(ValueError("Ann Lee"), Attempt([TICKET], NOW, number), NOW, POLICY)
+    decision = decide_after_failure(ValueError("Ann Lee"), Attempt([TICKET], NOW, number), NOW, POLICY)
     assert decision == Dead(Reason("handler_failed", f"Handling failed {number} times, last with ValueError."), number)
 
 
 def test_rule_111_a_question_about_a_patient_never_waits_in_the_store() -> None:
     """The sender is told at once, and asks again."""
     question = replace(TICKET, kind="history.requested")
-    decision = after_failure(KeyError("Lee"), Attempt([question], NOW), NOW, POLICY)
+    decision = decide_after_failure(KeyError("Lee"), Attempt([question], NOW), NOW, POLICY)
     assert isinstance(decision, Dead)
     assert decision.reason.text == "Handling failed with KeyError. Ask again with a new message_id."
 
@@ -74,11 +74,11 @@ def test_rule_111_a_question_about_a_patient_never_waits_in_the_store() -> None:
 def test_a_failure_does_not_change_how_long_a_message_waits() -> None:
     """A deferred message keeps its end and its place. A new one gets the days of the policy."""
     end = NOW + timedelta(days=2)
-    again = after_failure(KeyError(), waited(9, end), NOW, POLICY)
+    again = decide_after_failure(KeyError(), waited(9, end), NOW, POLICY)
     assert isinstance(again, Wait)
     assert (again.gives_up_at, again.waits_for, again.is_ordered) == (end, "ticket_id:T-1", True)
     assert again.attempts == 1  # waiting for the ticket was no failure
-    new = after_failure(KeyError(), Attempt([TICKET], NOW), NOW, POLICY)
+    new = decide_after_failure(KeyError(), Attempt([TICKET], NOW), NOW, POLICY)
     assert isinstance(new, Wait)
     assert (new.gives_up_at, new.waits_for) == (NOW + timedelta(days=7), None)
 
@@ -86,7 +86,7 @@ def test_a_failure_does_not_change_how_long_a_message_waits() -> None:
 @pytest.mark.parametrize(("number", "seconds"), [(1, 60), (2, 120), (3, 240), (9, 15360), (10, 21600), (500, 21600)])
 def test_the_pauses_grow_to_six_hours(number: int, seconds: int) -> None:
     """Each pause is twice as long as the one before."""
-    decision = after_defer(LATER, None, Attempt([TICKET], NOW, number), NOW, POLICY)
+    decision = decide_after_defer(LATER, None, Attempt([TICKET], NOW, number), NOW, POLICY)
     end = NOW + timedelta(days=7)
     assert decision == Wait(LATER.code, LATER.text, NOW + timedelta(seconds=seconds), end, number)
 
@@ -94,13 +94,13 @@ def test_the_pauses_grow_to_six_hours(number: int, seconds: int) -> None:
 def test_the_last_attempt_is_at_the_end() -> None:
     """No pause is longer than the time that is left."""
     end = NOW + timedelta(minutes=3)
-    decision = after_defer(LATER, None, waited(9, end), NOW, POLICY)
+    decision = decide_after_defer(LATER, None, waited(9, end), NOW, POLICY)
     assert decision == Wait(LATER.code, LATER.text, end, end, 9)
 
 
 def test_a_message_that_waited_too_long_is_a_dead_letter() -> None:
     """The reason names what was missing, and until when the message waited."""
-    decision = after_defer(LATER, None, waited(3, NOW), NOW, POLICY)
+    decision = decide_after_defer(LATER, None, waited(3, NOW), NOW, POLICY)
     assert isinstance(decision, Dead)
     assert decision.reason.code == "registration_unknown"
     assert "2026-11-24 15:00 UTC" in decision.reason.text

@@ -48,7 +48,9 @@ async def test_retries_and_a_replay(bench):
     bench.clock.later(seconds=75)
     now = bench.clock.now
     await bench.store.write(
-        lambda tx: dead_letters.replay(tx, 1, operator=Operator("ana"), why="", now=now, gives_up_at=now + timedelta(7))
+        lambda tx: dead_letters.replay(
+            tx, 1, operator=Operator("ana"), reason="", now=now, gives_up_at=now + timedelta(7)
+        )
     )
     await bench.run_deferred(seconds=1)
     found = await attempts(bench, "m-bad")

@@ -11,7 +11,7 @@ from messages.codec import Limits, decode
 from messages.envelope import Envelope
 from messages.message import Message, kinds
 from tests.helpers.declared import place_of
-from workers.consumer.audit_entry import entry_of
+from workers.consumer.audit_entry import build_audit_entry
 
 SAMPLES = Path(__file__).parents[4] / "messages" / "samples"
 ENTRIES = {
@@ -110,7 +110,7 @@ def test_rule_60_each_kind_names_its_person_and_its_record(kind: str) -> None:
     file = SAMPLES / f"{kind}.json"
     body = file.read_bytes() if file.exists() else b"{}"
     envelope = Envelope("m1", kind, "portal", body, content_type=kinds()[kind].content_type)
-    entry = entry_of(envelope, decode(envelope, Limits()), "done")
+    entry = build_audit_entry(envelope, decode(envelope, Limits()), "done")
     assert (entry.actor, entry.on_behalf, entry.record) == ("portal", *(ENTRIES.get(kind) or _decided(kind, body)))
 
 

@@ -18,7 +18,7 @@ __all__ = ["bench", "threads"]
 
 
 async def acts(bench: Bench) -> list[tuple[str, str, str, str, str]]:
-    rows = await bench.store.read(lambda tx: audit.since(tx, ""))
+    rows = await bench.store.read(lambda tx: audit.list_recent(tx, ""))
     return [(row["actor"], row["on_behalf"], row["act"], row["outcome"], row["record"]) for row in rows]
 
 
@@ -26,7 +26,7 @@ async def test_rule_60_what_was_done_is_told_with_its_fields(bench: Bench) -> No
     """Who sent it, the person it names, the record, and which statements wrote which fields; no value of any of them."""
     await bench.process(ticket("T-1"))
     assert await acts(bench) == [("portal", "bo@example.org", "ticket.opened", "done", "T-1")]
-    (row,) = await bench.store.read(lambda tx: audit.since(tx, ""))
+    (row,) = await bench.store.read(lambda tx: audit.list_recent(tx, ""))
     changes = dict(json.loads(row["changes"]))
     assert {"subject", "description"} <= changes["tickets.insert"].keys()
     assert "A question" not in row["changes"]
@@ -76,7 +76,7 @@ async def test_rule_60_the_trail_fits_after_everything(bench: Bench) -> None:
     await bench.process(*(ticket(f"T-{n}") for n in range(5)))
 
     async def verified(tx: Transaction) -> audit.Verified:
-        return [found async for found in audit.verify(tx, keys=audit.Keys())][-1]
+        return [found async for found in audit.verify(tx, keys=audit.AuditKeys())][-1]
 
     found = await bench.store.read(verified)
     assert (found.rows, found.breaks) == (5, [])

@@ -6,7 +6,7 @@ import pytest
 
 from messages.envelope import ASAP, Envelope
 from store.operations import overview
-from store.operations.audit import Keys
+from store.operations.audit import AuditKeys
 from store.operations.overview import Reconciliation
 from tests.conformance.change import change
 from tests.helpers import records
@@ -69,5 +69,5 @@ async def test_rule_50_tampering_is_found(bench: Bench, damage: str, rule: str) 
 async def test_rule_60_rows_are_found_under_older_keys(bench: Bench) -> None:
     """A changed key makes no row look changed."""
     await fill(bench)
-    keys = Keys({"2027": b"a new key", "": b""})
+    keys = AuditKeys({"2027": b"a new key", "": b""})
     assert (await bench.store.read(lambda tx: overview.reconcile(tx, keys))).offences == ()

@@ -94,7 +94,7 @@ async def test_rule_40_a_replayed_submission_is_as_late_as_when_it_was_handed_in
     bench.clock.later(days=7)
     await bench.store.write(
         lambda tx: dead_letters.replay(
-            tx, 1, operator=Operator("op"), why="mended", now=bench.clock.now, gives_up_at=bench.clock.now
+            tx, 1, operator=Operator("op"), reason="mended", now=bench.clock.now, gives_up_at=bench.clock.now
         )
     )
     await bench.run_deferred(seconds=1)

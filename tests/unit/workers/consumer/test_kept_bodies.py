@@ -13,7 +13,7 @@ from handlers.program.publishers import Publishers
 from handlers.secrets import Vault, new_private_key
 from handlers.secrets.stored_bodies import REFUSED_BYTES_MAX, open_body, seal_body
 from messages.codec import Limits
-from messages.envelope import BEGINNING_BYTES, Envelope, Whole, digest_of
+from messages.envelope import BEGINNING_BYTES, Envelope, OriginalBody, compute_digest
 from messages.errors import Permanent
 from store.messaging import dead_letters
 from store.operations.audit import Operator
@@ -72,7 +72,7 @@ async def test_a_replayed_letter_is_opened_for_its_turn(bench: Bench) -> None:
     end = bench.clock.now.replace(year=2027)
     assert await bench.store.write(
         lambda tx: dead_letters.replay(
-            tx, 1, operator=Operator("sam"), why="allowed now", now=bench.clock.now, gives_up_at=end
+            tx, 1, operator=Operator("sam"), reason="allowed now", now=bench.clock.now, gives_up_at=end
         )
     )
     assert b"t1" not in bench.counted.rows("SELECT body FROM deferred")[0][0]
@@ -87,7 +87,9 @@ async def test_a_replay_without_the_key_says_so(bench: Bench) -> None:
     bench.processor.programme = replace(programme, vault=Vault({"new": new_private_key()}))
     end = bench.clock.now.replace(year=2027)
     await bench.store.write(
-        lambda tx: dead_letters.replay(tx, 1, operator=Operator("sam"), why="x", now=bench.clock.now, gives_up_at=end)
+        lambda tx: dead_letters.replay(
+            tx, 1, operator=Operator("sam"), reason="x", now=bench.clock.now, gives_up_at=end
+        )
     )
     await bench.run_deferred(seconds=1)
     assert bench.counted.dead() == ["not_authorised", "body_sealed"]
@@ -106,7 +108,7 @@ def test_without_a_sealing_key_nothing_is_stored_that_may_hold_a_secret() -> Non
 def test_a_body_is_sealed_once_and_stays_the_same_message() -> None:
     """Size and digest are those of what was sent, also where only the beginning was kept."""
     vault = Vault({"k1": new_private_key()})
-    whole = Whole(20_000_000, digest_of(b"x", "ticket.opened"))
+    whole = OriginalBody(20_000_000, compute_digest(b"x", "ticket.opened"))
     for sent in (
         Envelope("m1", "ticket.opened", "p", b"x"),
         Envelope("m1", "a.b", "p", b"y" * BEGINNING_BYTES, whole=whole),

@@ -33,5 +33,5 @@ async def test_a_repeated_message_reads_again_if_the_reader_still_may(bench: Ben
     await bench.process(message)
     assert len(answers) == 2
     assert bench.answers() == [("refused", "account_not_active")]
-    rows = await bench.store.read(lambda tx: audit.since(tx, ""))
+    rows = await bench.store.read(lambda tx: audit.list_recent(tx, ""))
     assert [row["outcome"] for row in rows] == ["done", "done", "refused account_not_active"]

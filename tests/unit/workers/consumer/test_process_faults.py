@@ -36,7 +36,7 @@ async def test_a_deferred_message_that_ends_the_process_is_dead_after_its_lost_t
     for _ in range(4):  # leased, and the process ended before the outcome
         bench.clock.later(hours=7)
         now = bench.clock.now
-        await bench.store.write(partial(deferred.lease, now=now, leased_until=now + timedelta(minutes=2), most=1))
+        await bench.store.write(partial(deferred.lease, now=now, leased_until=now + timedelta(minutes=2), limit=1))
     await bench.run_deferred(hours=7)
     assert bench.counted.states() == {"dead": 1}
     assert bench.counted.dead() == ["ends_the_process"]

@@ -140,7 +140,7 @@ async def test_a_dead_letter_has_its_turn_again(bench: Bench) -> None:
     for expected in (True, False):
         again = await bench.store.write(
             lambda tx: dead_letters.replay(
-                tx, no, operator=Operator("op"), why="mended", now=bench.clock.now, gives_up_at=bench.clock.now
+                tx, no, operator=Operator("op"), reason="mended", now=bench.clock.now, gives_up_at=bench.clock.now
             )
         )
         assert again is expected

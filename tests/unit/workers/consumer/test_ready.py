@@ -11,7 +11,7 @@ from workers.bootstrap import report_ready
 from workers.broker.amqp_frames import Delivered
 from workers.consumer.queue_consumer import ConsumerSettings, QueueConsumer
 from workers.factory import now
-from workers.infrastructure.service_loop import Failures
+from workers.infrastructure.service_loop import FailureTracker
 
 
 async def nothing(batch: Sequence[Delivered]) -> None:
@@ -20,7 +20,7 @@ async def nothing(batch: Sequence[Delivered]) -> None:
 
 async def test_ready_is_told_after_the_last_lane_consumes(tmp_path: Path) -> None:
     async with sqlite_store(tmp_path / "pmp.db") as store:
-        failures = Failures(store, now, "one")
+        failures = FailureTracker(store, now, "one")
         consumers = [
             QueueConsumer("amqp://nobody", ConsumerSettings(queue), nothing, failures)
             for queue in ("pmp.mail", "pmp.tickets")

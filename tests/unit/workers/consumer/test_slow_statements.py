@@ -113,7 +113,7 @@ async def wait_in_line(tx, name, due_at, waits_for=None):
 
 
 def lease(tx):
-    return deferred.lease(tx, now=BEGIN, leased_until=LATER, most=1)
+    return deferred.lease(tx, now=BEGIN, leased_until=LATER, limit=1)
 
 
 async def test_a_lease_takes_its_limit_although_the_statistics_are_old(bench_with, other):

@@ -17,7 +17,7 @@ from tests.unit.workers.processing import Clock
 from workers.broker.delivery_buffer import Delivered, DeliveryBuffer
 from workers.consumer.queue_consumer import ConsumerSettings, QueueConsumer
 from workers.consumer.stalls import StallCheck
-from workers.infrastructure.service_loop import Failures
+from workers.infrastructure.service_loop import FailureTracker
 
 
 class Worker:
@@ -25,7 +25,7 @@ class Worker:
 
     def __init__(self, store):
         self.store, self.clock, self.results, self.acknowledged = store, Clock(), asyncio.Queue(), 0
-        failures = Failures(store, self.clock, "app1:1")
+        failures = FailureTracker(store, self.clock, "app1:1")
         self.consumer = QueueConsumer("amqp://nobody", ConsumerSettings("pmp.ticket", 2), self._handle, failures)
         self.check = StallCheck([self.consumer], failures)
 
@@ -61,10 +61,10 @@ class Worker:
         return await self.alerts()
 
     async def beat(self, row):
-        await self.store.write(lambda tx: flow.beat(tx, row, {}))
+        await self.store.write(lambda tx: flow.write_heartbeat(tx, row, {}))
 
     async def alerts(self):
-        seen = await self.store.read(lambda tx: operator_alerts.look(tx, Policy(), self.clock()))
+        seen = await self.store.read(lambda tx: operator_alerts.take_snapshot(tx, Policy(), self.clock()))
         return {need.name: need.text for need in seen.needs}
 
 

@@ -9,7 +9,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from workers.infrastructure.process import new_loop, run, tune_interpreter
+from workers.infrastructure.process import find_loop_factory, run, tune_interpreter
 
 
 @pytest.fixture
@@ -36,7 +36,7 @@ def test_a_process_runs_on_the_quick_loop_where_it_is_installed() -> None:
 def test_a_process_runs_without_the_quick_loop_too(monkeypatch: pytest.MonkeyPatch) -> None:
     """The extra is an extra."""
     monkeypatch.setitem(sys.modules, "uvloop", None)
-    assert new_loop() is None
+    assert find_loop_factory() is None
 
 
 @pytest.mark.usefixtures("collector")

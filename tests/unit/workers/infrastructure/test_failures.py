@@ -28,7 +28,7 @@ from tests.helpers.databases import sqlite_store
 from tests.helpers.servers import time_passes
 from workers.broker.amqp_frames import Delivered, DeliveryBuffer
 from workers.consumer.queue_consumer import ConsumerSettings, QueueConsumer
-from workers.infrastructure.service_loop import Failures, WakeSignal, run_until_stopped
+from workers.infrastructure.service_loop import FailureTracker, WakeSignal, run_until_stopped
 from workers.scheduler import scheduler as under_test
 from workers.scheduler.scheduler import Scheduler
 
@@ -52,7 +52,7 @@ class Site:
         return Programme(Policy(), Vault({"k1": new_private_key()}), ())
 
     async def open_failures(self) -> Sequence[Failure]:
-        return await self.store.read(lambda tx: failures.current(tx, after=LATE - timedelta(days=1)))
+        return await self.store.read(lambda tx: failures.list_current(tx, after=LATE - timedelta(days=1)))
 
     def meets(self, name: str) -> None:
         """A sweep begins; a broken one raises what has a person's name in it."""
@@ -239,7 +239,7 @@ async def test_a_lane_that_raises_is_tried_again(site: Site, monkeypatch: pytest
 
     monkeypatch.setattr("workers.consumer.queue_consumer.open_connection", no_connection)
     consumer = QueueConsumer(
-        "amqp://nobody", ConsumerSettings("pmp.mail"), handle, Failures(site.store, site.clock, "one")
+        "amqp://nobody", ConsumerSettings("pmp.mail"), handle, FailureTracker(site.store, site.clock, "one")
     )
     living = asyncio.create_task(consumer.run())
     while len(tries) < 4:
@@ -263,5 +263,5 @@ async def test_a_lane_that_raises_is_tried_again(site: Site, monkeypatch: pytest
 
 
 async def living_in(site: Site, run: Callable[[], Awaitable[int]], stopping: asyncio.Event) -> None:
-    kept = Failures(site.store, site.clock, "one")
+    kept = FailureTracker(site.store, site.clock, "one")
     await run_until_stopped("mail", run, wake_signal=WakeSignal(), stopping=stopping, failures=kept)

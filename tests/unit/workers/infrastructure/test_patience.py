@@ -15,10 +15,10 @@ from messages.errors import Misconfigured, StoreAway
 from store.contract import Store
 from store.engines.sqlite import open_sqlite
 from tests.helpers.site import locked, until
-from workers.infrastructure.process import Opening, migrated
+from workers.infrastructure.process import StoreOpener, open_migrated_store
 
 
-def opening(path: Path, closed: list[str] | None = None) -> Opening:
+def opening(path: Path, closed: list[str] | None = None) -> StoreOpener:
     """How the file is opened; each closing is noted."""
 
     @asynccontextmanager
@@ -54,7 +54,7 @@ async def test_a_locked_store_is_waited_for(path: Path) -> None:
     closed: list[str] = []
 
     async def used() -> tuple[list[str], list[str]]:
-        async with migrated(opening(path, closed), 30) as store:
+        async with open_migrated_store(opening(path, closed), 30) as store:
             return list(await store.migrate()), list(closed)
 
     with capture_logs() as logs:
@@ -70,7 +70,7 @@ async def test_a_locked_store_is_waited_for(path: Path) -> None:
 async def test_a_store_that_stays_locked_is_given_up(path: Path) -> None:
     """The sentence says how long it was waited for, why, and which setting decides."""
     with locked(path), pytest.raises(StoreAway, match=r"0.1 s \(PMP_STORE_PATIENCE_SECONDS\).*has locked the file"):
-        async with migrated(opening(path), 0.1):
+        async with open_migrated_store(opening(path), 0.1):
             pass
 
 
@@ -79,7 +79,7 @@ async def test_what_waiting_cannot_mend_ends_at_once(tmp_path: Path) -> None:
     path = tmp_path / "letter"
     path.write_bytes(b"This is a letter, and long enough to be taken for a page of a database. " * 20)
     with capture_logs() as logs, pytest.raises(Misconfigured, match="not an SQLite database"):
-        async with migrated(opening(path), 30):
+        async with open_migrated_store(opening(path), 30):
             pass
     assert logs == []
 
@@ -87,12 +87,12 @@ async def test_what_waiting_cannot_mend_ends_at_once(tmp_path: Path) -> None:
 async def test_a_store_that_goes_away_later_is_not_waited_for_here(path: Path) -> None:
     """Inside the block the caller decides."""
     with pytest.raises(StoreAway, match="gone"):
-        async with migrated(opening(path), 30):
+        async with open_migrated_store(opening(path), 30):
             raise StoreAway("gone")
 
 
 async def test_only_the_start_that_creates_the_database_warns(tmp_path):
     for expected in (["store_created"], []):
         with capture_logs() as lines:
-            async with migrated(opening(tmp_path / "mistyped.db"), 1, warn_if_new=True):
+            async with open_migrated_store(opening(tmp_path / "mistyped.db"), 1, warn_if_new=True):
                 assert [line["event"] for line in lines if line["log_level"] == "warning"] == expected

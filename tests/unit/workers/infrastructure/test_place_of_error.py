@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import pytest
 
-from handlers.operations.operator_alerts import shown_kind
-from workers.infrastructure.logs import place_of
+from handlers.operations.operator_alerts import sanitize_kind
+from workers.infrastructure.logs import find_code_location
 
 
 def test_the_innermost_line_of_our_code_is_named() -> None:
     """With its folder, because two folders may have a file of the same name."""
     with pytest.raises(TypeError) as raised:
-        shown_kind([])  # type: ignore[arg-type]
-    assert place_of(raised.value).startswith("handlers/operations/operator_alerts.py:")
-    assert place_of(raised.value).endswith(" shown_kind")
+        sanitize_kind([])  # type: ignore[arg-type]
+    assert find_code_location(raised.value).startswith("handlers/operations/operator_alerts.py:")
+    assert find_code_location(raised.value).endswith(" shown_kind")

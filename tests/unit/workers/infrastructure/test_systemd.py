@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from workers.bootstrap import report_ready
-from workers.infrastructure.systemd import show_life
+from workers.infrastructure.systemd import send_keepalives
 
 
 async def test_systemd_hears_each_state(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -22,7 +22,7 @@ async def test_systemd_hears_each_state(tmp_path: Path, monkeypatch: pytest.Monk
         monkeypatch.setenv("NOTIFY_SOCKET", "notify")
         await report_ready(["relay"], [], None)
         assert await loop.sock_recv(systemd, 100) == b"READY=1"
-        living = asyncio.create_task(show_life(stopping))
+        living = asyncio.create_task(send_keepalives(stopping))
         assert await loop.sock_recv(systemd, 100) == b"WATCHDOG=1"
         stopping.set()
         assert await loop.sock_recv(systemd, 100) == b"STOPPING=1"

@@ -55,8 +55,8 @@ def engine(monkeypatch, tmp_path):
 
     for name in ("PMP_AMQP_URL", "PMP_PRIVATE_RABBITMQ", "PMP_TEST_POSTGRES_URL", "PMP_PRIVATE_POSTGRES"):
         monkeypatch.delenv(name, raising=False)
-    monkeypatch.setattr(rabbitmq, "private_node", private_node)
-    monkeypatch.setattr(postgres, "private_node", private_node)
+    monkeypatch.setattr(rabbitmq, "run_private_server", private_node)
+    monkeypatch.setattr(postgres, "run_private_server", private_node)
     monkeypatch.setattr(container, "ENGINE", f"unix://{tmp_path}/none")
     monkeypatch.setattr(testcontainers_config, "tc_properties", {})
     monkeypatch.setenv("DOCKER_CONFIG", str(tmp_path / "docker"))
@@ -198,7 +198,7 @@ def test_the_engine_of_the_current_context_is_found(engine, monkeypatch, tmp_pat
     endpoints = {"docker": {"Host": engine.address, "SkipTLSVerify": False}}
     (folder / "meta.json").write_text(json.dumps({"Name": "desktop-linux", "Metadata": {}, "Endpoints": endpoints}))
     (tmp_path / "docker" / "config.json").write_text('{"currentContext": "desktop-linux"}')
-    assert container.engine_answers()
+    assert container.is_docker_available()
 
 
 @pytest.mark.parametrize("address", ["ssh://me@localhost", "tcp://docker.example.org:2375", "nonsense"])

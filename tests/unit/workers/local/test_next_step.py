@@ -11,12 +11,12 @@ import pytest
 from handlers.program.publishers import Publishers
 from messages.errors import Misconfigured
 from workers.local import private
-from workers.local.next_step import next_step
+from workers.local.next_step import explain_rabbitmq_install
 from workers.settings import load_settings
 
 
 def error_of_start():
-    with pytest.raises(Misconfigured) as raised, private.private_node("private-rabbitmq", print):
+    with pytest.raises(Misconfigured) as raised, private.run_private_server("private-rabbitmq", print):
         pass
     return str(raised.value)
 
@@ -39,7 +39,7 @@ def test_a_linux_without_a_server(monkeypatch, release, step):
 @pytest.mark.parametrize(("system", "step"), [("darwin", "brew install rabbitmq"), ("win32", "wsl --install")])
 def test_a_system_without_the_tools_of_the_script(monkeypatch, tmp_path, system, step):
     """macOS has no setsid, and Windows no shell."""
-    monkeypatch.setattr(private, "names_of_system", lambda: [system])
+    monkeypatch.setattr(private, "list_os_names", lambda: [system])
     monkeypatch.setattr(sys, "executable", str(tmp_path / "missing-tool"))
     if system == "win32":
         monkeypatch.setattr(private, "SHELL", tmp_path / "sh")
@@ -47,7 +47,7 @@ def test_a_system_without_the_tools_of_the_script(monkeypatch, tmp_path, system,
 
 
 def test_the_printed_settings_let_the_user_send(monkeypatch):
-    exports = [line for line in next_step(["darwin"]).splitlines() if line.strip().startswith("export ")]
+    exports = [line for line in explain_rabbitmq_install(["darwin"]).splitlines() if line.strip().startswith("export ")]
     shown = subprocess.run(
         ["sh", "-c", "\n".join([*exports, "env"])], env={}, capture_output=True, text=True, check=True
     )

@@ -16,10 +16,10 @@ from tests.helpers.site import SEALING_KEY
 from workers import factory
 from workers.local.lost_keys import refuse_lost_key_files
 from workers.local.sample_account import add_test_account
-from workers.local.site_file import running_site
+from workers.local.site_file import with_running_site_settings
 from workers.local.up import with_own_keys
 from workers.settings import load_settings
-from workers.settings.warnings import cautions
+from workers.settings.warnings import list_warnings
 
 
 @pytest.fixture(autouse=True)
@@ -37,9 +37,9 @@ def keys_of(settings):
 async def test_a_new_site_has_keys_that_commands_and_the_next_run_find(store):
     settings = load_settings(store=store)
     site = await with_own_keys(settings)
-    assert cautions(site) == []
+    assert list_warnings(site) == []
     assert list(site.keys_of_reports()) == ["local"]
-    assert keys_of(site) == keys_of(running_site(settings)) == keys_of(await with_own_keys(settings))
+    assert keys_of(site) == keys_of(with_running_site_settings(settings)) == keys_of(await with_own_keys(settings))
     files = list(Path(".local").glob("*-key"))
     assert len({file.read_text() for file in files}) == 2
     assert {stat.S_IMODE(file.stat().st_mode) for file in files} == {0o600}
@@ -49,7 +49,7 @@ async def test_a_site_with_an_audit_trail_gets_no_new_key():
     settings = load_settings()
     async with factory.open_store(settings) as store:
         await store.migrate()
-        entries = [audit.Entry("operator:ana", "pause", "done")]
+        entries = [audit.AuditEntry("operator:ana", "pause", "done")]
         await store.write(lambda tx: audit.append(tx, entries, now=factory.now(), keys=settings.keys_of_audit()))
     assert keys_of(await with_own_keys(settings)) == keys_of(settings)
 
@@ -62,12 +62,12 @@ async def test_a_site_with_its_own_broker_gets_no_key():
 async def test_another_site_does_not_take_the_keys_of_the_folder():
     await with_own_keys(load_settings())
     other = load_settings(store="other.db", sealing_keys={"k1": SEALING_KEY})
-    assert keys_of(running_site(other)) == keys_of(other)
+    assert keys_of(with_running_site_settings(other)) == keys_of(other)
 
 
 async def test_a_key_that_is_set_later_is_used_and_the_old_one_still_reads():
     await with_own_keys(load_settings())
-    site = running_site(load_settings(audit_keys={"k2": SEALING_KEY}, report_keys={"k2": SEALING_KEY}))
+    site = with_running_site_settings(load_settings(audit_keys={"k2": SEALING_KEY}, report_keys={"k2": SEALING_KEY}))
     assert list(site.audit_keys) == list(site.report_keys) == ["k2", "local"]
 
 
@@ -82,7 +82,7 @@ async def test_a_damaged_sealing_key_is_to_be_restored():
     await with_own_keys(load_settings())
     Path(".local/sealing-key").write_text("cut")
     with pytest.raises(Misconfigured, match=r"sealing-key has no valid key\. Restore it"):
-        running_site(load_settings())
+        with_running_site_settings(load_settings())
 
 
 async def test_a_sealing_key_is_made_anew_only_if_nothing_stored_needs_it_and_never_silently():
@@ -102,7 +102,9 @@ async def test_a_lost_audit_key_is_named_by_its_file():
     keys = (await with_own_keys(load_settings())).keys_of_audit()
     async with factory.open_store(load_settings()) as store:
         await store.write(lambda tx: audit.begin_key(tx, now=factory.now(), keys=keys))
-        await store.write(lambda tx: audit.append(tx, [audit.Entry("pmp", "a", "done")], now=factory.now(), keys=keys))
+        await store.write(
+            lambda tx: audit.append(tx, [audit.AuditEntry("pmp", "a", "done")], now=factory.now(), keys=keys)
+        )
         Path(".local/audit-key").unlink()
         with pytest.raises(Misconfigured, match="audit-key is missing"):
             await refuse_lost_key_files(store, await with_own_keys(load_settings()), Path(".local"), print)

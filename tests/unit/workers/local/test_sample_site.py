@@ -8,9 +8,9 @@ import pytest
 from tests.helpers.databases import sqlite_store
 from tests.helpers.records import NOW, bring, record
 from workers.local.sample_account import add_test_account
-from workers.local.sample_site import is_new
+from workers.local.sample_site import is_new_store
 from workers.local.up import with_portal
-from workers.server_common.serve import bound
+from workers.server_common.serve import open_listener
 from workers.settings import load_settings
 
 
@@ -21,7 +21,7 @@ async def test_only_an_unused_store_is_new(tmp_path, past):
             await bring(store, record())
         elif past == "an earlier run":
             await add_test_account(store, NOW)
-        assert await is_new(store) == (past == "nothing")
+        assert await is_new_store(store) == (past == "nothing")
 
 
 @pytest.mark.parametrize(
@@ -47,8 +47,8 @@ async def test_two_sites_that_have_not_opened_their_ports_yet_choose_different_o
         wanted = f"127.0.0.1:{probe.getsockname()[1]}"
     settings = load_settings(console_listen="", health_listen="", portal_listen=wanted)
     async with AsyncExitStack() as held:
-        first, second = (with_portal(settings, is_private=True, held=held).portal_listen for _ in range(2))
+        first, second = (with_portal(settings, is_private=True, port_reservations=held).portal_listen for _ in range(2))
         assert first == wanted != second
-        with bound(second, "portal") as listening:
+        with open_listener(second, "portal") as listening:
             assert second == f"127.0.0.1:{listening.getsockname()[1]}"
     assert with_portal(settings, is_private=True).portal_listen == wanted, "a port that was never opened is free again"

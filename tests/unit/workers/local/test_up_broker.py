@@ -49,7 +49,7 @@ async def test_what_goes_with_a_broker_is_told(
     monkeypatch.delenv("PMP_AMQP_URL", raising=False)
     monkeypatch.setattr(up, "private_rabbitmq", private_rabbitmq)
     monkeypatch.setattr(up, "depths", empty_queues)
-    async with up.with_broker(Settings(), lines.append, kept=tmp_path):
+    async with up.with_broker(Settings(), lines.append, data_dir=tmp_path):
         assert lines == []
     assert lines[-1] == "ended"
     assert [wanted in line for wanted, line in zip(said, lines, strict=False)] == [True] * (len(lines) - 1)

@@ -25,7 +25,7 @@ from messages.history_report import (
     Thresholds,
 )
 from workers.patient_report.page import answer_page, report_page, report_summary
-from workers.patient_report.wording import phone, readable, span
+from workers.patient_report.wording import format_period, phone, readable
 
 TODAY = date(2026, 12, 7)
 OXYCODONE = {"drug": "Oxycodone", "strength": "10 mg", "drug_class": "opioid", "mme_per_day": 45}
@@ -279,8 +279,8 @@ def test_phones_and_days_are_written_for_people() -> None:
         "860-555-0107", "860-555-0107", "+49 30 1234",
     ]  # fmt: skip
     days = date(2026, 5, 8), date(2026, 5, 17), date(2025, 9, 28)
-    assert span(days[0], days[1], TODAY) == "May\u00a08–17"
-    assert span(days[2], days[0], TODAY) == "September\u00a028,\u00a02025 – May\u00a08"
+    assert format_period(days[0], days[1], TODAY) == "May\u00a08–17"
+    assert format_period(days[2], days[0], TODAY) == "September\u00a028,\u00a02025 – May\u00a08"
 
 
 def test_the_terminal_shows_signs_of_markup_as_they_were_reported() -> None:

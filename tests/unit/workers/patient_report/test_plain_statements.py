@@ -16,7 +16,7 @@ from tests.unit.workers.patient_report.test_page import (
     report,
 )
 from workers.patient_report.page import answer_page, report_page, report_summary
-from workers.patient_report.view import view
+from workers.patient_report.view import build_view
 
 STRIPS = {"drug": "Test strips", "is_device": True}
 TWICE = OXYCODONE | {"marks": ("possible_duplicate",), "prescription_number": "7"}
@@ -78,7 +78,7 @@ def test_a_clinics_methadone_is_treatment(mg_per_day, dose):
     marks = "exempt", "treatment_program"
     methadone = fill(1, 5, drug="Methadone", drug_class="opioid", mg_per_day=mg_per_day, marks=marks)
     made = report(methadone, assessments=assessed(0), summary=changed(report().summary, active_mme=0))
-    for form in (report_summary(made), view(made).rows[0].note.replace("\u00a0", " ")):
+    for form in (report_summary(made), build_view(made).rows[0].note.replace("\u00a0", " ")):
         assert f"{dose}from an opioid treatment program" in form.lower()
     assert not [word for word in ("exempt", "buprenorphine", "unknown") if word in body(made).lower()]
 
@@ -109,17 +109,17 @@ def test_a_pair_that_may_be_one_fill_counts_once_at_the_higher_dose():
     made = report(fill(1, 5, **REPEAT, same_as=2), fill(2, 5, **TWICE | {"mme_per_day": 60}, quantity="120", same_as=1))
     assert "Oxycodone 10 mg, 60 MME a day, until" in report_summary(made)
     assert "Fill 1 of December 2, may be reported twice (see fill 2)" in report_summary(made)
-    assert view(made).peak.mme == 60
+    assert build_view(made).peak.mme == 60
 
 
 def test_a_repeat_does_not_add_to_the_next_fill():
     made = report(fill(1, 1, **OXYCODONE), fill(2, 28, **REPEAT, same_as=3), fill(3, 31, **TWICE, same_as=2))
-    assert (view(made).peak.mme, [drug.mme for drug in view(made).active]) == (45, [45])
+    assert (build_view(made).peak.mme, [drug.mme for drug in build_view(made).active]) == (45, [45])
 
 
 def test_each_fill_of_a_reused_number_adds_to_another_supply():
     reused = (fill(no, no * 30 - 55, **TWICE, same_as=3 if no == 4 else 4) for no in (2, 3, 4))
-    assert view(report(fill(1, 1, **OXYCODONE), *reused)).peak.mme == 90
+    assert build_view(report(fill(1, 1, **OXYCODONE), *reused)).peak.mme == 90
 
 
 def test_a_doubted_days_supply_makes_the_dose_a_lower_bound():

@@ -20,11 +20,11 @@ from store.statements import statements
 from tests.helpers.databases import change, create_tables, rows, sqlite_store
 from tests.helpers.servers import fresh_database
 from tests.unit.workers.processing import BEGIN, bench, registration, threads, ticket, withdrawal  # noqa: F401
-from workers.backlog.sender_batches import Turns
+from workers.backlog.sender_batches import SenderBatches
 from workers.consumer.attempt import Attempt
 from workers.consumer.quarantine import Quarantine
-from workers.recovery.change_records import NotedStore, NoteWriter
-from workers.recovery.recovery_chain import Chain
+from workers.recovery.change_records import ChangeRecordWriter, JournaledStore
+from workers.recovery.recovery_chain import RecoveryChain
 
 KEYS = {"old": b"o" * 32}
 
@@ -46,7 +46,7 @@ class Site:
 
     def __init__(self, processor, store, backup):
         self.store, self.backup, self.journal = store, backup, Journal()
-        self.writer = NoteWriter(store, KEYS, processor.clock, self.journal.send)
+        self.writer = ChangeRecordWriter(store, KEYS, processor.clock, self.journal.send)
         self.processor = replace(processor, store=store, notes=self.writer)
 
     async def begin(self):
@@ -60,7 +60,7 @@ class Site:
         await self.processor.process(Attempt(envelopes, BEGIN))
 
     async def recover(self, boxes=None, keys=KEYS):
-        with await Chain.after(self.backup, keys) as chain:
+        with await RecoveryChain.after(self.backup, keys) as chain:
             for box in self.journal if boxes is None else boxes:
                 chain.add(box)
             return [one.code for one in await chain.restore()]
@@ -98,18 +98,18 @@ async def any_site(store_url, backup_url, bench):  # noqa: F811
 
 async def test_notes_restore_a_backlog_in_the_middle_of_a_turn_also_if_a_number_was_used_again(any_site):
     site = any_site
-    turns = Turns(Quarantine(site.processor), "q", messages_max=1)
+    turns = SenderBatches(Quarantine(site.processor), "q", messages_max=1)
 
     async def put(*names):
         arrivals = [backlog.Arrival(ticket(name), BEGIN) for name in names]
-        await site.processor.write_noted(lambda tx: backlog.put_all(tx, "q", arrivals))
+        await site.processor.write_and_journal(lambda tx: backlog.put_all(tx, "q", arrivals))
 
     await put("a")
     assert await turns.run_once() == 1
     await put("b", "c", "a")
     assert await turns.run_once() == 1
     lease = {"now": BEGIN, "leased_until": BEGIN, "most": 1, "day_of": datetime.date}
-    await site.processor.write_noted(lambda tx: backlog.lease(tx, "q", ticket("c").sender, **lease))
+    await site.processor.write_and_journal(lambda tx: backlog.lease(tx, "q", ticket("c").sender, **lease))
     assert await site.recover() == []
     assert await contents(site.backup) == await contents(site.store)
     assert await rows(site.backup, "SELECT attempts FROM backlog JOIN backlog_bodies USING (no) ORDER BY no") == [
@@ -207,7 +207,7 @@ async def test_of_two_databases_that_continue_a_backup_the_later_one_is_restored
     await site.store.backup(tmp_path / "second.db")
     await site.process(ticket("a"))
     async with sqlite_store(tmp_path / "second.db") as second:
-        writer = NoteWriter(second, KEYS, site.processor.clock, site.journal.send)
+        writer = ChangeRecordWriter(second, KEYS, site.processor.clock, site.journal.send)
         await replace(site.processor, store=second, notes=writer).process(Attempt([ticket("b")], BEGIN))
     assert await site.recover() == ["other_branch"]
     assert await rows(site.backup, "SELECT ticket_id FROM tickets") == [("b",)]
@@ -219,7 +219,7 @@ async def test_a_second_chain_with_lower_numbers_is_reported_but_a_repeated_note
     await site.store.backup(tmp_path / "night.db")
     async with sqlite_store(tmp_path / "night.db") as site.backup, sqlite_store(tmp_path / "empty.db") as empty:
         assert await site.recover(site.journal * 2) == []
-        await NoteWriter(empty, KEYS, site.processor.clock, site.journal.send).flush()
+        await ChangeRecordWriter(empty, KEYS, site.processor.clock, site.journal.send).flush()
         assert await site.recover() == ["other_database"]
 
 
@@ -229,7 +229,7 @@ async def test_while_the_journal_is_away_nothing_is_lost_sent_or_blamed(site):
         with pytest.raises(StoreAway, match="No note can be written"):
             await site.process(ticket(name))
     with pytest.raises(StoreAway):
-        await NotedStore(site.writer).write(journal.notes)
+        await JournaledStore(site.writer).write(journal.list_records)
     assert await rows(site.store, "SELECT message_id, state FROM inbox") == [("m-a", "done")]
     site.journal.is_away = False
     await site.process(ticket("a"))
@@ -240,7 +240,7 @@ async def test_while_the_journal_is_away_nothing_is_lost_sent_or_blamed(site):
 async def test_without_a_journal_nothing_is_captured(site):
     site.journal.exists = False
     await site.process(ticket("a"))
-    restarted = NoteWriter(site.store, KEYS, site.processor.clock, site.journal.send)
+    restarted = ChangeRecordWriter(site.store, KEYS, site.processor.clock, site.journal.send)
     await restarted.flush()
     assert (site.writer.is_on, restarted.is_on) == (False, False)
     assert await rows(site.store, "SELECT name FROM sqlite_master WHERE type = 'trigger'") == []
@@ -249,10 +249,12 @@ async def test_without_a_journal_nothing_is_captured(site):
 
 async def test_a_finding_needs_an_operator_until_it_is_checked(bench):  # noqa: F811
     async def urgent():
-        seen = await bench.store.read(lambda tx: operator_alerts.look(tx, Policy(), BEGIN))
+        seen = await bench.store.read(lambda tx: operator_alerts.take_snapshot(tx, Policy(), BEGIN))
         return [(one.urgency, one.detail) for one in seen.needs if one.name == "recovery_incomplete"]
 
-    await bench.store.write(lambda tx: journal.add_finding(tx, journal.Finding("gap", "A day is missing."), BEGIN))
+    await bench.store.write(
+        lambda tx: journal.add_finding(tx, journal.RecoveryFinding("gap", "A day is missing."), BEGIN)
+    )
     assert await urgent() == [("now", "A day is missing.")]
-    await bench.store.write(lambda tx: journal.check_findings(tx, BEGIN))
+    await bench.store.write(lambda tx: journal.acknowledge_findings(tx, BEGIN))
     assert await urgent() == []

@@ -17,7 +17,7 @@ from pydantic import JsonValue
 
 from messages.errors import MailerMisconfigured, StoreAway
 from notifier.render import Mail, Renderer
-from notifier.transport import Accepted, BeforeFinal, Refused, Sent, ServerMisconfigured, Temporary, Unknown
+from notifier.transport import Accepted, BeforeFinal, Refused, SendResult, ServerMisconfigured, Temporary, Unknown
 from store.engines.sqlite import SqliteStore
 from store.messaging import outbox
 from store.messaging.outbox import OutgoingMessage
@@ -40,7 +40,7 @@ FACTS = {
 class Carrier:
     """A mail server. ``endings`` are its next results; without one, it accepts the e-mail."""
 
-    results: list[Sent] = field(default_factory=list)
+    results: list[SendResult] = field(default_factory=list)
     carried: list[str] = field(default_factory=list)
     message_ids: list[str] = field(default_factory=list)
     subjects: list[str] = field(default_factory=list)
@@ -54,7 +54,7 @@ class Carrier:
     ) -> None:
         return None
 
-    async def send(self, mail: Mail, before_final: BeforeFinal) -> Sent:
+    async def send(self, mail: Mail, before_final: BeforeFinal) -> SendResult:
         result = self.results.pop(0) if self.results else Accepted("250 queued")
         if isinstance(result, Temporary | Refused | ServerMisconfigured):
             return result
@@ -110,7 +110,9 @@ async def bench(tmp_path: Path) -> AsyncIterator[Bench]:
         (Unknown("no answer"), "unknown", 0, timedelta()),
     ],
 )
-async def test_each_result_is_stored(bench: Bench, result: Sent, state: str, attempts: int, later: timedelta) -> None:
+async def test_each_result_is_stored(
+    bench: Bench, result: SendResult, state: str, attempts: int, later: timedelta
+) -> None:
     """A refusal is final, a temporary one is tried again. If the server is away, this does not count as an attempt."""
     await bench.stage()
     bench.carrier.results = [result]
@@ -172,7 +174,7 @@ async def test_a_late_mail_is_sent_only_if_an_operator_releases_it(bench: Bench)
     await bench.sender().run_once()
     assert (bench.states(), bench.carrier.carried) == (["refused"], [])
     operator = Operator("ana")
-    assert await bench.store.write(lambda tx: outbox.release(tx, 1, operator=operator, why="Useful.", now=bench.now))
+    assert await bench.store.write(lambda tx: outbox.release(tx, 1, operator=operator, reason="Useful.", now=bench.now))
     await bench.sender().run_once()
     assert (bench.states(), len(bench.carrier.carried)) == (["sent"], 1)
 
@@ -192,7 +194,7 @@ async def test_a_dead_relays_mails_are_free_after_the_lease(bench: Bench) -> Non
     await bench.stage(3)
     until = BEGIN + timedelta(seconds=120)
     await bench.store.write(
-        lambda tx: outbox.lease(tx, "mail", now=BEGIN, leased_until=until, leased_by="dead", most=9)
+        lambda tx: outbox.lease(tx, "mail", now=BEGIN, leased_until=until, leased_by="dead", limit=9)
     )
     bench.now = until - timedelta(seconds=1)
     assert await bench.sender().run_once() == 0
@@ -205,7 +207,7 @@ async def test_a_relay_without_the_lease_sends_nothing(bench: Bench) -> None:
     await bench.stage()
     slow = bench.sender("slow")
     leased = await bench.store.write(
-        lambda tx: outbox.lease(tx, "mail", now=BEGIN, leased_until=BEGIN, leased_by="slow", most=9)
+        lambda tx: outbox.lease(tx, "mail", now=BEGIN, leased_until=BEGIN, leased_by="slow", limit=9)
     )
     assert await bench.sender("quick").run_once() == 1
     await slow._send_all(leased)
@@ -249,7 +251,7 @@ async def test_after_a_bug_a_mail_is_tried_once_more_and_then_held(bench: Bench)
     await bench.stage(2)
     sent = bench.carrier.send
 
-    async def send(mail: Mail, before_final: BeforeFinal) -> Sent:
+    async def send(mail: Mail, before_final: BeforeFinal) -> SendResult:
         if mail.recipient.startswith("p0"):
             raise KeyError(mail.recipient)
         return await sent(mail, before_final)

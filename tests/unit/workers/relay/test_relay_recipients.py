@@ -46,7 +46,7 @@ async def test_the_outbox_says_why_a_marked_address_gets_no_mail(tmp_path: Path)
     carrier = Carrier()
     store, relay = await _relay(tmp_path / "pmp.db", carrier)
     try:
-        await store.write(lambda tx: bounces.mark(tx, Bounce(BO, "permanent", NOW, 1)))
+        await store.write(lambda tx: bounces.suppress(tx, Bounce(BO, "permanent", NOW, 1)))
         staged = [
             OutgoingMessage("mail", "ticket.opened", BO, FACTS, key="k1"),
             OutgoingMessage("mail", "ticket.critical", BO, CRITICAL, key="k2"),
@@ -69,7 +69,7 @@ async def test_a_refused_mail_does_not_mark_the_address(tmp_path: Path) -> None:
             staged = [OutgoingMessage("mail", "ticket.opened", BO, FACTS, key=f"k{number}")]
             await store.write(lambda tx, staged=staged: outbox.stage_all(tx, staged, NOW))  # type: ignore[misc]
             await relay.run_once()
-        assert await store.read(bounces.count_marked) == 0
+        assert await store.read(bounces.count_suppressed) == 0
     finally:
         await store.close()
     assert [row[0] for row in Counted(store.path).rows("SELECT state FROM outbox ORDER BY no")] == [

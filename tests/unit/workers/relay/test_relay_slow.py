@@ -14,8 +14,8 @@ import pytest
 from messages.errors import MailerMisconfigured, StoreAway
 from notifier.render import Mail
 from notifier.smtp import SmtpSettings, SmtpTransport
-from notifier.transport import BeforeFinal, Sent, ServerMisconfigured, Temporary, Transport
-from store.contract import Store, as_text
+from notifier.transport import BeforeFinal, SendResult, ServerMisconfigured, Temporary, Transport
+from store.contract import Store, format_db_timestamp
 from store.engines.sqlite import SqliteStore
 from store.messaging import outbox
 from store.messaging.outbox import OutgoingMessage
@@ -58,7 +58,7 @@ async def leases_pass(number: int, store: SqliteStore, clock: Clock, second: Mai
     lease, sooner = timedelta(seconds=LEASE_SECONDS), "SELECT count(*) FROM outbox WHERE leased_until < ?"
     for _ in range(3 * number):
         clock.at += lease / 3
-        ends = as_text(clock.at + lease)
+        ends = format_db_timestamp(clock.at + lease)
         await until(lambda ends=ends: Counted(store.path).number(sooner, ends) == 0, "leases are renewed")  # type: ignore[misc]
         assert await second.run_once() == 0
 
@@ -85,7 +85,7 @@ class Slow(Carrier):
 
     places: asyncio.Semaphore = field(default_factory=lambda: asyncio.Semaphore(2))
 
-    async def send(self, mail: Mail, before_final: BeforeFinal) -> Sent:
+    async def send(self, mail: Mail, before_final: BeforeFinal) -> SendResult:
         async with self.places:
             return await Carrier.send(self, mail, before_final)
 
@@ -132,7 +132,7 @@ async def test_results_are_stored_at_once(store: SqliteStore, clock: Clock) -> N
     gate = asyncio.Event()
 
     class OneSilent(Slow):
-        async def send(self, mail: Mail, before_final: BeforeFinal) -> Sent:
+        async def send(self, mail: Mail, before_final: BeforeFinal) -> SendResult:
             sent = await super().send(mail, before_final)
             if mail.recipient == "p0@example.org":
                 await gate.wait()

@@ -17,7 +17,7 @@ from tests.helpers.mail_sink import TOO_FAST, MailSink, Say
 from tests.helpers.site import Counted, until
 from tests.unit.workers.relay.test_relay_mail import BEGIN, Bench
 from workers.relay import mail
-from workers.relay.throttling import Pace
+from workers.relay.throttling import Throttle
 
 RESET = {"name": "Robin", "link": "/reset/1", "minutes_valid": 20}
 ANA = Operator("ana")
@@ -72,7 +72,7 @@ async def test_a_limit_of_the_rate_costs_no_attempt(bench, sink, reply):
 
 
 def test_rests_end_soon_after_the_server_takes_mail_again_and_get_fewer():
-    pace, rests = Pace(16), []
+    pace, rests = Throttle(16), []
     now = BEGIN
     for _ in range(2):
         opens_at, number = now + timedelta(seconds=60), 0
@@ -102,7 +102,7 @@ async def test_a_refusal_of_the_site_refuses_no_mail_and_needs_a_person_now(benc
     await bench.stage(5)
     sender = bench.sender()
     await sender.run_once()
-    seen = await bench.store.read(lambda tx: operator_alerts.look(tx, Policy(), bench.now))
+    seen = await bench.store.read(lambda tx: operator_alerts.take_snapshot(tx, Policy(), bench.now))
     assert [(one.name, one.urgency) for one in seen.needs if "mail" in one.name] == [("mail_stands_still", "now")]
     await run(bench, sender, 3, 100)
     assert results(bench) == {("due", 0)}

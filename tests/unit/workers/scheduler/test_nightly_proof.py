@@ -12,10 +12,10 @@ import pytest
 from handlers.program.policy import Policy
 from store.messaging import inbox
 from store.operations import integrity_checks
-from store.operations.integrity_checks import Proof
+from store.operations.integrity_checks import IntegrityResult
 from tests.conformance.examples import received_message
 from tests.helpers.databases import sqlite_store
-from workers.scheduler.nightly_integrity_check import NightlyProof
+from workers.scheduler.nightly_integrity_check import NightlyIntegrityCheck
 
 TONIGHT = datetime(2026, 11, 24, 7, 0, tzinfo=UTC)  # 2 a.m. at the programme
 
@@ -26,7 +26,8 @@ async def test_one_machine_proves_the_store_each_night(tmp_path: Path) -> None:
     command = ("sh", "-c", f"echo proved >> {runs}")
     async with sqlite_store(tmp_path / "pmp.db") as store:
         schedulers = [
-            NightlyProof(store, Policy(), lambda: now, name, asyncio.Event(), command) for name in ("app1", "app2")
+            NightlyIntegrityCheck(store, Policy(), lambda: now, name, asyncio.Event(), command)
+            for name in ("app1", "app2")
         ]
 
         async def proved(at: datetime) -> int:
@@ -41,7 +42,7 @@ async def test_one_machine_proves_the_store_each_night(tmp_path: Path) -> None:
         assert await proved(TONIGHT + timedelta(hours=2)) == 0
         assert await proved(TONIGHT + timedelta(hours=23)) == 0
         assert await proved(TONIGHT + timedelta(hours=24)) == 1
-        await store.write(lambda tx: integrity_checks.record(tx, Proof(now, 0)))
+        await store.write(lambda tx: integrity_checks.record(tx, IntegrityResult(now, 0)))
         assert await proved(TONIGHT + timedelta(hours=25)) == 1
         assert await proved(TONIGHT + timedelta(hours=48)) == 2
 
@@ -52,7 +53,9 @@ async def test_an_overdue_check_runs_at_any_hour(tmp_path, minutes_after_midnigh
     runs = tmp_path / "runs"
     async with sqlite_store(tmp_path / "pmp.db") as store:
         await store.write(lambda tx: inbox.claim_all(tx, [received_message()], TONIGHT - timedelta(days=3)))
-        await NightlyProof(store, Policy(), lambda: now, "app1", asyncio.Event(), ("touch", str(runs))).run_once()
+        await NightlyIntegrityCheck(
+            store, Policy(), lambda: now, "app1", asyncio.Event(), ("touch", str(runs))
+        ).run_once()
     assert runs.exists()
 
 
@@ -62,6 +65,6 @@ async def test_a_stopping_process_ends_its_proof(tmp_path: Path) -> None:
     async with sqlite_store(tmp_path / "pmp.db") as store:
         await store.write(lambda tx: inbox.claim_all(tx, [received_message()], TONIGHT - timedelta(days=1)))
         command = (sys.executable, "-c", "import time; time.sleep(600)")
-        proof = NightlyProof(store, Policy(), lambda: TONIGHT, "app1", stopping, command)
+        proof = NightlyIntegrityCheck(store, Policy(), lambda: TONIGHT, "app1", stopping, command)
         stopping.set()
         assert await asyncio.wait_for(proof.run_once(), 20) == 0

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from handlers.help_desk.targets import promise
+from handlers.help_desk.targets import compute_target_times
 from handlers.program.policy import Policy
 from handlers.sweeps import IntervalSweep, sweeps
 from messages.errors import StoreAway
@@ -46,7 +46,9 @@ async def open_ticket(store: Store) -> None:
     async def unit(tx: Transaction) -> None:
         ticket = await tickets.insert(tx, opened(category="critical"), year=2026, now=NOW, seq=1)
         assert ticket is not None
-        await ticket_targets.begin(tx, ticket, "response", promise("response", "critical", NOW, Policy()), NOW)
+        await ticket_targets.begin(
+            tx, ticket, "response", compute_target_times("response", "critical", NOW, Policy()), NOW
+        )
 
     await store.write(unit)
 

@@ -35,7 +35,7 @@ class Metered:
 @daily("09:00")
 async def reads_under_the_lock(context):
     """Break the rule, to show that the test notices."""
-    await change(context, lambda writing: factors.per_key(writing.tx))
+    await change(context, lambda writing: factors.count_by_key(writing.tx))
     yield
 
 

@@ -9,7 +9,7 @@ from starlette.applications import Starlette
 from messages.errors import BrokerAway, Transient
 from workers.infrastructure.signals import stop_signals
 from workers.server_common.serve import serve
-from workers.server_common.watching import run_until, watching
+from workers.server_common.watching import run_until, supervise_all
 
 
 async def fails(_):
@@ -37,7 +37,7 @@ async def test_the_process_stops_and_raises_the_cause_even_if_the_report_fails(w
 
     works = {"The portal": work(stopping), "The other": run_until(stopping, asyncio.Event().wait())}
     with stop_signals(asyncio.Event()) as process_stops, pytest.raises(error):
-        async with watching(works, stopping, report):
+        async with supervise_all(works, stopping, report):
             await asyncio.wait_for(process_stops.wait(), 30)
     (text,) = reports
     assert text.startswith("The portal has ended")
@@ -48,6 +48,6 @@ async def test_the_process_stops_and_raises_the_cause_even_if_the_report_fails(w
 async def test_an_ordinary_stop_reports_nothing():
     reports, stopping, listening = [], asyncio.Event(), socket.create_server(("127.0.0.1", 0))
     with stop_signals(asyncio.Event()) as process_stops:
-        async with watching({"The portal": serve(Starlette(), listening, stopping)}, stopping, reports.append):
+        async with supervise_all({"The portal": serve(Starlette(), listening, stopping)}, stopping, reports.append):
             pass
     assert (reports, process_stops.is_set(), listening.fileno()) == ([], False, -1)

@@ -17,15 +17,15 @@ from structlog.testing import capture_logs
 
 from messages.codec import Limits
 from messages.errors import BrokerAway, Malformed, Misconfigured, NotAuthorised
-from messages.files.uploads import message_id_of
-from workers.command_support.files import packed
+from messages.files.uploads import derive_message_id
+from workers.command_support.files import pack_file
 from workers.settings import load_settings
-from workers.settings.descriptions import shown
-from workers.sftp.folder import Intake
+from workers.settings.descriptions import format_value
+from workers.sftp.folder import UploadServices
 from workers.sftp.keys import host_keys, public_key
 from workers.sftp.server import listening_for_uploads
-from workers.sftp.spool import entries_in, opened_spool
-from workers.sftp.spool_publisher import Courier
+from workers.sftp.spool import list_entries, open_spool
+from workers.sftp.spool_publisher import SpoolPublisher
 
 HOST_KEY = asyncssh.generate_private_key("ssh-ed25519")
 LIMITS = Limits(file_bytes_max=1000, file_unpacked_bytes_max=100_000)
@@ -59,7 +59,7 @@ class Broker:
 
 @dataclass
 class Served:
-    courier: Courier
+    courier: SpoolPublisher
     port: int
     keys: list
 
@@ -82,9 +82,11 @@ class Served:
 
 @asynccontextmanager
 async def served(folder, broker, *, bytes_max=10**6, passwords=(), keys=(HOST_KEY,)):
-    with opened_spool(folder, bytes_max, lambda: broker.now) as spool, socket.create_server(("127.0.0.1", 0)) as at:
-        courier = Courier(spool, broker, dict(passwords), broker, lambda: broker.now)
-        async with listening_for_uploads(at, Intake("CT", LIMITS, spool, courier, lambda: broker.now), [*keys], {}):
+    with open_spool(folder, bytes_max, lambda: broker.now) as spool, socket.create_server(("127.0.0.1", 0)) as at:
+        courier = SpoolPublisher(spool, broker, dict(passwords), broker, lambda: broker.now)
+        async with listening_for_uploads(
+            at, UploadServices("CT", LIMITS, spool, courier, lambda: broker.now), [*keys], {}
+        ):
             yield Served(courier, at.getsockname()[1], keys)
         await courier.finish(10)
 
@@ -131,7 +133,7 @@ async def test_a_large_file_is_packed_as_from_a_watched_folder(tmp_path):
     async with served(tmp_path / "spool", broker := Broker()) as server, server.client() as sftp:
         await put(sftp, "CT/a.dat", content)
 
-    wire = packed(tmp_path / "a.dat", use_gzip=None, bytes_max=1000).wire
+    wire = pack_file(tmp_path / "a.dat", use_gzip=None, bytes_max=1000).wire
     assert gzip.decompress(wire) == content
     assert broker.sent == [("a.dat", wire, ANY)]
 
@@ -156,7 +158,7 @@ async def test_each_upload_is_one_message_also_after_a_crash(tmp_path):
 
     first, after_crash, after_upgrade, again = (message_id for *_, message_id in broker.sent)
     assert first == after_crash != again
-    assert after_upgrade == message_id_of("a.dat", b"TH*") != again
+    assert after_upgrade == derive_message_id("a.dat", b"TH*") != again
 
 
 async def test_a_client_with_the_algorithms_of_jsch_connects_and_a_failure_is_logged(tmp_path):
@@ -292,7 +294,7 @@ async def test_late_files_are_kept_and_reported_and_block_no_other(tmp_path):
             await server.look()
             assert broker.reports == expected
     assert names(broker) == ["good.dat"]
-    assert len(entries_in(tmp_path)) == 3
+    assert len(list_entries(tmp_path)) == 3
 
     for record in tmp_path.glob("*.json"):
         record.unlink()
@@ -328,8 +330,8 @@ async def test_a_spool_that_is_gone_is_reported(tmp_path):
 
 
 def test_a_spool_serves_one_process(tmp_path):
-    with opened_spool(tmp_path, 1, datetime.now), pytest.raises(Misconfigured, match="Another process"):  # noqa: SIM117
-        with opened_spool(tmp_path, 1, datetime.now):
+    with open_spool(tmp_path, 1, datetime.now), pytest.raises(Misconfigured, match="Another process"):  # noqa: SIM117
+        with open_spool(tmp_path, 1, datetime.now):
             pass
 
 
@@ -348,4 +350,4 @@ def test_keys_that_cannot_be_used_are_named(tmp_path):
 
 def test_the_settings_do_not_show_a_clients_password():
     settings = load_settings(sftp_clients={"elm": {"user": "elm", "password": "made-up", "keys": ["ssh-rsa A"]}})
-    assert "made-up" not in shown("sftp_clients", settings.sftp_clients) + repr(settings)
+    assert "made-up" not in format_value("sftp_clients", settings.sftp_clients) + repr(settings)

@@ -14,8 +14,8 @@ from store.contract import Store, Transaction
 from store.messaging import dead_letters, inbox
 from store.messaging.dead_letters import Reason
 from store.operations import flow, integrity_checks
-from store.operations.audit import Head
-from store.operations.integrity_checks import Proof
+from store.operations.audit import ChainHead
+from store.operations.integrity_checks import IntegrityResult
 from tests.helpers.console import every_page, site_of
 from tests.helpers.databases import rows, sqlite_store
 from tests.helpers.running import process
@@ -28,9 +28,9 @@ from workers.settings import load_settings
 from workers.settings.web import Right
 from workers.web.console import safe_text
 from workers.web.console.app import ROUTES, console_app
-from workers.web.console.request_context import Site
+from workers.web.console.request_context import ConsoleState
 from workers.web.console.sessions import RIGHTS
-from workers.web.role import new_link
+from workers.web.role import create_sign_in_link
 
 __all__ = ["bench", "threads"]  # fixtures
 BUG = Reason("handler_failed", "Handling failed 5 times, last with KeyError.", place="handlers/a.py:88 recorded")
@@ -40,12 +40,12 @@ BUG = Reason("handler_failed", "Handling failed 5 times, last with KeyError.", p
 class Desk:
     """An operator at the console."""
 
-    site: Site
+    site: ConsoleState
     browser: Browser
 
     async def sign_in(self, *rights: Right) -> str:
         """Open a new link, and return it."""
-        link = await new_link(self.site.store, self.site.settings, rights or RIGHTS)
+        link = await create_sign_in_link(self.site.store, self.site.settings, rights or RIGHTS)
         assert (await self.browser.get(link.removeprefix("http://127.0.0.1:8484"))).status == 303
         return link
 
@@ -171,7 +171,7 @@ async def test_a_relay_with_old_code_is_named_beside_replay(desk: Desk) -> None:
     old = process(now - timedelta(minutes=1), "app2:771", roles=("relay",))
     new = process(now + timedelta(seconds=30), "app3:1", roles=("relay",))
     for one in (old, new):
-        await desk.site.store.write(lambda tx: flow.beat(tx, one, {}))  # noqa: B023 - awaited at once
+        await desk.site.store.write(lambda tx: flow.write_heartbeat(tx, one, {}))  # noqa: B023 - awaited at once
     cause = await fail(desk.site.store, 1)
     await desk.sign_in()
     page = (await desk.browser.get(f"/failures/{cause}")).text
@@ -190,7 +190,9 @@ async def test_the_facts_count_messages_from_their_first_try_and_know_a_clean_st
             tx, seq=seq, envelope=message("m1"), reason=BUG, origin="process", attempts=5, now=now[0]
         )
         counts = {"done": 2, "refused": 1, "waiting": 4, "duplicate": 3, "dead": 1}
-        await flow.beat(tx, process(first, "killed:2"), {("ticket.opened", name): n for name, n in counts.items()})
+        await flow.write_heartbeat(
+            tx, process(first, "killed:2"), {("ticket.opened", name): n for name, n in counts.items()}
+        )
 
     async with sqlite_store(tmp_path / "pmp.db") as store:
         relay = Heartbeat(store, lambda: now[0], "stopped:1", ("relay",))
@@ -253,7 +255,7 @@ async def test_a_content_is_revealed_after_it_is_recorded(desk: Desk) -> None:
 @pytest.mark.parametrize(("faults", "text"), [(0, "the audit trail is intact"), (1, "found 1 fault.")])
 async def test_the_last_proof_is_beside_the_actions(desk: Desk, faults: int, text: str) -> None:
     """Operators see whether somebody has changed the audit trail."""
-    proof = Proof(datetime.now(UTC), faults, [Head(0, 1, "abc")])
+    proof = IntegrityResult(datetime.now(UTC), faults, [ChainHead(0, 1, "abc")])
     await desk.site.store.write(lambda tx: integrity_checks.record(tx, proof))
     await desk.sign_in()
     assert text in (await desk.browser.get("/actions")).text
@@ -261,7 +263,7 @@ async def test_the_last_proof_is_beside_the_actions(desk: Desk, faults: int, tex
 
 def test_a_page_refuses_plain_text() -> None:
     """Only text that was made for pages can be shown. The error does not repeat the text."""
-    assert safe_text.finalize(safe_text.words("Ask bo@example.org.")) == "Ask b***@example.org."
+    assert safe_text.finalize(safe_text.sentence("Ask bo@example.org.")) == "Ask b***@example.org."
     with pytest.raises(TypeError, match=r"^A page may not show a str\.$"):
         safe_text.finalize(SECRET)
 

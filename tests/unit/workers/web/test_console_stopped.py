@@ -29,7 +29,7 @@ async def test_an_address_is_found_but_in_no_page_or_url(desk):
 @pytest.mark.parametrize(("form", "restored"), [({"domain": "ward.example", "all": "2"}, [2, 1]), ({"no": "3"}, [3])])
 async def test_each_restoration_is_recorded(desk, form, restored):
     assert "restored." in await desk.said(RESTORE, form | {"why": "Repaired."})
-    assert {stop.no for stop in await desk.site.store.read(bounces.stopped)} == {1, 2, 3, 4} - set(restored)
+    assert {stop.no for stop in await desk.site.store.read(bounces.list_suppressed)} == {1, 2, 3, 4} - set(restored)
     acts = await rows(desk.site.store, "SELECT object, operator, why FROM operator_acts WHERE act = 'address restored'")
     assert acts == [(f"stopped address {no}", "ana", "Repaired.") for no in restored]
 
@@ -39,4 +39,4 @@ async def test_each_restoration_is_recorded(desk, form, restored):
 )
 async def test_nothing_is_restored_without_a_reason_and_a_clear_choice(desk, form):
     assert 'role="alert"' in await desk.said(RESTORE, form)
-    assert await desk.site.store.read(bounces.count_marked) == 4
+    assert await desk.site.store.read(bounces.count_suppressed) == 4

@@ -11,7 +11,7 @@ from tests.helpers.site import locked
 from tests.helpers.web import Browser
 from tests.unit.workers.processing import Clock
 from workers.web.health import health_app
-from workers.web.snapshot import Snapshots
+from workers.web.snapshot import SnapshotCache
 
 
 @pytest.fixture
@@ -22,7 +22,7 @@ async def snapshots(tmp_path, monkeypatch):
     async with sqlite_store(tmp_path / "pmp.db") as store:
         clock = Clock()
         await store.write(lambda tx: runs_well(tx, clock() - timedelta(minutes=3)))
-        yield Snapshots(store, Policy(), clock)
+        yield SnapshotCache(store, Policy(), clock)
 
 
 async def needs_of(snapshots):

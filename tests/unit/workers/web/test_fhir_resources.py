@@ -42,10 +42,10 @@ from tests.unit.workers.patient_report.test_page import (
     report,
 )
 from workers.fhir.elements import ANIMAL
-from workers.fhir.question import read_question
+from workers.fhir.question import parse_request
 from workers.fhir.response import as_parameters, outcome_only
 from workers.history_client import NotAnswered
-from workers.web.fhir_routes import failed, refusal
+from workers.web.fhir_routes import explain_rejection, on_fhir_error
 
 SOURCE = "https://pmp.example.org/fhir"
 QUESTION = json.loads((ROOT / "examples/fhir_history.json").read_text())
@@ -293,14 +293,16 @@ async def test_a_refusal_is_an_outcome_or_an_error_of_the_request() -> None:
     disallowed = Answer(
         status="refused", message_id="m", kind="", code="no_queries", text="No.", result={"outcome": "disallowed"}
     )
-    assert issues(refusal(NotAnswered(disallowed))) == [("error", "forbidden")]
-    assert issues(refusal(NotAnswered(Answer(status="failed", message_id="m", kind="")))) == [("error", "exception")]
+    assert issues(explain_rejection(NotAnswered(disallowed))) == [("error", "forbidden")]
+    assert issues(explain_rejection(NotAnswered(Answer(status="failed", message_id="m", kind="")))) == [
+        ("error", "exception")
+    ]
     nobody = disallowed.model_copy(update={"code": "no_name", "field": "patient.last_name"})
     client = Answer(status="refused", message_id="m", kind="", code="not_authorised", text="No.")
     for answer, status, code in ((nobody, 400, b"invalid"), (client, 403, b"forbidden")):
         with pytest.raises(NotAnswered) as refused:
-            refusal(NotAnswered(answer))
-        reply = await failed(Request({"type": "http"}), refused.value)
+            explain_rejection(NotAnswered(answer))
+        reply = await on_fhir_error(Request({"type": "http"}), refused.value)
         assert (reply.status_code, code in bytes(reply.body)) == (status, True)
 
 
@@ -319,7 +321,7 @@ def test_a_question_names_patient_practitioner_and_delegate() -> None:
     """Gender and ZIP code narrow the search. An earlier name does not count. For an animal the owner's name counts."""
     names = [{"use": "old", "family": "Former"}, {"use": "official", "family": "Example", "given": ["Robin", "A"]}]
     body = question("patient", name=names, gender="female", address=[{"postalCode": "06103"}])
-    assert read_question(body).patient == Criteria(
+    assert parse_request(body).patient == Criteria(
         last_name="Example",
         first_name="Robin",
         middle_name="A",
@@ -328,9 +330,9 @@ def test_a_question_names_patient_practitioner_and_delegate() -> None:
         zip="06103",
     )
     delegate = question("delegate-practitioner", identifier=[{"system": "urn:pmp:account", "value": "REG-2"}])
-    found = read_question(delegate)
+    found = parse_request(delegate)
     assert (found.practitioner.value, found.delegate and found.delegate.value) == ("1234567893", "REG-2")
-    assert read_question(question("animal-owner", name=[{"family": "Owner"}])).patient.last_name == "Owner"
+    assert parse_request(question("animal-owner", name=[{"family": "Owner"}])).patient.last_name == "Owner"
 
 
 @pytest.mark.parametrize(
@@ -350,13 +352,13 @@ def test_a_question_names_patient_practitioner_and_delegate() -> None:
 def test_an_address_is_current_on_the_programs_day(zone, now, period, is_current):
     body = question("patient", address=[{"postalCode": "06103", "period": period}])
     with time_machine.travel(datetime.fromisoformat(now).timestamp()):
-        assert read_question(body, Policy(time_zone=zone)).patient.zip == ("06103" if is_current else None)
+        assert parse_request(body, Policy(time_zone=zone)).patient.zip == ("06103" if is_current else None)
 
 
 def test_an_address_that_was_entered_this_evening_is_current():
     body = question("patient", address=[{"postalCode": "06103", "period": {"start": "2026-06-16T03:20:00Z"}}])
     with time_machine.travel(datetime.fromisoformat("2026-06-15T23:30-04:00").timestamp()):
-        assert read_question(body).patient.zip == "06103"
+        assert parse_request(body).patient.zip == "06103"
 
 
 def test_an_animal_is_searched_under_its_owner():
@@ -364,13 +366,13 @@ def test_an_animal_is_searched_under_its_owner():
     asked = json.loads(question("animal-owner", name=[{"family": "Cedar", "given": ["Toni"]}], birthDate="1975-06-01"))
     rex = {"name": [{"family": "Cedar", "given": ["Rex"]}], "gender": "male", "extension": [{"url": ANIMAL}]}
     next(one for one in asked["parameter"] if one["name"] == "patient")["resource"] = rex
-    found = read_question(json.dumps(asked).encode())
+    found = parse_request(json.dumps(asked).encode())
     owner = Criteria(last_name="Cedar", first_name="Toni", date_of_birth=date(1975, 6, 1))
     assert (found.patient, found.animal) == (owner, Animal(name="Rex"))
-    alone = read_question(question("patient", **rex))
+    alone = parse_request(question("patient", **rex))
     assert (alone.patient.first_name, alone.patient.gender, alone.animal.name) == ("Rex", None, "Rex")
     human = [{"url": "species", "valueCodeableConcept": {"coding": [{"code": "01"}]}}]
-    assert read_question(question("patient", extension=[{"url": ANIMAL, "extension": human}])).animal is None
+    assert parse_request(question("patient", extension=[{"url": ANIMAL, "extension": human}])).animal is None
 
 
 def with_parameter(**parameter: Any) -> bytes:
@@ -405,6 +407,6 @@ BAD = [
 def test_a_wrong_question_names_the_element_without_its_value(body: bytes, field: str) -> None:
     """The developer of the client finds the mistake."""
     with pytest.raises(Permanent) as refused:
-        read_question(body)
+        parse_request(body)
     assert refused.value.field == field
     assert not {"Secretive", "Se cret", "1980"} & {*refused.value.text.split()}

@@ -12,9 +12,9 @@ from messages.message import kinds
 from messages.problems import problems
 from tests.helpers.web import Browser
 from workers.web import specifications
-from workers.web.guide.fields import fields_of
+from workers.web.guide.fields import describe_fields
 from workers.web.guide.pages import guide_routes
-from workers.web.http_api import file_name_in
+from workers.web.http_api import parse_file_name
 
 
 @pytest.fixture
@@ -29,7 +29,7 @@ async def test_each_kind_has_a_page_with_its_required_fields(browser: Browser) -
         assert (page.status, f'href="/kinds/{kind}"' in first) == (200, True)
         if model.content_type == JSON:
             needed = {name for name, field in model.model_fields.items() if field.is_required()}
-            assert needed <= {field.path for field in fields_of(model) if field.is_required}
+            assert needed <= {field.path for field in describe_fields(model) if field.is_required}
             assert all(f"<code>{name}</code>" in page.text for name in needed)
 
 
@@ -52,7 +52,7 @@ async def test_programs_can_read_the_descriptions(browser: Browser) -> None:
 
 
 def test_the_content_of_a_field_is_in_words() -> None:
-    found = {field.path: field.content for field in fields_of(kinds()["registration.submitted"])}
+    found = {field.path: field.content for field in describe_fields(kinds()["registration.submitted"])}
     assert found["supervisors"] == "list, at most 20 entries"
     assert found["supervisors[]"] == "text, 3 to 254 characters"
     assert found["applicant.date_of_birth"] == "date, such as 1980-01-31"
@@ -68,6 +68,6 @@ async def test_a_description_is_made_once(browser: Browser, monkeypatch: pytest.
 
 def test_a_file_name_is_read_from_the_beginning_of_its_header() -> None:
     """Python needs seconds for a long header. Nobody needs a login to send one."""
-    assert file_name_in('attachment; filename="june 1.dat"') == "june 1.dat"
-    assert file_name_in("attachment; filename*=UTF-8''j%C3%BCn.dat") == "jün.dat"
-    assert not file_name_in(f'a;"{";" * 2000}"; filename="june 1.dat"')
+    assert parse_file_name('attachment; filename="june 1.dat"') == "june 1.dat"
+    assert parse_file_name("attachment; filename*=UTF-8''j%C3%BCn.dat") == "jün.dat"
+    assert not parse_file_name(f'a;"{";" * 2000}"; filename="june 1.dat"')

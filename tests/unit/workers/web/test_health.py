@@ -21,9 +21,9 @@ from tests.helpers.databases import Fault, FaultyStore, sqlite_store
 from tests.helpers.running import runs_well
 from tests.helpers.tcp_proxy import TcpProxy
 from tests.helpers.web import Browser
-from workers.server_common.serve import bound, serve
+from workers.server_common.serve import open_listener, serve
 from workers.web.health import health_app
-from workers.web.snapshot import Snapshots
+from workers.web.snapshot import SnapshotCache
 
 T = TypeVar("T")
 NOW = datetime(2026, 11, 24, 15, 0, tzinfo=UTC)
@@ -63,7 +63,7 @@ async def test_a_frozen_postgres_delays_no_answer(fresh_postgres_url, monkeypatc
     server = urlsplit(fresh_postgres_url)
     async with TcpProxy(server.hostname, server.port) as line:
         store = await open_postgres(fresh_postgres_url.replace(f":{server.port}/", f":{line.port}/"))
-        snapshots = Snapshots(store, Policy(), lambda: NOW)
+        snapshots = SnapshotCache(store, Policy(), lambda: NOW)
         monitor = Browser(health_app(store, dict, snapshots))
         await snapshots.latest()
         assert "pmp_open{" in (await monitor.get("/metrics")).text
@@ -88,12 +88,12 @@ async def test_a_frozen_postgres_delays_no_answer(fresh_postgres_url, monkeypatc
 
 async def test_the_web_role_reports_every_need(store: Store) -> None:
     """0 for what is well, and 1 for what needs a person."""
-    monitor = Browser(health_app(store, dict, Snapshots(store, Policy(), lambda: NOW)))
+    monitor = Browser(health_app(store, dict, SnapshotCache(store, Policy(), lambda: NOW)))
     found = (await monitor.get("/metrics")).text
     assert 'pmp_need{need="nobody_consumes",urgency="now"} 1.0' in found
     assert found.count("pmp_need{") == len(HELP)
     await store.write(lambda tx: runs_well(tx, NOW))
-    monitor = Browser(health_app(store, dict, Snapshots(store, Policy(), lambda: NOW)))
+    monitor = Browser(health_app(store, dict, SnapshotCache(store, Policy(), lambda: NOW)))
     found = (await monitor.get("/metrics")).text
     assert 'pmp_need{need="nobody_consumes",urgency="now"} 0.0' in found
     assert 'pmp_sweep_last_success_timestamp_seconds{sweep="retention"}' in found
@@ -102,7 +102,7 @@ async def test_the_web_role_reports_every_need(store: Store) -> None:
 async def test_clients_cannot_use_up_the_file_descriptors(store: Store, monkeypatch: pytest.MonkeyPatch) -> None:
     """One connection too many is closed at once. The others still get answers."""
     monkeypatch.setattr("workers.server_common.serve._CONNECTIONS_MAX", 1)
-    listening, stopping = bound("127.0.0.1:0", "test"), asyncio.Event()
+    listening, stopping = open_listener("127.0.0.1:0", "test"), asyncio.Event()
     assert listening is not None
     host, port = listening.getsockname()
     serving = asyncio.create_task(serve(health_app(store, dict, None), listening, stopping))

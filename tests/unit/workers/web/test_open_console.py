@@ -14,7 +14,7 @@ from messages.errors import Misconfigured
 from tests.helpers.web import Browser
 from workers.server_common.guard import Guard
 from workers.settings import load_settings
-from workers.web.role import refuse_open_console
+from workers.web.role import refuse_exposed_console
 
 GOOD: dict[str, Any] = {
     "console_url": "https://ops.example.org",
@@ -29,7 +29,7 @@ GOOD: dict[str, Any] = {
 )
 def test_these_settings_are_safe(settings: dict[str, Any]) -> None:
     """A console of this machine, one behind a proxy, and one with its own certificate."""
-    refuse_open_console(load_settings(**settings))
+    refuse_exposed_console(load_settings(**settings))
 
 
 @pytest.mark.parametrize(
@@ -46,7 +46,7 @@ def test_these_settings_are_safe(settings: dict[str, Any]) -> None:
 def test_these_settings_are_refused(settings: dict[str, Any], named: str) -> None:
     """The error names the setting to correct."""
     with pytest.raises(Misconfigured, match=named):
-        refuse_open_console(load_settings(**settings))
+        refuse_exposed_console(load_settings(**settings))
 
 
 async def test_a_cookie_cannot_stop_the_console() -> None:

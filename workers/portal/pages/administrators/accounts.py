@@ -13,7 +13,7 @@ from typing import Final
 from starlette.exceptions import HTTPException
 from starlette.responses import Response
 
-from handlers.accounts.states import GROUNDS
+from handlers.accounts.states import REASON_TEXTS
 from messages.account import (
     AccountCorrected,
     AccountDeactivated,
@@ -27,11 +27,11 @@ from messages.account import (
 from messages.approval import ApprovalTrainingCompleted
 from messages.lists.accounts import ListedAccount
 from messages.message import Message
-from messages.values.sentences import whole_name
+from messages.values.sentences import format_full_name
 from workers.portal.fields import Choice, Date, Field, Text
 from workers.portal.forms import Form
 from workers.portal.pages.administrators.changes import CORRECTION_REASON
-from workers.portal.request_context import Visit
+from workers.portal.request_context import RequestContext
 from workers.portal.routing import page
 
 _VIOLATION_GROUNDS: Final = {
@@ -47,7 +47,7 @@ _DEACTIVATION_GROUNDS: Final = {
     "not_eligible": "Is no longer eligible",
     "other": "Another reason",
 }
-_GROUND_HINTS: Final = {ground: f"The e-mail says: “{text}”" for ground, text in GROUNDS.items()}
+_GROUND_HINTS: Final = {ground: f"The e-mail says: “{text}”" for ground, text in REASON_TEXTS.items()}
 _REASON: Final = Text("reason", "Explanation", hint="The user reads this in the e-mail.", rows=4, is_optional=True)
 _NAME_FIELDS: Final = (Text("first_name", "First name"), Text("last_name", "Last name"), CORRECTION_REASON)
 _UNTIL: Final = Date(
@@ -192,7 +192,7 @@ def _list_available_actions(account: ListedAccount) -> dict[str, str]:
     applies = {
         "keep": is_eligibility_in_doubt,
         "confirm-numbers": is_open and shares_number_with_closed_account,
-        "confirm-name": account.registered_as != whole_name(account.first_name, account.last_name),
+        "confirm-name": account.registered_as != format_full_name(account.first_name, account.last_name),
         "name": True,
         "address": is_open,
         "training": account.needs_training and account.trained_on is None,
@@ -209,11 +209,11 @@ def _list_available_actions(account: ListedAccount) -> dict[str, str]:
 
 
 @page("/admin/accounts", "administer")
-async def find_accounts(visit: Visit) -> Response:
+async def find_accounts(context: RequestContext) -> Response:
     """Search the accounts, or show the newest."""
     states = {state: state.capitalize() for state in ("active", "suspended", "deactivated", "revoked")}
     form = Form(
-        visit,
+        context,
         Text(
             "search",
             "Name, e-mail address or number",
@@ -227,14 +227,14 @@ async def find_accounts(visit: Visit) -> Response:
     )
     state = form.values.get("state")
     accounts = await form.search("accounts", state=state if state in states else None)
-    return visit.render("accounts/find.html", "Accounts", form=form, found=accounts)
+    return context.render("accounts/find.html", "Accounts", form=form, found=accounts)
 
 
 @page("/admin/accounts/{account_id}", "administer")
-async def show_account(visit: Visit) -> Response:
+async def show_account(context: RequestContext) -> Response:
     """Show all about one account."""
-    account = await visit.read_one("accounts", ListedAccount, visit.path["account_id"])
-    return visit.render(
+    account = await context.read_one("accounts", ListedAccount, context.path["account_id"])
+    return context.render(
         "accounts/one.html",
         f"{account.first_name} {account.last_name}",
         account=account,
@@ -245,15 +245,15 @@ async def show_account(visit: Visit) -> Response:
 
 
 @page("/admin/accounts/{account_id}/{act}", "administer")
-async def decide(visit: Visit) -> Response:
+async def act_on_account(context: RequestContext) -> Response:
     """Ask for the details of a decision, and for its confirmation."""
-    if (action := _ACTIONS.get(visit.path["act"])) is None:
+    if (action := _ACTIONS.get(context.path["act"])) is None:
         raise HTTPException(404)
-    account = await visit.read_one("accounts", ListedAccount, visit.path["account_id"])
+    account = await context.read_one("accounts", ListedAccount, context.path["account_id"])
     account_path = f"/admin/accounts/{account.account_id}"
     name = f"{account.first_name} {account.last_name}"
     form = Form(
-        visit,
+        context,
         *action.fields,
         button=action.label,
         initial=dict(account),
@@ -263,15 +263,15 @@ async def decide(visit: Visit) -> Response:
     account_id_field = action.model.about  # Message types differ in what they call this field.
     ids = {account_id_field: account.account_id}
     if "change_id" in action.model.model_fields:
-        ids["change_id"] = visit.new_id()
-    if not form.is_posted and visit.path["act"] not in _list_available_actions(account):
-        return visit.redirect(account_path, "This step does not apply to the account as it is now.")
+        ids["change_id"] = context.new_id()
+    if not form.is_posted and context.path["act"] not in _list_available_actions(account):
+        return context.redirect(account_path, "This step does not apply to the account as it is now.")
     if answer := await form.send(action.model, **ids, **action.values):
         if action.model is AccountReinstated and (answer.result or {}).get("state") == "suspended":
-            return visit.redirect(
+            return context.redirect(
                 account_path, "The account stays suspended until its license or registration is renewed."
             )
-        return visit.redirect(account_path, action.done)
-    return visit.render(
+        return context.redirect(account_path, action.done)
+    return context.render(
         "accounts/decide.html", action.label, form=form, account=account, act=action, back=(name, account_path)
     )

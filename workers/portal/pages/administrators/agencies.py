@@ -14,9 +14,9 @@ from messages.errors import Invalid
 from messages.files.tables import Layout, Table
 from messages.lists.investigators import ListedAgency
 from workers.portal.fields import Checkbox, Date, Group, Mistake, Text
-from workers.portal.form_data import Posted
+from workers.portal.form_data import FormData
 from workers.portal.forms import Form
-from workers.portal.request_context import Visit
+from workers.portal.request_context import RequestContext
 from workers.portal.routing import page
 
 _SEPARATORS: Final = " \t,;<>"
@@ -33,7 +33,7 @@ _BACK: Final = ("Agencies", "/admin/agencies")
 class _PeopleField(Text):
     """A text area with one name and email address per line. A table pasted with its header row works too."""
 
-    def read(self, posted: Posted) -> Any:
+    def read(self, posted: FormData) -> Any:
         """Return the people, or None if the field is empty."""
         # The final newline tells the table reader that the last line was not cut off.
         lines = f"{posted.get(self.name)}\n".splitlines(keepends=True)
@@ -82,31 +82,31 @@ def _build_person(line_number: int, name: str, address: str) -> ListedPerson:
 
 
 @page("/admin/agencies", "administer")
-async def agencies(visit: Visit) -> Response:
+async def list_agencies(context: RequestContext) -> Response:
     """List the agencies that have sent a list."""
-    return visit.render("enforcement/agencies.html", "Agencies", agencies=await visit.read_list("agencies"))
+    return context.render("enforcement/agencies.html", "Agencies", agencies=await context.read_list("agencies"))
 
 
 @page("/admin/agencies/new", "administer")
-async def first_list(visit: Visit) -> Response:
+async def record_first_list(context: RequestContext) -> Response:
     """Record the first list of a new agency."""
-    return await _record_list(visit, None)
+    return await _record_list(context, None)
 
 
 @page("/admin/agencies/{agency}", "administer")
-async def one_agency(visit: Visit) -> Response:
+async def show_agency(context: RequestContext) -> Response:
     """Show who is on an agency's list, and who still needs the training."""
-    agency = await visit.read_one("agencies", ListedAgency, visit.path["agency"])
-    return visit.render("enforcement/agency.html", agency.agency, agency=agency, back=_BACK)
+    agency = await context.read_one("agencies", ListedAgency, context.path["agency"])
+    return context.render("enforcement/agency.html", agency.agency, agency=agency, back=_BACK)
 
 
 @page("/admin/agencies/{agency}/list", "administer")
-async def later_list(visit: Visit) -> Response:
+async def record_newer_list(context: RequestContext) -> Response:
     """Record a newer list. The form is prefilled with the current one."""
-    return await _record_list(visit, await visit.read_one("agencies", ListedAgency, visit.path["agency"]))
+    return await _record_list(context, await context.read_one("agencies", ListedAgency, context.path["agency"]))
 
 
-async def _record_list(context: Visit, current_agency: ListedAgency | None) -> Response:
+async def _record_list(context: RequestContext, current_agency: ListedAgency | None) -> Response:
     """Show and send the form for a list. ``current_agency`` is None for an agency's first list."""
     name_field = Text("agency", "Name of the agency", hint="Its full name, as on its letterhead.")
     form = Form(

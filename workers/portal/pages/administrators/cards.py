@@ -13,7 +13,7 @@ from typing import Final
 
 from starlette.responses import Response
 
-from handlers.program.dates import counted
+from handlers.program.dates import format_count
 from messages.card import CARDS_PER_MESSAGE, CardListLoaded, CardUnlistedEnded
 from messages.errors import Invalid, Malformed
 from messages.lists.patients import ListedCards
@@ -21,7 +21,7 @@ from messages.results import EndedCards
 from messages.sheets.cards import read_cards
 from workers.portal.fields import Checkbox, File, Hidden
 from workers.portal.forms import Form
-from workers.portal.request_context import Visit, result_of
+from workers.portal.request_context import RequestContext, parse_result
 from workers.portal.routing import page
 
 _BYTES_MAX: Final = 15 * 2**20
@@ -42,19 +42,19 @@ _CONFIRMED: Final = Checkbox(
 
 
 @page("/admin/cards", "administer", file_bytes_max=lambda _: _BYTES_MAX)
-async def card_list(visit: Visit) -> Response:
+async def card_list(context: RequestContext) -> Response:
     """Show which list is loaded, accept a new one, and offer to end the cards that are not on it."""
-    load_form = Form(visit, _CONFIRMED, _FILE, name="load", button="Load the list")
-    if notice := await _load_card_file(visit, load_form):
-        return visit.redirect("/admin/cards", notice)
+    load_form = Form(context, _CONFIRMED, _FILE, name="load", button="Load the list")
+    if notice := await _load_card_file(context, load_form):
+        return context.redirect("/admin/cards", notice)
     is_warned = load_form.refusal and load_form.refusal.code == "ends_many_cards"
     if not (is_warned or load_form.values.get("is_confirmed")):
         load_form.parts = (_FILE,)  # Hide the checkbox, so that nobody confirms before being warned.
-    loaded_lists = await visit.read_list("card_list")
+    loaded_lists = await context.read_list("card_list")
     newest = next((row for row in loaded_lists.items if isinstance(row, ListedCards)), None)
     confirmation_error = "Confirm that the list is complete. Otherwise patients lose valid cards."
     end_form = Form(
-        visit,
+        context,
         Hidden("as_of"),
         Checkbox("is_whole", "This list has every valid card", is_sent=False, errors={"missing": confirmation_error}),
         name="end",
@@ -66,12 +66,12 @@ async def card_list(visit: Visit) -> Response:
         is_dangerous=True,
     )
     if answer := await end_form.send(CardUnlistedEnded):
-        ended_count = result_of(answer, EndedCards).ended
-        return visit.redirect("/admin/cards", f"You ended {counted(ended_count, 'card')}.")
-    return visit.render("patients/cards.html", "Medical marijuana cards", newest=newest, load=load_form, end=end_form)
+        ended_count = parse_result(answer, EndedCards).ended
+        return context.redirect("/admin/cards", f"You ended {format_count(ended_count, 'card')}.")
+    return context.render("patients/cards.html", "Medical marijuana cards", newest=newest, load=load_form, end=end_form)
 
 
-async def _load_card_file(context: Visit, form: Form) -> str | None:
+async def _load_card_file(context: RequestContext, form: Form) -> str | None:
     """Send the cards of the posted file in batches, and return a confirmation. Return None if the form has an error."""
     if not form.is_valid:
         return None
@@ -90,7 +90,7 @@ async def _load_card_file(context: Visit, form: Form) -> str | None:
         if answer is None:
             _explain_required_confirmation(form, loaded_count=start)
             return None
-        ended_count += result_of(answer, EndedCards).ended
+        ended_count += parse_result(answer, EndedCards).ended
     valid_count = sum(card.valid_until >= context.today for card in cards)
     return _describe_load(len(cards), valid_count, ended_count, ignored_columns=card_file.left_out)
 
@@ -104,9 +104,11 @@ def _explain_required_confirmation(form: Form, loaded_count: int) -> None:
 
 
 def _describe_load(total: int, valid_count: int, ended_count: int, ignored_columns: Iterable[str]) -> str:
-    text = f"You loaded {counted(total, 'card')}: {valid_count:,} valid, {total - valid_count:,} expired or revoked."
+    text = (
+        f"You loaded {format_count(total, 'card')}: {valid_count:,} valid, {total - valid_count:,} expired or revoked."
+    )
     if ended_count:
-        text += f" This list ended {counted(ended_count, 'card')} that had been valid until now."
+        text += f" This list ended {format_count(ended_count, 'card')} that had been valid until now."
     if ignored := ", ".join(ignored_columns)[:_NOTICE_CHARS_MAX]:
         text += f" These columns or parts of the file were ignored: {ignored}."
     return text

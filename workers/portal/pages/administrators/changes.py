@@ -17,10 +17,10 @@ from messages.lists.accounts import ListedAccount, ListedChange
 from workers.portal import documents
 from workers.portal.fields import Checkbox, Choice, Field, Text
 from workers.portal.forms import Form
-from workers.portal.pages.administrators.registrations import Act, verdicts
+from workers.portal.pages.administrators.registrations import FormAction, build_document_actions
 from workers.portal.pages.applicants import registration_parts as parts
 from workers.portal.pages.clinicians import role_requests
-from workers.portal.request_context import Visit
+from workers.portal.request_context import RequestContext
 from workers.portal.routing import page
 
 _LIST_PATH: Final = "/admin/changes"
@@ -46,34 +46,38 @@ CORRECTION_REASON: Final = Text(
 
 
 @page(_LIST_PATH, "administer")
-async def waiting_changes(visit: Visit) -> Response:
+async def list_pending_changes(context: RequestContext) -> Response:
     """List all open requests."""
-    return visit.render("accounts/changes.html", "Account changes", found=await visit.read_list("changes"))
+    return context.render("accounts/changes.html", "Account changes", found=await context.read_list("changes"))
 
 
 @page(_LIST_PATH + "/{account_id}", "administer", file_bytes_max=lambda _: documents.BYTES_MAX)
-async def decide_changes(visit: Visit) -> Response:
+async def decide_changes(context: RequestContext) -> Response:
     """Show the requests of one account, with all that can be done about them."""
-    account = await visit.read_one("accounts", ListedAccount, visit.path["account_id"])
-    registration = await visit.read_one("registrations", ListedRegistration, account.account_id)
+    account = await context.read_one("accounts", ListedAccount, context.path["account_id"])
+    registration = await context.read_one("registrations", ListedRegistration, account.account_id)
     requests = account.requests or ()
-    current_path = visit.request.url.path
+    current_path = context.request.url.path
     lacks_documents = any(map(role_requests.lacks_documents, requests))
-    upload = role_requests.upload_form(visit, registration, requests) if lacks_documents else None
-    if await parts.is_uploaded(visit, upload, registration):
-        return visit.redirect(current_path, "The document is added. Now accept it, or report a problem.")
+    upload = role_requests.build_role_upload_form(context, registration, requests) if lacks_documents else None
+    if await parts.process_upload(context, upload, registration):
+        return context.redirect(current_path, "The document is added. Now accept it, or report a problem.")
     # Each action is a form, its message class, additional message fields, and the confirmation to show.
-    actions = [action for request in requests for action in _build_decision_actions(visit, request)]
-    for form, message_class, fields, notice in verdicts(visit, parts.current_documents(registration), "user"):
+    actions = [action for request in requests for action in _build_decision_actions(context, request)]
+    for form, message_class, fields, notice in build_document_actions(
+        context, parts.current_documents(registration), "user"
+    ):
         actions.append((form, message_class, fields | {"registration_id": registration.registration_id}, notice))
     for form, message_class, fields, notice in actions:
         if await form.send(message_class, **fields):
             is_last = message_class is AccountChangeDecided and len(requests) == 1
-            return visit.redirect(_LIST_PATH if is_last else current_path, notice)
+            return context.redirect(_LIST_PATH if is_last else current_path, notice)
     # A form was posted, but it neither took effect nor failed. So it is no longer on the page.
-    if visit.posted.get("_form") and not any(form.errors for form in visit.forms):
-        return visit.redirect(current_path, "That request was decided, withdrawn or replaced. This is what waits now.")
-    return visit.render(
+    if context.posted.get("_form") and not any(form.errors for form in context.forms):
+        return context.redirect(
+            current_path, "That request was decided, withdrawn or replaced. This is what waits now."
+        )
+    return context.render(
         "accounts/decide_changes.html",
         f"Changes for {account.first_name} {account.last_name}",
         account=account,
@@ -86,7 +90,7 @@ async def decide_changes(visit: Visit) -> Response:
     )
 
 
-def _build_decision_actions(context: Visit, request: ListedChange) -> list[Act]:
+def _build_decision_actions(context: RequestContext, request: ListedChange) -> list[FormAction]:
     """Return the actions that approve and reject one change."""
     checks: list[Field] = [Checkbox("checked", _VERIFICATION_LABELS[request.what], is_sent=False)]
     if any(warning.code == "closed_account" for warning in request.warnings):
@@ -110,12 +114,12 @@ def _build_decision_actions(context: Visit, request: ListedChange) -> list[Act]:
 
 
 @page("/admin/accounts/{account_id}/numbers", "administer")
-async def correct_numbers(visit: Visit) -> Response:
+async def correct_numbers(context: RequestContext) -> Response:
     """Ask a second administrator to correct or remove the numbers of an account."""
-    account = await visit.read_one("accounts", ListedAccount, visit.path["account_id"])
-    registration = await visit.read_one("registrations", ListedRegistration, account.account_id)
+    account = await context.read_one("accounts", ListedAccount, context.path["account_id"])
+    registration = await context.read_one("registrations", ListedRegistration, account.account_id)
     current_numbers = _get_current_numbers(account, registration)
-    form = _build_numbers_form(visit, account, current_numbers)
+    form = _build_numbers_form(context, account, current_numbers)
     removed = [name for name, number in current_numbers.items() if number and not form.values.get(name)]
     # Send only the numbers that have changed.
     form.values = {
@@ -126,8 +130,8 @@ async def correct_numbers(visit: Visit) -> Response:
     account_path = f"/admin/accounts/{account.account_id}"
     if answer := await form.send(AccountCorrected, account_id=account.account_id, removed=removed):
         if not answer.result:  # No change awaits approval: the administrator only confirmed the current numbers.
-            return visit.redirect(account_path, "The numbers are confirmed.")
-        return visit.redirect(f"{_LIST_PATH}/{account.account_id}", f"Nothing has changed yet. {_NEEDS_SECOND}")
+            return context.redirect(account_path, "The numbers are confirmed.")
+        return context.redirect(f"{_LIST_PATH}/{account.account_id}", f"Nothing has changed yet. {_NEEDS_SECOND}")
     name = f"{account.first_name} {account.last_name}"
     lead = (
         f"The numbers decide which prescriptions count as those of {name}, and who can search in that name from a "
@@ -135,7 +139,7 @@ async def correct_numbers(visit: Visit) -> Response:
     )
     if any(request.what == "numbers" for request in account.requests or ()):
         lead += " Another correction is waiting, and yours replaces it."
-    return visit.render("form.html", "Correct numbers", form=form, lead=lead, back=(name, account_path))
+    return context.render("form.html", "Correct numbers", form=form, lead=lead, back=(name, account_path))
 
 
 def _get_current_numbers(account: ListedAccount, registration: ListedRegistration) -> dict[str, str | None]:
@@ -148,7 +152,9 @@ def _get_current_numbers(account: ListedAccount, registration: ListedRegistratio
     return {name: getattr(registration.form, name) or main_numbers.get(name) for name in _NUMBER_FIELDS}
 
 
-def _build_numbers_form(context: Visit, account: ListedAccount, current_numbers: dict[str, str | None]) -> Form:
+def _build_numbers_form(
+    context: RequestContext, account: ListedAccount, current_numbers: dict[str, str | None]
+) -> Form:
     errors = {
         "number_in_use": "Another open account has this number. Correct or close that account first.",
         "missing": "This number cannot be removed. Enter the right one, or close the account.",

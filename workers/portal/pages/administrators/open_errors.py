@@ -13,14 +13,14 @@ from collections.abc import Sequence
 from starlette.exceptions import HTTPException
 from starlette.responses import Response
 
-from handlers.program.dates import counted, describe_periods
+from handlers.program.dates import describe_periods, format_count
 from messages.dispenser import DispenserErrorsClosed
 from messages.errors import Invalid
 from messages.lists.dispensers import ListedDispenser, ListedGap, UncorrectedFile
 from workers.portal import wording
 from workers.portal.fields import Choice, Text
 from workers.portal.forms import Form
-from workers.portal.request_context import Visit
+from workers.portal.request_context import RequestContext
 from workers.portal.routing import page
 
 _CAUSES = {"R21": "The pharmacy was not registered.", "R21.submitter": "This sender was not allowed to report for it."}
@@ -28,29 +28,29 @@ _CAUSES = {"R21": "The pharmacy was not registered.", "R21.submitter": "This sen
 
 
 @page("/admin/pharmacies/files/{file}", "administer")
-async def errors_of_file(visit: Visit) -> Response:
+async def errors_of_file(context: RequestContext) -> Response:
     """Show the open errors of one file, by pharmacy."""
-    return await _close_errors(visit, only=visit.path["file"])
+    return await _close_errors(context, only=context.path["file"])
 
 
 @page("/admin/pharmacies/{number}/errors", "administer")
-async def errors_of_pharmacy(visit: Visit) -> Response:
+async def errors_of_pharmacy(context: RequestContext) -> Response:
     """Show the open errors of one number, by file. The number need not be registered."""
-    return await _close_errors(visit, search=visit.path["number"])
+    return await _close_errors(context, search=context.path["number"])
 
 
 @page("/admin/pharmacies/{number}/nothing-dispensed", "administer")
-async def nothing_dispensed(visit: Visit) -> Response:
+async def nothing_dispensed(context: RequestContext) -> Response:
     """Record that a pharmacy dispensed nothing on the days that it skipped."""
-    pharmacy = await visit.read_one("dispensers", ListedDispenser, visit.path["number"])
+    pharmacy = await context.read_one("dispensers", ListedDispenser, context.path["number"])
     pharmacy_path = f"/admin/pharmacies/{pharmacy.number}"
     if not pharmacy.gaps:
-        return visit.redirect(pharmacy_path, "This pharmacy has no skipped days.")
+        return context.redirect(pharmacy_path, "This pharmacy has no skipped days.")
     gaps_by_error: dict[str, list[ListedGap]] = defaultdict(list)
     for gap in pharmacy.gaps:
         gaps_by_error[f"{gap.file} {gap.number}"].append(gap)
     form = Form(
-        visit,
+        context,
         Choice(
             "errors",
             "Days on which nothing was dispensed",
@@ -74,8 +74,8 @@ async def nothing_dispensed(visit: Visit) -> Response:
         first_gap = gaps_by_error[key][0]  # All gaps under one key have the same file and number.
         chosen.append(first_gap.model_dump(include={"file", "number"}))
     if await form.send(DispenserErrorsClosed, errors=chosen, nothing_dispensed=True):
-        return visit.redirect(pharmacy_path, "We recorded that nothing was dispensed on those days.")
-    return visit.render(
+        return context.redirect(pharmacy_path, "We recorded that nothing was dispensed on those days.")
+    return context.render(
         "dispensers/nothing_dispensed.html",
         "Record that nothing was dispensed",
         form=form,
@@ -84,7 +84,7 @@ async def nothing_dispensed(visit: Visit) -> Response:
     )
 
 
-async def _close_errors(context: Visit, **filters: str) -> Response:
+async def _close_errors(context: RequestContext, **filters: str) -> Response:
     """Show the open errors that match the filters, and close those that the administrator selects."""
     try:
         rows = await context.read_list("uncorrected_files", **filters)
@@ -128,7 +128,7 @@ async def _close_errors(context: Visit, **filters: str) -> Response:
     )
 
 
-async def _load_single_pharmacy(context: Visit, files: Sequence[UncorrectedFile]) -> ListedDispenser | None:
+async def _load_single_pharmacy(context: RequestContext, files: Sequence[UncorrectedFile]) -> ListedDispenser | None:
     """Return the pharmacy if all the errors belong to the same registered one."""
     if files[0].dispenser is None or len({file.dispenser for file in files}) > 1:
         return None
@@ -156,12 +156,12 @@ def _format_label(file: UncorrectedFile) -> str:
         return f"Missing days of {owner}: {_describe_gaps(file.gaps)}"
     if file.problem == "failed_file":
         return f"Failed file of {file.name or 'an unknown pharmacy'}"
-    return f"{counted(file.errors, 'record')} of {owner}"
+    return f"{format_count(file.errors, 'record')} of {owner}"
 
 
 def _format_hint(file: UncorrectedFile) -> str:
     if file.problem == "missing_days":
-        return f"Open since {wording.day(file.reported_on)}."
+        return f"Open since {wording.format_date(file.reported_on)}."
     name = file.file_name or file.transaction or "without a name"
-    origin = f"File {name} from {file.sender}, open since {wording.day(file.reported_on)}."
+    origin = f"File {name} from {file.sender}, open since {wording.format_date(file.reported_on)}."
     return " ".join([origin, *(_CAUSES[check] for check in file.checks if check in _CAUSES)])

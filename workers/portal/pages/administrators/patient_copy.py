@@ -14,9 +14,15 @@ from workers.portal import documents
 from workers.portal.fields import Choice, File, Group
 from workers.portal.forms import Form
 from workers.portal.pages.clinicians.history_replies import show_answer
-from workers.portal.pages.clinicians.requests import asked_for, choosing, read_request
-from workers.portal.pages.clinicians.search import DETAILS, PATIENT, PERIOD, period_of, values_of
-from workers.portal.request_context import Visit, result_of
+from workers.portal.pages.clinicians.requests import build_patient_choice_form, describe_search_subject, read_request
+from workers.portal.pages.clinicians.search import (
+    PATIENT_DETAIL_FIELDS,
+    PATIENT_FIELDS,
+    PERIOD_FIELDS,
+    get_search_values,
+    read_period,
+)
+from workers.portal.request_context import RequestContext, parse_result
 from workers.portal.routing import page
 
 _TITLE: Final = "Make a patient's own copy"
@@ -29,16 +35,16 @@ _ID_TYPES: Final = {
 
 
 @page("/admin/copy", "administer", file_bytes_max=lambda _: documents.BYTES_MAX)
-async def make_copy(visit: Visit) -> Response:
+async def make_copy(context: RequestContext) -> Response:
     """Search for the patient and show the copy. The scan of the ID is never stored: only its hash is sent.
 
     ``?again=`` in the URL prefills the form from an earlier request.
     """
-    earlier_request_id = visit.request.query_params.get("again")
+    earlier_request_id = context.request.query_params.get("again")
     form = Form(
-        visit,
-        *PATIENT,
-        Group("Add details or change the period", *DETAILS, *PERIOD, is_folded=True),
+        context,
+        *PATIENT_FIELDS,
+        Group("Add details or change the period", *PATIENT_DETAIL_FIELDS, *PERIOD_FIELDS, is_folded=True),
         Choice(
             "kind",
             "Which ID did you check?",
@@ -54,44 +60,44 @@ async def make_copy(visit: Visit) -> Response:
             errors={"missing": "Choose the scan or photo of the ID."},
         ),
         button="Make the copy",
-        initial=values_of(await read_request(visit, earlier_request_id)) if earlier_request_id else None,
+        initial=get_search_values(await read_request(context, earlier_request_id)) if earlier_request_id else None,
         errors={"too_old": "The search took too long. Send it again."},
     )
-    period = period_of(visit, form)
+    period = read_period(context, form)
     if form.is_valid:
         identity_document = {"kind": form.values["kind"], "sha256": sha256(form.values["document"].content).hexdigest()}
         # A double click gets the same ID, and a changed form gets a new one.
-        request_id = visit.new_id(repr((form.values, identity_document)))
+        request_id = context.new_id(repr((form.values, identity_document)))
         if answer := await form.send(
             HistoryCopyRequested, request_id=request_id, identity_document=identity_document, period=period
         ):
-            return _show_copy(visit, answer)
+            return _show_copy(context, answer)
     lead = "Check the patient's ID first. The copy has their prescriptions and who looked at them. Print it for the patient."
-    return visit.render("form.html", _TITLE, form=form, lead=lead)
+    return context.render("form.html", _TITLE, form=form, lead=lead)
 
 
 @page("/admin/copy/{id}", "administer")
-async def choose_patient(visit: Visit) -> Response:
+async def choose_patient(context: RequestContext) -> Response:
     """Ask which person is meant, or say why there is no copy."""
-    request = await read_request(visit, visit.path["id"])
+    request = await read_request(context, context.path["id"])
     if not request.is_copy:  # Choosing here would produce a report that is not meant for patients.
-        return visit.redirect(f"/requests/{request.request_id}")
-    form = choosing(visit, request)
+        return context.redirect(f"/requests/{request.request_id}")
+    form = build_patient_choice_form(context, request)
     if answer := await form.send(HistoryPersonChosen, request_id=request.request_id):
-        return _show_copy(visit, answer)
+        return _show_copy(context, answer)
     if request.report_ids:
-        return visit.redirect(f"/requests/{request.request_id}")
-    return visit.render(
+        return context.redirect(f"/requests/{request.request_id}")
+    return context.render(
         "patients/copy.html",
         "Which patient is it?" if request.persons else "No copy was made",
         request=request,
-        asked=asked_for(request),
+        asked=describe_search_subject(request),
         form=form,
         back=(_TITLE, "/admin/copy"),
     )
 
 
-def _show_copy(context: Visit, answer: Answer) -> Response:
+def _show_copy(context: RequestContext, answer: Answer) -> Response:
     """Show the copy. If there is none, stay on these pages, because the regular search makes reports for clinicians."""
-    result = result_of(answer, HistoryAnswer)
+    result = parse_result(answer, HistoryAnswer)
     return show_answer(context, answer) if result.report else context.redirect(f"/admin/copy/{result.request_id}")

@@ -16,7 +16,7 @@ from starlette.exceptions import HTTPException
 from starlette.responses import Response
 
 from messages.history_report import HistoryAnswer, ListedRequest, Proposal
-from messages.message import normalise_address
+from messages.message import normalize_address
 from messages.patient import (
     FromAdministrator,
     PatientMerged,
@@ -27,12 +27,12 @@ from messages.patient import (
     PatientRejoined,
     PatientToldApart,
 )
-from workers.patient_report.side_by_side import side_by_side
+from workers.patient_report.side_by_side import compare_persons
 from workers.portal.fields import Choice, Field, Text
 from workers.portal.forms import Form
 from workers.portal.pages.clinicians.requests import read_request
-from workers.portal.pages.clinicians.search import PATIENT
-from workers.portal.request_context import Visit, result_of
+from workers.portal.pages.clinicians.search import PATIENT_FIELDS
+from workers.portal.request_context import RequestContext, parse_result
 from workers.portal.routing import page
 
 _TITLE: Final = "Merge or separate patients"
@@ -108,22 +108,22 @@ _EVIDENCE: Final = {
 
 
 @page("/admin/patients", "administer")
-async def waiting(visit: Visit) -> Response:
+async def list_pending_proposals(context: RequestContext) -> Response:
     """List what waits for a decision, without names."""
-    mix_ups = await visit.read_list("mixed_patients")
-    matches = await visit.read_list("duplicate_patients")
-    return visit.render("patients/waiting.html", _TITLE, mixes=mix_ups, pairs=matches, evidence=_describe_evidence)
+    mix_ups = await context.read_list("mixed_patients")
+    matches = await context.read_list("duplicate_patients")
+    return context.render("patients/waiting.html", _TITLE, mixes=mix_ups, pairs=matches, evidence=_describe_evidence)
 
 
 @page("/admin/patients/decided", "administer")
-async def decided(visit: Visit) -> Response:
+async def list_decided_proposals(context: RequestContext) -> Response:
     """List the latest decisions, or all proposals about one patient."""
-    form = Form(visit, *PATIENT, button="Find decisions", name="find")
+    form = Form(context, *PATIENT_FIELDS, button="Find decisions", name="find")
     if answer := await form.send(PatientProposalsListed):
-        proposals: object = result_of(answer, HistoryAnswer).proposals or ()
+        proposals: object = parse_result(answer, HistoryAnswer).proposals or ()
     else:
-        proposals = await visit.read_list("decided_proposals")
-    return visit.render(
+        proposals = await context.read_list("decided_proposals")
+    return context.render(
         "patients/decided.html",
         "Earlier decisions",
         form=form,
@@ -134,15 +134,15 @@ async def decided(visit: Visit) -> Response:
 
 
 @page("/admin/patients/{no}", "administer")
-async def compare(visit: Visit) -> Response:
+async def compare_records(context: RequestContext) -> Response:
     """Show the records side by side, and offer the decisions that are possible now."""
-    proposal = await _load_proposal(visit)
+    proposal = await _load_proposal(context)
     proposal_path = f"/admin/patients/{proposal.no}"
     possible_names = _list_possible_decisions(proposal)
-    posted_name = visit.posted.get("_form")
+    posted_name = context.posted.get("_form")
     # The posted form is built even if its decision is no longer possible, so that it can show an error.
     forms = {
-        name: _build_decision_form(visit, name, proposal)
+        name: _build_decision_form(context, name, proposal)
         for name in _DECISIONS
         if name in possible_names or name == posted_name
     }
@@ -150,24 +150,24 @@ async def compare(visit: Visit) -> Response:
         decision = _DECISIONS[posted_name]
         if posted_name in possible_names:
             if await form.send(decision.model, **_identify_patients(decision.model, proposal, form)):
-                return visit.redirect(proposal_path, decision.notice)
-        elif _is_second_click(visit, proposal, form):
-            return visit.redirect(proposal_path, "You have decided this already.")
+                return context.redirect(proposal_path, decision.notice)
+        elif _is_second_click(context, proposal, form):
+            return context.redirect(proposal_path, "You have decided this already.")
         else:
             form.fail(_TOO_LATE)
-    return visit.render(
+    return context.render(
         "patients/compare.html",
         "Are they one person?" if proposal.kind == "merge" else "Does one report show two people?",
         proposal=proposal,
-        facts=side_by_side(proposal),
+        facts=compare_persons(proposal),
         evidence=_describe_evidence,
-        reported=await _load_reporting_requests(visit, proposal),
+        reported=await _load_reporting_requests(context, proposal),
         choices=[(_DECISIONS[name].finding, form) for name, form in forms.items()],
         back=(_TITLE, "/admin/patients"),
     )
 
 
-async def _load_proposal(context: Visit) -> Proposal:
+async def _load_proposal(context: RequestContext) -> Proposal:
     number = context.path["no"]
     if number.isdecimal() and len(number) < 19:  # It must fit into a 64-bit integer.
         result = await context.read(PatientProposalsListed, HistoryAnswer, only=int(number))
@@ -176,7 +176,7 @@ async def _load_proposal(context: Visit) -> Proposal:
     raise HTTPException(404)
 
 
-async def _load_reporting_requests(context: Visit, proposal: Proposal) -> list[ListedRequest]:
+async def _load_reporting_requests(context: RequestContext, proposal: Proposal) -> list[ListedRequest]:
     """Return the requests in whose reports a user saw two people, oldest first."""
     requests = []
     for evidence in proposal.evidence:
@@ -215,7 +215,7 @@ def _list_decisions_after_separation(proposal: Proposal) -> list[str]:
     return decisions
 
 
-def _build_decision_form(context: Visit, name: str, proposal: Proposal) -> Form:
+def _build_decision_form(context: RequestContext, name: str, proposal: Proposal) -> Form:
     hint = "For example, what the pharmacy told you. It is stored."
     missing = "Say how you know."
     fields: list[Field] = [Text("reason", "How do you know?", hint=hint, rows=2, errors={"missing": missing})]
@@ -242,9 +242,9 @@ def _identify_patients(model: type[FromAdministrator], proposal: Proposal, form:
     return {"patient_id": first, "same_as": others or None}
 
 
-def _is_second_click(context: Visit, proposal: Proposal, form: Form) -> bool:
+def _is_second_click(context: RequestContext, proposal: Proposal, form: Form) -> bool:
     """Return whether this user has just made the decision with the same reason, as in a double click."""
-    is_own = normalise_address(proposal.decided_by or "") == normalise_address(context.user.address)
+    is_own = normalize_address(proposal.decided_by or "") == normalize_address(context.user.address)
     return is_own and proposal.reason == form.values["reason"]
 
 

@@ -26,13 +26,13 @@ from messages.dispenser import (
 )
 from messages.list import ListedTicket
 from messages.lists.dispensers import ListedDispenser, ListedSender, UncorrectedFile
-from messages.message import Email, normalise_address
+from messages.message import Email, normalize_address
 from workers.portal import wording
 from workers.portal.fields import Checkbox, Choice, Date, Field, Group, Hidden, Mistake, Text
-from workers.portal.form_data import Posted
+from workers.portal.form_data import FormData
 from workers.portal.forms import Form
 from workers.portal.pages.dispensers.dispenser_request import read_registration_request
-from workers.portal.request_context import Visit
+from workers.portal.request_context import RequestContext
 from workers.portal.routing import page
 from workers.portal.text_input import parse_addresses
 
@@ -63,7 +63,7 @@ _EMAIL: Final = TypeAdapter[str](Email)
 class _AddressesField(Text):
     """Several email addresses, on separate lines or between commas."""
 
-    def read(self, posted: Posted) -> list[str] | None:
+    def read(self, posted: FormData) -> list[str] | None:
         """Return the addresses."""
         addresses = parse_addresses(posted.get(self.name))
         if len(addresses) > FURTHER_CONTACTS_MAX:
@@ -139,28 +139,28 @@ def _validate_details(form: Form) -> dict[str, Any]:
 
 
 @page("/admin/pharmacies", "administer")
-async def find_pharmacies(visit: Visit) -> Response:
+async def find_pharmacies(context: RequestContext) -> Response:
     """Search the register, or show who is late or has open errors."""
     search = Text("search", "Name, e-mail address or number", hint="Part of a name is enough.", is_optional=True)
-    form = Form(visit, search, button="Search", name="search")
-    state = visit.request.query_params.get("state")
+    form = Form(context, search, button="Search", name="search")
+    state = context.request.query_params.get("state")
     state = state if state in _STATES and not form.values.get("search") else "all"
     rows = await form.search("dispensers", state=None if state == "all" else state)
-    return visit.render(
+    return context.render(
         "dispensers/find.html", "Pharmacies", form=form, found=rows, states=_STATES, state=state, kinds=_KINDS
     )
 
 
 @page("/admin/pharmacies/new", "administer")
-async def add_pharmacy(visit: Visit) -> Response:
+async def add_pharmacy(context: RequestContext) -> Response:
     """Register a dispenser. The form is prefilled from a help desk ticket, or from rejected records with its number."""
-    number = visit.request.query_params.get("number", "")
-    files = await _load_uncorrected_files(visit, number)
+    number = context.request.query_params.get("number", "")
+    files = await _load_uncorrected_files(context, number)
     unregistered_files = [file for file in files if file.dispenser is None]
     rejected_senders = [file.sender for file in unregistered_files]
-    sender_rows = await visit.read_list("senders")
+    sender_rows = await context.read_list("senders")
     existing_senders = [row.sender for row in sender_rows.items if isinstance(row, ListedSender)]
-    portal_login = visit.site.publisher.user
+    portal_login = context.site.publisher.user
     options = {name: name for name in (*rejected_senders, *existing_senders) if name != portal_login}
     senders_field = Choice(
         "submitters",
@@ -173,15 +173,15 @@ async def add_pharmacy(visit: Visit) -> Response:
     number_field = _FIELD_BY_LENGTH.get(len(number), "")
     initial: dict[str, Any] = {"facility": "none", "submitters": rejected_senders, number_field: number}
     ticket = None
-    if ticket_number := visit.request.query_params.get("ticket"):
-        ticket = await visit.read_one("open_tickets", ListedTicket, ticket_number, acting="staff")
+    if ticket_number := context.request.query_params.get("ticket"):
+        ticket = await context.read_one("open_tickets", ListedTicket, ticket_number, acting="staff")
         initial |= read_registration_request(ticket)
-    form = Form(visit, *_DETAIL_FIELDS, *([senders_field] if options else []), button="Add pharmacy", initial=initial)
+    form = Form(context, *_DETAIL_FIELDS, *([senders_field] if options else []), button="Add pharmacy", initial=initial)
     submitters = [portal_login, *(form.values.get("submitters") or ())]
     if answer := await form.send(DispenserRegistered, **_validate_details(form), submitters=submitters, is_new=True):
         notice = "It is registered. Each contact gets an e-mail on how to report."
-        return visit.redirect(f"/admin/pharmacies/{(answer.result or {})['dispenser']}", notice)
-    return visit.render(
+        return context.redirect(f"/admin/pharmacies/{(answer.result or {})['dispenser']}", notice)
+    return context.render(
         "dispensers/new.html",
         "Add a pharmacy or practice",
         form=form,
@@ -193,17 +193,17 @@ async def add_pharmacy(visit: Visit) -> Response:
 
 
 @page("/admin/pharmacies/{number}", "administer")
-async def show_pharmacy(visit: Visit) -> Response:
+async def show_pharmacy(context: RequestContext) -> Response:
     """Show all about one dispenser. A number that has only refused records leads to the form that registers it."""
-    number = visit.path["number"]
-    files = await _load_uncorrected_files(visit, number)
+    number = context.path["number"]
+    files = await _load_uncorrected_files(context, number)
     try:
-        pharmacy = await _load_pharmacy(visit)
+        pharmacy = await _load_pharmacy(context)
     except HTTPException:
         if files:
-            return visit.redirect(f"/admin/pharmacies/new?number={number}")
+            return context.redirect(f"/admin/pharmacies/new?number={number}")
         raise
-    return visit.render(
+    return context.render(
         "dispensers/one.html",
         pharmacy.name,
         pharmacy=pharmacy,
@@ -216,10 +216,10 @@ async def show_pharmacy(visit: Visit) -> Response:
 
 
 @page("/admin/pharmacies/{number}/change", "administer")
-async def change_pharmacy(visit: Visit) -> Response:
+async def change_pharmacy(context: RequestContext) -> Response:
     """Change name, numbers and contacts, and undo a closing."""
-    pharmacy = await _load_pharmacy(visit)
-    is_closed = pharmacy.closed_on is not None and pharmacy.closed_on <= visit.today
+    pharmacy = await _load_pharmacy(context)
+    is_closed = pharmacy.closed_on is not None and pharmacy.closed_on <= context.today
     label = "It is open again, and must report from today on" if is_closed else "It stays open: cancel its closing"
     reopen_fields = [Checkbox("reopens", label, is_optional=True)] if pharmacy.closed_on else []
     main_contact, *additional_contacts = pharmacy.contacts or ("",)
@@ -227,12 +227,12 @@ async def change_pharmacy(visit: Visit) -> Response:
         "facility": pharmacy.facility or "none",
         "contact_email": main_contact,
         "further_contacts": additional_contacts,
-        "reopens": "reopens" in visit.request.query_params,
+        "reopens": "reopens" in context.request.query_params,
         "shown_contacts": _join_addresses(pharmacy.contacts),
     }
     # The form carries the contacts that it showed, so that a concurrent change can be detected.
     shown_contacts = Hidden("shown_contacts", is_optional=True, is_sent=False)
-    form = Form(visit, *reopen_fields, *_DETAIL_FIELDS, shown_contacts, button="Save changes", initial=initial)
+    form = Form(context, *reopen_fields, *_DETAIL_FIELDS, shown_contacts, button="Save changes", initial=initial)
     if form.is_posted and _has_outdated_contacts(form, pharmacy):
         form.fail(
             "The contacts were changed after you opened this page. It now shows them. Check them, and save again."
@@ -242,12 +242,12 @@ async def change_pharmacy(visit: Visit) -> Response:
         )
     if await form.send(DispenserChanged, **_validate_details(form), dispenser=pharmacy.number):
         number = form.values["dea"] or form.values["npi"] or form.values["ncpdp"]
-        changed = await visit.read_one("dispensers", ListedDispenser, number)
+        changed = await context.read_one("dispensers", ListedDispenser, number)
         return _redirect_to_pharmacy(
-            visit, changed, "The changes are saved. A new contact gets an e-mail on how to report."
+            context, changed, "The changes are saved. A new contact gets an e-mail on how to report."
         )
     advice = "If you change the contacts, we email all previous contacts. Who may send its reports stays as it is."
-    return _render_action_form(visit, pharmacy, form, "Change details", advice)
+    return _render_action_form(context, pharmacy, form, "Change details", advice)
 
 
 def _has_outdated_contacts(form: Form, pharmacy: ListedDispenser) -> bool:
@@ -261,15 +261,15 @@ def _has_outdated_contacts(form: Form, pharmacy: ListedDispenser) -> bool:
 
 def _join_addresses(addresses: Sequence[str]) -> str:
     """Return a text that is equal for equal sets of addresses."""
-    return " ".join(sorted({normalise_address(address) for address in addresses}))
+    return " ".join(sorted({normalize_address(address) for address in addresses}))
 
 
 @page("/admin/pharmacies/{number}/exempt", "administer")
-async def exempt_pharmacy(visit: Visit) -> Response:
+async def exempt_pharmacy(context: RequestContext) -> Response:
     """Declare an exemption. It begins with the first missing day, unless the administrator says otherwise."""
-    pharmacy = await _load_pharmacy(visit)
+    pharmacy = await _load_pharmacy(context)
     form = Form(
-        visit,
+        context,
         Choice("exemption", "Reason", options=_EXEMPTIONS, errors={"missing": "Choose why it need not report."}),
         Date("from_on", "First day", hint="", errors={"missing": "Enter the first day of the exemption."}),
         Date(
@@ -279,38 +279,38 @@ async def exempt_pharmacy(visit: Visit) -> Response:
             is_optional=True,
         ),
         button="Exempt",
-        initial={"from_on": pharmacy.missing_from or visit.today},
+        initial={"from_on": pharmacy.missing_from or context.today},
     )
     if form.is_valid and form.values["to_on"] and form.values["to_on"] < form.values["from_on"]:
         form.fail("The last day cannot be before the first day.", "to_on")
     if form.is_valid and not form.values["to_on"] and form.values["exemption"] == "temporarily_closed":
         form.fail("Enter the last day on which it is closed.", "to_on")
     if await form.send(DispenserExemptionDeclared, dispenser=pharmacy.number):
-        return _redirect_to_pharmacy(visit, pharmacy, "The exemption is recorded.")
+        return _redirect_to_pharmacy(context, pharmacy, "The exemption is recorded.")
     advice = "While it is exempt, it owes no reports and gets no reminders. It can still report."
-    return _render_action_form(visit, pharmacy, form, "Exempt or close temporarily", advice)
+    return _render_action_form(context, pharmacy, form, "Exempt or close temporarily", advice)
 
 
 @page("/admin/pharmacies/{number}/end-exemption", "administer")
-async def end_exemption(visit: Visit) -> Response:
+async def end_exemption(context: RequestContext) -> Response:
     """End the exemptions of a dispenser."""
-    pharmacy = await _load_pharmacy(visit)
+    pharmacy = await _load_pharmacy(context)
     errors = {"missing": "Enter the last day of the exemption.", "no_exemption": "No exemption lasts beyond this day."}
     last_day_field = Date("ended_on", "Last day of the exemption", hint="", errors=errors)
-    form = Form(visit, last_day_field, button="End exemption", initial={"ended_on": visit.today})
+    form = Form(context, last_day_field, button="End exemption", initial={"ended_on": context.today})
     if await form.send(DispenserExemptionEnded, dispenser=pharmacy.number):
         return _redirect_to_pharmacy(
-            visit, pharmacy, f"It must report again after {wording.day(form.values['ended_on'])}."
+            context, pharmacy, f"It must report again after {wording.format_date(form.values['ended_on'])}."
         )
     return _render_action_form(
-        visit, pharmacy, form, "End exemption", "It must report what it dispenses after this day."
+        context, pharmacy, form, "End exemption", "It must report what it dispenses after this day."
     )
 
 
 @page("/admin/pharmacies/{number}/close", "administer")
-async def close_pharmacy(visit: Visit) -> Response:
+async def close_pharmacy(context: RequestContext) -> Response:
     """Record or correct the day on which a dispenser closes."""
-    pharmacy = await _load_pharmacy(visit)
+    pharmacy = await _load_pharmacy(context)
     errors = {
         "missing": "Enter the last day on which it dispenses.",
         "in_the_future": "To stop asking for reports, enter today or an earlier day.",
@@ -324,7 +324,7 @@ async def close_pharmacy(visit: Visit) -> Response:
     last_day_field = Date("closed_on", "Last day of dispensing", hint="", errors=errors)
     has_missing_reports = pharmacy.missing_from is not None or pharmacy.stops_reminders
     form = Form(
-        visit,
+        context,
         last_day_field,
         *([stop_reminders_field] if has_missing_reports else []),
         button="Close pharmacy",
@@ -332,19 +332,19 @@ async def close_pharmacy(visit: Visit) -> Response:
         is_dangerous=True,
     )
     if await form.send(DispenserClosed, dispenser=pharmacy.number):
-        return _redirect_to_pharmacy(visit, pharmacy, "The closing is recorded.")
+        return _redirect_to_pharmacy(context, pharmacy, "The closing is recorded.")
     advice = (
         "This is for a pharmacy that closes for good. For a break, go back and choose “Exempt or close temporarily”. "
         "It must report up to its last day. Its records are kept, and its contacts can still report."
     )
-    return _render_action_form(visit, pharmacy, form, "Close pharmacy", advice)
+    return _render_action_form(context, pharmacy, form, "Close pharmacy", advice)
 
 
-async def _load_pharmacy(context: Visit) -> ListedDispenser:
+async def _load_pharmacy(context: RequestContext) -> ListedDispenser:
     return await context.read_one("dispensers", ListedDispenser, context.path["number"])
 
 
-async def _load_uncorrected_files(context: Visit, number: str) -> Sequence[UncorrectedFile]:
+async def _load_uncorrected_files(context: RequestContext, number: str) -> Sequence[UncorrectedFile]:
     """Return the files that have open errors under this dispenser number."""
     if not _NUMBER.fullmatch(number):
         return ()
@@ -352,10 +352,12 @@ async def _load_uncorrected_files(context: Visit, number: str) -> Sequence[Uncor
     return [item for item in rows.items if isinstance(item, UncorrectedFile)]
 
 
-def _render_action_form(context: Visit, pharmacy: ListedDispenser, form: Form, title: str, advice: str) -> Response:
+def _render_action_form(
+    context: RequestContext, pharmacy: ListedDispenser, form: Form, title: str, advice: str
+) -> Response:
     back = (pharmacy.name, f"/admin/pharmacies/{pharmacy.number}")
     return context.render("dispensers/act.html", title, form=form, pharmacy=pharmacy, advice=advice, back=back)
 
 
-def _redirect_to_pharmacy(context: Visit, pharmacy: ListedDispenser, notice: str) -> Response:
+def _redirect_to_pharmacy(context: RequestContext, pharmacy: ListedDispenser, notice: str) -> Response:
     return context.redirect(f"/admin/pharmacies/{pharmacy.number}", notice)

@@ -15,7 +15,7 @@ from workers.portal import documents
 from workers.portal.fields import Checkbox, Choice, Field, Hidden, Text
 from workers.portal.forms import Form
 from workers.portal.pages.applicants import registration_parts as parts
-from workers.portal.request_context import Visit
+from workers.portal.request_context import RequestContext
 from workers.portal.routing import page
 from workers.server_common.guard import EMBEDDED, EMBEDDING
 
@@ -33,27 +33,27 @@ _FILTERS: Final = {
 _CHANGED: Final = "The applicant has just changed the details. Read them again before you approve."
 _LIST_PATH: Final = "/admin/registrations"
 
-Act = tuple[Form, type[Message], dict[str, Any], str]
+FormAction = tuple[Form, type[Message], dict[str, Any], str]
 """An action: a form, its message class, additional message fields, and the confirmation to show afterward."""
 
 
 @page(_LIST_PATH, "administer")
-async def find(visit: Visit) -> Response:
+async def find_registrations(context: RequestContext) -> Response:
     """List the registrations that wait, or search all of them."""
     form = Form(
-        visit, Text("search", "Name, e-mail address or number", is_optional=True), name="search", button="Search"
+        context, Text("search", "Name, e-mail address or number", is_optional=True), name="search", button="Search"
     )
     search = " ".join((form.values.get("search") or "").split())[:200]
-    state = visit.request.query_params.get("state", "")
+    state = context.request.query_params.get("state", "")
     if search:
         state = "all"
     elif state not in _FILTERS:
         state = ""
-    registrations = await visit.read_list("registrations", state=state or None, search=search or None)
+    registrations = await context.read_list("registrations", state=state or None, search=search or None)
     _label, empty_text = _FILTERS[state]
     if search:
         empty_text = "No registration matches. Try a part of the last name."
-    return visit.render(
+    return context.render(
         "registration/admin_list.html",
         "Registrations",
         form=form,
@@ -65,26 +65,29 @@ async def find(visit: Visit) -> Response:
 
 
 @page(_LIST_PATH + "/{reference}", "administer", file_bytes_max=lambda _: documents.BYTES_MAX)
-async def decide(visit: Visit) -> Response:
+async def decide_registration(context: RequestContext) -> Response:
     """Show a registration with all that can be done about it."""
-    registration = await visit.read_one("registrations", ListedRegistration, visit.path["reference"])
-    upload = parts.upload_form(visit, registration, "Add document")
-    if await parts.is_uploaded(visit, upload, registration):
-        return visit.redirect(visit.request.url.path, "The document is added. Now accept it, or report a problem.")
+    registration = await context.read_one("registrations", ListedRegistration, context.path["reference"])
+    upload = parts.build_upload_form(context, registration, "Add document")
+    if await parts.process_upload(context, upload, registration):
+        return context.redirect(context.request.url.path, "The document is added. Now accept it, or report a problem.")
     anchors = {
         uploaded.document_id: f"document-{position}" for position, uploaded in enumerate(registration.documents, 1)
     }
-    actions = [*_build_decision_actions(visit, registration), *verdicts(visit, registration.documents, "applicant")]
+    actions = [
+        *_build_decision_actions(context, registration),
+        *build_document_actions(context, registration.documents, "applicant"),
+    ]
     for form, message_class, fields, notice in actions:
         if await form.send(message_class, registration_id=registration.registration_id, **fields):
             fragment = f"#{anchors[fields['document_id']]}" if "document_id" in fields else ""
-            return visit.redirect(visit.request.url.path + fragment, notice)
+            return context.redirect(context.request.url.path + fragment, notice)
     forms = {form.name: form for form, *_ in actions}
-    response = visit.render(
+    response = context.render(
         "registration/admin_one.html",
         f"Registration of {registration.form.first_name} {registration.form.last_name}",
         registration=registration,
-        role=parts.role_named(await parts.programme_of(visit), registration.role),
+        role=parts.find_role(await parts.load_programme(context), registration.role),
         forms=forms,
         upload=upload,
         anchors=anchors,
@@ -95,7 +98,7 @@ async def decide(visit: Visit) -> Response:
     return response
 
 
-def _build_decision_actions(context: Visit, registration: ListedRegistration) -> list[Act]:
+def _build_decision_actions(context: RequestContext, registration: ListedRegistration) -> list[FormAction]:
     """Return the actions that approve, question, reject or authorize a registration."""
     checks: list[Field] = [Checkbox("checked", "I have verified this person’s identity and eligibility", is_sent=False)]
     if any(warning.code == "closed_account" for warning in registration.warnings or ()):
@@ -141,9 +144,11 @@ def _build_decision_actions(context: Visit, registration: ListedRegistration) ->
     ]
 
 
-def verdicts(visit: Visit, judged: Iterable[ListedDocument], whose: str) -> list[Act]:
-    """Return the actions that accept each document or request a new one. ``whose`` is "applicant" or "user"."""
-    actions: list[Act] = []
+def build_document_actions(
+    context: RequestContext, uploads: Iterable[ListedDocument], owner_noun: str
+) -> list[FormAction]:
+    """Return the actions that accept each document or request a new one. ``owner_noun`` is "applicant" or "user"."""
+    actions: list[FormAction] = []
     problems = Choice(
         "deficiencies",
         "What is wrong?",
@@ -151,33 +156,33 @@ def verdicts(visit: Visit, judged: Iterable[ListedDocument], whose: str) -> list
         is_multiple=True,
         errors={"missing": "Choose what is wrong with the document."},
     )
-    for uploaded in judged:
+    for uploaded in uploads:
         ids = {"document_id": uploaded.document_id}
-        accept = Form(visit, name=f"accept-{uploaded.document_id}")
-        refuse = Form(visit, problems, name=f"refuse-{uploaded.document_id}", button="Ask for a new one")
+        accept = Form(context, name=f"accept-{uploaded.document_id}")
+        refuse = Form(context, problems, name=f"refuse-{uploaded.document_id}", button="Ask for a new one")
         actions += [
             (accept, ApprovalDocumentJudged, ids | {"verdict": "accepted"}, "The document is accepted."),
             (
                 refuse,
                 ApprovalDocumentJudged,
                 ids | {"verdict": "deficient"},
-                f"The {whose} is asked for a new document.",
+                f"The {owner_noun} is asked for a new document.",
             ),
         ]
     return actions
 
 
 @page(_LIST_PATH + "/{reference}/documents/{document}", "administer")
-async def document(visit: Visit) -> Response:
+async def download_document(context: RequestContext) -> Response:
     """Return a document of a registration in any state."""
-    registration = await visit.read_one("registrations", ListedRegistration, visit.path["reference"])
-    return await parts.download(visit, registration)
+    registration = await context.read_one("registrations", ListedRegistration, context.path["reference"])
+    return await parts.download(context, registration)
 
 
 @page(_LIST_PATH + "/{reference}/documents/{document}/preview", "administer")
-async def _preview(context: Visit) -> Response:
+async def _preview(context: RequestContext) -> Response:
     """Return a document for the registration's page. Only a file that begins like a PDF, JPEG or PNG is shown."""
-    response = await document(context)
+    response = await download_document(context)
     if response.media_type in documents.EXTENSIONS:
         disposition = response.headers["Content-Disposition"].replace("attachment", "inline", 1)
         response.headers.update(EMBEDDED | {"Content-Disposition": disposition})

@@ -21,9 +21,9 @@ from messages.values.role_titles import role_title
 from workers.patient_report import wording as words
 from workers.portal.fields import Date, Field, Group, Text
 from workers.portal.forms import Form
-from workers.portal.pages.clinicians.requests import STATES
-from workers.portal.pages.clinicians.search import PATIENT
-from workers.portal.request_context import Visit, result_of
+from workers.portal.pages.clinicians.requests import REQUEST_STATE_TAGS
+from workers.portal.pages.clinicians.search import PATIENT_FIELDS
+from workers.portal.request_context import RequestContext, parse_result
 from workers.portal.routing import page
 
 _DEFAULT_PERIOD: Final = timedelta(days=365)
@@ -39,7 +39,7 @@ _ACTION_LABELS: Final = {
     "user_audit": "Audit of a user's searches",
     "patient_audit": "Audit of who looked",
 }
-REFUSALS: Final = {
+REFUSAL_DESCRIPTIONS: Final = {
     "account_not_active": "searched without an active account",
     "field_missing": "sent an incomplete request",
     "no_active_case": "searched without an open case",
@@ -66,72 +66,78 @@ REFUSALS: Final = {
 
 
 @page("/admin/searches", "administer")
-async def choose_audit(visit: Visit) -> Response:
+async def choose_audit(context: RequestContext) -> Response:
     """Offer both audits."""
-    return visit.render("searches/start.html", "Who looked")
+    return context.render("searches/start.html", "Who looked")
 
 
 @page("/admin/searches/by", "administer")
-async def find_user(visit: Visit) -> Response:
+async def find_user(context: RequestContext) -> Response:
     """Find the account to audit, also a closed one."""
     missing = {"missing": "Enter a name, an e-mail address or a number."}
     search = Text("search", "Name, e-mail address or number", hint="Part of a name is enough.", errors=missing)
-    form = Form(visit, search, button="Find the user", name="search")
+    form = Form(context, search, button="Find the user", name="search")
     accounts = await form.search("accounts") if form.is_valid else None
-    return visit.render(
+    return context.render(
         "searches/users.html",
         "Searches by one user",
         form=form,
         found=accounts,
-        case=_get_complaint_reference(visit),
-        back=_build_back_link(visit),
+        case=_get_complaint_reference(context),
+        back=_build_back_link(context),
     )
 
 
 @page("/admin/searches/by/{account_id}", "administer")
-async def user_searches(visit: Visit) -> Response:
+async def user_searches(context: RequestContext) -> Response:
     """Ask for period and reason, and show the searches by a user and for that user."""
-    account_id = visit.path["account_id"]
-    if account_id == visit.user.id:
+    account_id = context.path["account_id"]
+    if account_id == context.user.id:
         paragraphs = ["Another administrator must do it. Your own searches are under “Earlier requests”."]
         link = ("Earlier requests", "/requests")
-        return visit.render(
-            "message.html", "You cannot audit yourself", paragraphs=paragraphs, link=link, back=_build_back_link(visit)
+        return context.render(
+            "message.html",
+            "You cannot audit yourself",
+            paragraphs=paragraphs,
+            link=link,
+            back=_build_back_link(context),
         )
-    user_description = await _describe_user(visit, account_id)
-    form = _build_audit_form(visit)
-    if answer := await form.send(HistoryUserAudited, account_id=account_id, before=_get_page_cursor(visit)):
+    user_description = await _describe_user(context, account_id)
+    form = _build_audit_form(context)
+    if answer := await form.send(HistoryUserAudited, account_id=account_id, before=_get_page_cursor(context)):
         return _render_audit(
-            visit, "Searches by one user", answer, user_audited=user_description, account_id=account_id
+            context, "Searches by one user", answer, user_audited=user_description, account_id=account_id
         )
     lead = f"See the searches by this user, and those that delegates made for them: {user_description}."
-    return visit.render("form.html", "Searches by one user", form=form, lead=lead, back=_build_back_link(visit))
+    return context.render("form.html", "Searches by one user", form=form, lead=lead, back=_build_back_link(context))
 
 
 @page("/admin/searches/patient", "administer")
-async def patient_searches(visit: Visit) -> Response:
+async def patient_searches(context: RequestContext) -> Response:
     """Ask for a patient, a period and a reason, and show who accessed the patient's records.
 
     If several patients match, each has a button that posts the form again with its ID in ``person``, or with "none".
     """
-    form = _build_audit_form(visit, *PATIENT)
-    person = visit.posted.get("person")
+    form = _build_audit_form(context, *PATIENT_FIELDS)
+    person = context.posted.get("person")
     patient_ids: list[str] | None = None  # No choice has been made yet.
     if person == "none":
         patient_ids = []
     elif person:
         patient_ids = [person]
-    if answer := await form.send(HistoryPatientAudited, patient_ids=patient_ids, before=_get_page_cursor(visit)):
+    if answer := await form.send(HistoryPatientAudited, patient_ids=patient_ids, before=_get_page_cursor(context)):
         # The result page posts these inputs again to choose a patient or to get the next page.
-        typed = dict(visit.posted.without_secrets("_token", "_form", "_id", "_list", "_after", "person"))
+        typed = dict(context.posted.without_secrets("_token", "_form", "_id", "_list", "_after", "person"))
         return _render_audit(
-            visit, "Who looked at one patient", answer, asked=form.message_fields()["patient"], typed=typed
+            context, "Who looked at one patient", answer, asked=form.message_fields()["patient"], typed=typed
         )
     lead = "See who got this patient's records, and who searched for the name."
-    return visit.render("form.html", "Who looked at one patient", form=form, lead=lead, back=_build_back_link(visit))
+    return context.render(
+        "form.html", "Who looked at one patient", form=form, lead=lead, back=_build_back_link(context)
+    )
 
 
-def _build_audit_form(context: Visit, *fields: Field) -> Form:
+def _build_audit_form(context: RequestContext, *fields: Field) -> Form:
     """Return a form with these fields, followed by the period and the reason."""
     case = _get_complaint_reference(context)
     last_day_errors = {
@@ -170,22 +176,22 @@ def _build_audit_form(context: Visit, *fields: Field) -> Form:
     return form
 
 
-def _get_complaint_reference(context: Visit) -> str:
+def _get_complaint_reference(context: RequestContext) -> str:
     """Return the reference of the complaint whose page linked here, or an empty string."""
     reference = context.request.query_params.get("case", "")
     return reference if _COMPLAINT_REFERENCE.fullmatch(reference) else ""
 
 
-def _build_back_link(context: Visit) -> tuple[str, str]:
+def _build_back_link(context: RequestContext) -> tuple[str, str]:
     case = _get_complaint_reference(context)
     return (f"Back to report {case}", f"/admin/conduct/{case}") if case else ("Who looked", "/admin/searches")
 
 
-def _get_page_cursor(context: Visit) -> str | None:
+def _get_page_cursor(context: RequestContext) -> str | None:
     return context.posted.get("_after") or None
 
 
-async def _describe_user(context: Visit, account_id: str) -> str:
+async def _describe_user(context: RequestContext, account_id: str) -> str:
     """Return a user's name, role and email. A rejected search without an account is logged under the number that it sent."""
     try:
         account = await context.read_one("accounts", ListedAccount, account_id)
@@ -196,8 +202,8 @@ async def _describe_user(context: Visit, account_id: str) -> str:
     return f"{account.first_name} {account.last_name}, {role_title(account.role)}, {account.email}"
 
 
-def _render_audit(context: Visit, title: str, answer: Answer, **variables: Any) -> Response:
-    result = result_of(answer, HistoryAnswer)
+def _render_audit(context: RequestContext, title: str, answer: Answer, **variables: Any) -> Response:
+    result = parse_result(answer, HistoryAnswer)
     is_choosing = result.outcome == "choose"
     return context.render(
         "searches/choose.html" if is_choosing else "searches/audit.html",
@@ -220,7 +226,7 @@ def _describe_search(search: AuditedSearch) -> str:
     if not search.outcome:
         return action
     if search.act == "refused":
-        reason = REFUSALS.get(search.outcome)
+        reason = REFUSAL_DESCRIPTIONS.get(search.outcome)
         return f"{action}: {reason}" if reason else action
-    state_label, _tone = STATES[search.outcome]
+    state_label, _tone = REQUEST_STATE_TAGS[search.outcome]
     return f"{action}: {state_label.lower()}"

@@ -11,14 +11,14 @@ from messages.dispenser import DispenserSenderContactSet, DispenserSenderDecided
 from messages.lists.dispensers import ListedDispenser, ListedSender
 from workers.portal.fields import Hidden, Text
 from workers.portal.forms import Form
-from workers.portal.request_context import Visit
+from workers.portal.request_context import RequestContext
 from workers.portal.routing import page
 
 
 @page("/admin/pharmacies/{number}/senders", "administer")
-async def choose_senders(visit: Visit) -> Response:
+async def choose_senders(context: RequestContext) -> Response:
     """Allow or stop one sender at a time, so that a page that is out of date changes no other."""
-    pharmacy = await visit.read_one("dispensers", ListedDispenser, visit.path["number"])
+    pharmacy = await context.read_one("dispensers", ListedDispenser, context.path["number"])
     pharmacy_path = f"/admin/pharmacies/{pharmacy.number}"
     errors = {
         "missing": "Enter the name of the login.",
@@ -27,18 +27,18 @@ async def choose_senders(visit: Visit) -> Response:
     login_field = Text(
         "sender", "Name of the login", hint="As it signs in for SFTP or the API.", is_short=True, errors=errors
     )
-    login_form = Form(visit, login_field, button="Allow this login", name="login")
-    allow_form = Form(visit, Hidden("sender"), name="allow")
-    stop_form = Form(visit, Hidden("sender"), name="stop")
+    login_form = Form(context, login_field, button="Allow this login", name="login")
+    allow_form = Form(context, Hidden("sender"), name="allow")
+    stop_form = Form(context, Hidden("sender"), name="stop")
     for form in (login_form, allow_form, stop_form):
         if await form.send(DispenserSenderDecided, dispenser=pharmacy.number, is_allowed=form is not stop_form):
             notice = (
                 "This sender’s reports are refused from now on." if form is stop_form else "This sender may now report."
             )
-            return visit.redirect(f"{pharmacy_path}/senders", notice)
-    sender_rows = await visit.read_list("senders")
+            return context.redirect(f"{pharmacy_path}/senders", notice)
+    sender_rows = await context.read_list("senders")
     existing_senders = [row.sender for row in sender_rows.items if isinstance(row, ListedSender)]
-    return visit.render(
+    return context.render(
         "dispensers/senders.html",
         "Who may send its reports",
         form=login_form,
@@ -49,17 +49,19 @@ async def choose_senders(visit: Visit) -> Response:
 
 
 @page("/admin/pharmacies/senders/{sender:path}", "administer")
-async def sender_contact(visit: Visit) -> Response:
+async def sender_contact(context: RequestContext) -> Response:
     """Set or remove the address that gets a sender's file status reports when no pharmacy contact would."""
-    sender = await visit.read_one("senders", ListedSender, visit.path["sender"])
+    sender = await context.read_one("senders", ListedSender, context.path["sender"])
     errors = dict.fromkeys(("missing", "not_valid", "too_short"), "Enter an e-mail address, like name@example.org.")
     address = Text("contact_email", "E-mail address", type="email", errors=errors)
-    form = Form(visit, address, button="Save contact", initial=dict(sender))
+    form = Form(context, address, button="Save contact", initial=dict(sender))
     if await form.send(DispenserSenderContactSet, sender=sender.sender):
-        return visit.redirect("/admin/today", "The contact is saved. It gets the reports on this sender’s next files.")
-    if await Form(visit, name="remove").send(DispenserSenderContactSet, sender=sender.sender):
-        return visit.redirect("/admin/today", "The contact is removed.")
-    return visit.render(
+        return context.redirect(
+            "/admin/today", "The contact is saved. It gets the reports on this sender’s next files."
+        )
+    if await Form(context, name="remove").send(DispenserSenderContactSet, sender=sender.sender):
+        return context.redirect("/admin/today", "The contact is removed.")
+    return context.render(
         "dispensers/sender.html",
         "Contact of a sender",
         form=form,

@@ -6,26 +6,26 @@ from starlette.exceptions import HTTPException
 from starlette.responses import Response
 
 from messages.lists.figures import ListedFigures
-from workers.portal.request_context import Visit
+from workers.portal.request_context import RequestContext
 from workers.portal.routing import page
-from workers.portal.trends import build_trend, figure_text
+from workers.portal.trends import build_trend, format_measure
 
 
 @page("/admin/figures", "administer")
-async def figures(visit: Visit) -> Response:
+async def show_statistics(context: RequestContext) -> Response:
     """Show each measure as a chart and in a table, and when each quarter was computed."""
-    statistics = await visit.read_one("figures", ListedFigures)
+    statistics = await context.read_one("figures", ListedFigures)
     has_figures = any(quarter.all for quarter in statistics.quarters)  # ``all`` has the values for all patients.
     trends = [build_trend(measure, statistics.quarters) for measure in statistics.measures] if has_figures else []
-    return visit.render("figures.html", "Figures", listed=statistics, trends=trends, figure_text=figure_text)
+    return context.render("figures.html", "Figures", listed=statistics, trends=trends, figure_text=format_measure)
 
 
 @page("/admin/figures/{quarter}", "administer")
-async def download(visit: Visit) -> Response:
+async def download(context: RequestContext) -> Response:
     """Return a quarter's figures as CSV."""
-    statistics = await visit.read_one("figures", ListedFigures)
+    statistics = await context.read_one("figures", ListedFigures)
     for quarter in statistics.quarters:
-        if quarter.quarter == visit.path["quarter"] and quarter.csv is not None:
+        if quarter.quarter == context.path["quarter"] and quarter.csv is not None:
             disposition = f'attachment; filename="measures-{quarter.quarter}.csv"'
             return Response(quarter.csv, media_type="text/csv", headers={"Content-Disposition": disposition})
     raise HTTPException(404)

@@ -24,7 +24,7 @@ from messages.ticket import (
 from workers.portal.fields import Choice, Text
 from workers.portal.forms import Form
 from workers.portal.pages.all_users.tickets import CATEGORIES, CATEGORY_HINTS
-from workers.portal.request_context import Visit
+from workers.portal.request_context import RequestContext
 from workers.portal.routing import page
 from workers.portal.steps import Step, Steps
 
@@ -98,21 +98,21 @@ _STEPS: Final = {
 
 
 @page("/admin/tickets", "support")
-async def queue(visit: Visit) -> Response:
+async def queue(context: RequestContext) -> Response:
     """List the tickets of one state, or those that a search finds in any state."""
-    state = visit.request.query_params.get("state", "")
+    state = context.request.query_params.get("state", "")
     if state not in _QUEUES:
         state = "open"
     search_form = Form(
-        visit, Text("search", "Ticket number or requester's e-mail address"), button="Find", name="search"
+        context, Text("search", "Ticket number or requester's e-mail address"), button="Find", name="search"
     )
     filters = search_form.message_fields() if search_form.is_valid else {"state": state}
     try:
-        tickets = await visit.read_list("open_tickets", acting="staff", **filters)
+        tickets = await context.read_list("open_tickets", acting="staff", **filters)
     except Invalid:
         search_form.fail("Enter one ticket number or one e-mail address.", "search")
-        tickets = await visit.read_list("open_tickets", acting="staff", state=state, after=None)
-    return visit.render(
+        tickets = await context.read_list("open_tickets", acting="staff", state=state, after=None)
+    return context.render(
         "help_desk/queue.html",
         "Help desk",
         tickets=tickets,
@@ -123,13 +123,13 @@ async def queue(visit: Visit) -> Response:
 
 
 @page("/admin/tickets/{number}", "support")
-async def work_on_ticket(visit: Visit) -> Response:
+async def work_on_ticket(context: RequestContext) -> Response:
     """Show a ticket with all its steps, and offer those that can follow."""
-    ticket = await visit.read_one("open_tickets", ListedTicket, visit.path["number"], acting="staff")
-    steps = Steps(visit, _STEPS, ticket.next_acts)
+    ticket = await context.read_one("open_tickets", ListedTicket, context.path["number"], acting="staff")
+    steps = Steps(context, _STEPS, ticket.next_acts)
     if notice := await steps.send(ticket_id=ticket.ticket_id):
-        return visit.redirect(f"/admin/tickets/{ticket.number}", notice)
-    return visit.render(
+        return context.redirect(f"/admin/tickets/{ticket.number}", notice)
+    return context.render(
         "help_desk/work.html",
         f"Ticket {ticket.number}",
         ticket=ticket,

@@ -8,23 +8,23 @@ from messages.account import AccountTermsPublished
 from messages.lists.terms import ListedTerms
 from workers.portal.fields import Checkbox, Date, Text
 from workers.portal.forms import Form
-from workers.portal.request_context import Visit
+from workers.portal.request_context import RequestContext
 from workers.portal.routing import page
-from workers.portal.wording import day
+from workers.portal.wording import format_date
 
 
 @page("/admin/terms", "administer")
-async def versions(visit: Visit) -> Response:
+async def list_versions(context: RequestContext) -> Response:
     """List the published versions."""
-    return visit.render("terms_versions.html", "Terms of use", versions=await visit.read_list("terms"))
+    return context.render("terms_versions.html", "Terms of use", versions=await context.read_list("terms"))
 
 
 @page("/admin/terms/new", "administer")
-async def publish(visit: Visit) -> Response:
+async def publish(context: RequestContext) -> Response:
     """Publish a version. The form begins with the text that is in force."""
-    in_force = (await visit.read_list("terms", state="in_force")).items
+    in_force = (await context.read_list("terms", state="in_force")).items
     form = Form(
-        visit,
+        context,
         Text(
             "version",
             "Name of the version",
@@ -37,13 +37,13 @@ async def publish(visit: Visit) -> Response:
         Checkbox("is_checked", "I have checked the text. A published version cannot be changed.", is_sent=False),
         button="Publish these terms",
         initial={
-            "effective_on": visit.today,
+            "effective_on": context.today,
             "text": next((terms.text for terms in in_force if isinstance(terms, ListedTerms)), None),
         },
     )
     if await form.send(AccountTermsPublished):
-        return visit.redirect(
-            "/admin/terms", f"The terms are published. They take effect on {day(form.values['effective_on'])}."
+        return context.redirect(
+            "/admin/terms", f"The terms are published. They take effect on {format_date(form.values['effective_on'])}."
         )
     lead = "Every user must accept the new terms at the first sign-in after they take effect."
-    return visit.render("form.html", "Publish new terms", form=form, lead=lead, back=("Terms of use", "/admin/terms"))
+    return context.render("form.html", "Publish new terms", form=form, lead=lead, back=("Terms of use", "/admin/terms"))

@@ -12,15 +12,15 @@ from urllib.parse import quote
 
 from starlette.responses import Response
 
-from handlers.program.dates import counted
+from handlers.program.dates import format_count
 from messages.approval import ApprovalFollowedUp
 from messages.errors import Invalid
 from messages.lists.today import TodayRow, TodaySection
-from notifier.pages import pages as make_link_builder
+from notifier.pages import page_url_builder as make_link_builder
 from workers.portal.fields import Choice
 from workers.portal.forms import Form
-from workers.portal.pages.administrators.search_audits import REFUSALS
-from workers.portal.request_context import Visit
+from workers.portal.pages.administrators.search_audits import REFUSAL_DESCRIPTIONS
+from workers.portal.request_context import RequestContext
 from workers.portal.routing import page
 
 _UNUSUAL_USE_TEXTS: Final = {
@@ -30,7 +30,7 @@ _UNUSUAL_USE_TEXTS: Final = {
     "own record": "looked up their own record",
     "same last name": "looked up somebody with their own last name",
 }
-_SEARCH_SECTION_TEXTS: Final = {"queries-refused": REFUSALS, "unusual-use": _UNUSUAL_USE_TEXTS}
+_SEARCH_SECTION_TEXTS: Final = {"queries-refused": REFUSAL_DESCRIPTIONS, "unusual-use": _UNUSUAL_USE_TEXTS}
 """The sections about searches, each with plain words for the codes in its rows."""
 _OPERATOR_SECTION_TEXTS: Final = {
     "dead-letters": "Some requests or reports could not be processed. They are kept, but have had no effect yet.",
@@ -41,10 +41,10 @@ _OPERATOR_SECTION_TEXTS: Final = {
 
 
 @page("/admin/today", "administer")
-async def today(visit: Visit) -> Response:
+async def show_tasks(context: RequestContext) -> Response:
     """Show the sections of the daily email as they are now. Each row leads to the page where one acts."""
-    sections = await visit.read_list("today")
-    return visit.render(
+    sections = await context.read_list("today")
+    return context.render(
         "today.html",
         "Today",
         sections=sections.items,
@@ -56,16 +56,16 @@ async def today(visit: Visit) -> Response:
 
 
 @page("/admin/today/{section}", "administer")
-async def follow_up(visit: Visit) -> Response:
+async def follow_up(context: RequestContext) -> Response:
     """Mark the tasks of one section as done."""
     try:
-        sections = (await visit.read_list("today", only=visit.path["section"])).items
+        sections = (await context.read_list("today", only=context.path["section"])).items
     except Invalid:
         sections = ()
     # ``needs_you`` distinguishes sections that require action from those that only inform.
     section = next((item for item in sections if isinstance(item, TodaySection) and item.needs_you), None)
     if section is None:
-        return visit.redirect("/admin/today", "Nothing of that kind waits any more.")
+        return context.redirect("/admin/today", "Nothing of that kind waits any more.")
     # If a task has had a new event since the page was shown, its option value differs, so it is not marked as done.
     rows = {f"{row.task.newest} {row.task.key}": row for row in section.rows if row.task}
     options = {}
@@ -82,12 +82,12 @@ async def follow_up(visit: Visit) -> Response:
         errors={"missing": "Check each task that is done. If you did, the list has changed since. Read it again."},
     )
     errors = {"own_account": "One of these tasks is about you. Another administrator must deal with it."}
-    form = Form(visit, done, button="Mark as done", errors=errors)
+    form = Form(context, done, button="Mark as done", errors=errors)
     tasks = [rows[value].task for value in form.values.get("done") or ()]
     if await form.send(ApprovalFollowedUp, section=section.follow_up, tasks=tasks):
-        return visit.redirect("/admin/today", f"You marked {counted(len(tasks), 'task')} as done.")
-    lead = f"{_OPERATOR_SECTION_TEXTS.get(visit.path['section'], '')} {section.to_do}".lstrip()
-    return visit.render("form.html", section.title, form=form, lead=lead, back=("Today", "/admin/today"))
+        return context.redirect("/admin/today", f"You marked {format_count(len(tasks), 'task')} as done.")
+    lead = f"{_OPERATOR_SECTION_TEXTS.get(context.path['section'], '')} {section.to_do}".lstrip()
+    return context.render("form.html", section.title, form=form, lead=lead, back=("Today", "/admin/today"))
 
 
 def _format_row(section: TodaySection, row: TodayRow) -> str:

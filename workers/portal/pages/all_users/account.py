@@ -10,7 +10,7 @@ from messages.account import AccountEmailChangeConfirmed, AccountEmailChangeRequ
 from messages.lists.accounts import ListedAccount
 from workers.portal.fields import Choice, LinkSecret, Password, Text
 from workers.portal.forms import Form
-from workers.portal.request_context import Visit
+from workers.portal.request_context import RequestContext
 from workers.portal.routing import page
 from workers.portal.specialties import SPECIALTY
 
@@ -18,19 +18,19 @@ _BACK = ("My account", "/account")
 
 
 @page("/account", "account")
-async def account(visit: Visit) -> Response:
+async def show_account(context: RequestContext) -> Response:
     """Show the profile, with the ways to change it."""
-    return visit.render("accounts/own.html", "My account", account=await visit.read_one("account", ListedAccount))
+    return context.render("accounts/own.html", "My account", account=await context.read_one("account", ListedAccount))
 
 
 @page("/account/details", "account")
-async def change_details(visit: Visit) -> Response:
+async def change_details(context: RequestContext) -> Response:
     """Report a new name, phone number, workplace, job or specialty."""
-    own_account = await visit.read_one("account", ListedAccount)
+    own_account = await context.read_one("account", ListedAccount)
     profile = own_account.model_dump()
     is_prescriber = profile["can_add_dea_number"] or profile["specialty"]
     form = Form(
-        visit,
+        context,
         Text("first_name", "First name", autocomplete="given-name"),
         Text("last_name", "Last name", autocomplete="family-name"),
         Text(
@@ -49,13 +49,13 @@ async def change_details(visit: Visit) -> Response:
     # Send only the values that have changed.
     form.values = {name: value for name, value in form.values.items() if value != profile[name]}
     if form.is_valid and (not form.values or await form.send(AccountProfileChanged)):
-        return visit.redirect("/account", "Your details are saved. You need not tell the program office separately.")
+        return context.redirect("/account", "Your details are saved. You need not tell the program office separately.")
     lead = "The terms of use ask you to report a new name, workplace or job. The program office sees what you change."
-    return visit.render("form.html", "Change your details", form=form, lead=lead, back=_BACK)
+    return context.render("form.html", "Change your details", form=form, lead=lead, back=_BACK)
 
 
 @page("/account/employment", "account")
-async def change_employment(visit: Visit) -> Response:
+async def change_employment(context: RequestContext) -> Response:
     """Report a change that may end the user's eligibility."""
     options = {
         "employed": "I am employed",
@@ -65,22 +65,24 @@ async def change_employment(visit: Visit) -> Response:
         "retired": "I have retired",
         "given_up": "I no longer work in the role that my account has",
     }
-    form = Form(visit, Choice("now", "What is true now?", options=options, is_sent=False), button="Report this change")
+    form = Form(
+        context, Choice("now", "What is true now?", options=options, is_sent=False), button="Report this change"
+    )
     chosen = form.values.get("now")
     change = {"role": chosen} if chosen == "given_up" else {"employment": chosen}
     if answer := await form.send(AccountProfileChanged, **change):
         is_under_review = (answer.result or {}).get("before_administrators")
         next_step = "We will e-mail you if your access changes." if is_under_review else "Your access stays as it is."
-        return visit.redirect("/account", f"The program office has your report. {next_step}")
+        return context.redirect("/account", f"The program office has your report. {next_step}")
     lead = "If your work has ended, the program office decides whether your account stays open."
-    return visit.render("form.html", "Report a change in employment", form=form, lead=lead, back=_BACK)
+    return context.render("form.html", "Report a change in employment", form=form, lead=lead, back=_BACK)
 
 
 @page("/account/email", "account")
-async def change_address(visit: Visit) -> Response:
+async def change_address(context: RequestContext) -> Response:
     """Ask for the link that confirms a new address."""
     form = Form(
-        visit,
+        context,
         Text(
             "new_email",
             "New e-mail address",
@@ -96,28 +98,28 @@ async def change_address(visit: Visit) -> Response:
     )
     if await form.send(AccountEmailChangeRequested):
         notice = f"We sent a link to {form.values['new_email']}. Your address changes when you open it."
-        return visit.redirect("/account", notice)
-    lead = f"Your address is {visit.user.address}. We send a link to the new one, to check that it is yours."
-    return visit.render("form.html", "Change your e-mail address", form=form, lead=lead, back=_BACK)
+        return context.redirect("/account", notice)
+    lead = f"Your address is {context.user.address}. We send a link to the new one, to check that it is yours."
+    return context.render("form.html", "Change your e-mail address", form=form, lead=lead, back=_BACK)
 
 
 @page("/confirm-address/{change_id}", "anyone")
-async def confirm_address(visit: Visit) -> Response:
+async def confirm_address(context: RequestContext) -> Response:
     """Use the link that was sent to a new address."""
     too_old = "This link was already used or is too old. Ask for a new one under “My account”, or contact us."
     form = Form(
-        visit,
+        context,
         LinkSecret("token"),
         button="Confirm this address",
         errors={"link_not_valid": too_old, "address_in_use": "Another account or registration now uses this address."},
     )
-    if answer := await form.send(AccountEmailChangeConfirmed, change_id=visit.path["change_id"]):
+    if answer := await form.send(AccountEmailChangeConfirmed, change_id=context.path["change_id"]):
         if (answer.result or {}).get("needs_approval"):
             next_step = (
                 "The program office must still approve the change. We will e-mail you at this address when it has."
             )
-            return visit.redirect("/sign-in", f"Your new address is confirmed. {next_step}")
-        visit.forget_session()
-        return visit.redirect("/sign-in", "Your e-mail address is changed. Sign in with the new one.")
+            return context.redirect("/sign-in", f"Your new address is confirmed. {next_step}")
+        context.forget_session()
+        return context.redirect("/sign-in", "Your e-mail address is changed. Sign in with the new one.")
     lead = "When the change is complete, you sign in with the new address, and our e-mails go there."
-    return visit.render("form.html", "Confirm your new e-mail address", form=form, lead=lead)
+    return context.render("form.html", "Confirm your new e-mail address", form=form, lead=lead)

@@ -17,7 +17,7 @@ from messages.list import ConductCase
 from messages.results import NewConductCase
 from workers.portal.fields import Checkbox, Choice, Group, Text
 from workers.portal.forms import Form
-from workers.portal.request_context import Visit, result_of
+from workers.portal.request_context import RequestContext, parse_result
 from workers.portal.routing import page
 from workers.portal.steps import Step, Steps
 
@@ -71,10 +71,10 @@ _STEPS: Final = {
 
 
 @page("/misuse", "anyone")
-async def report_misuse(visit: Visit) -> Response:
+async def report_misuse(context: RequestContext) -> Response:
     """Accept a complaint. It names its reporter only if they fill that in, even if they are signed in."""
     form = Form(
-        visit,
+        context,
         Choice("what", "What do you want to report?", options=COMPLAINT_TYPES, hints=_COMPLAINT_TYPE_HINTS),
         Text("text", "What happened?", rows=6, hint="Say who, what and when. Do not include a password."),
         Text(
@@ -91,47 +91,47 @@ async def report_misuse(visit: Visit) -> Response:
         ),
         button="Send report",
     )
-    if answer := await form.send(ConductReported, case_id=visit.new_id()):
-        return visit.redirect("/misuse/sent", f"Your reference is {result_of(answer, NewConductCase).reference}.")
+    if answer := await form.send(ConductReported, case_id=context.new_id()):
+        return context.redirect("/misuse/sent", f"Your reference is {parse_result(answer, NewConductCase).reference}.")
     lead = "Your report goes to the program's administrators at once. You need not give your name."
-    return visit.render("form.html", "Report misuse", form=form, lead=lead)
+    return context.render("form.html", "Report misuse", form=form, lead=lead)
 
 
 @page("/misuse/sent", "anyone")
-async def report_sent(visit: Visit) -> Response:
+async def report_sent(context: RequestContext) -> Response:
     """Say what happens to a report."""
     paragraphs = [
         "An administrator will look into your report, and may contact you if you gave your address.",
         "You get no e-mail about it. Write down the reference in case you want to add something.",
         "If someone else may know your password, change it now.",
     ]
-    return visit.render("message.html", "What happens to your report", paragraphs=paragraphs)
+    return context.render("message.html", "What happens to your report", paragraphs=paragraphs)
 
 
 @page("/admin/conduct", "administer")
-async def reports(visit: Visit) -> Response:
+async def list_complaints(context: RequestContext) -> Response:
     """List the cases without an outcome, or the closed ones."""
-    is_closed = visit.request.query_params.get("state") == "closed"
-    cases = await visit.read_list("conduct_cases", state="closed" if is_closed else None)
-    return visit.render(
+    is_closed = context.request.query_params.get("state") == "closed"
+    cases = await context.read_list("conduct_cases", state="closed" if is_closed else None)
+    return context.render(
         "help_desk/cases.html", "Reports of misuse", cases=cases, is_closed=is_closed, kinds=COMPLAINT_TYPES
     )
 
 
 @page("/admin/conduct/{reference}", "administer")
-async def work_on_case(visit: Visit) -> Response:
+async def work_on_case(context: RequestContext) -> Response:
     """Show a case with all its steps, and offer those that can follow."""
     try:
-        case = await visit.read_one("conduct_cases", ConductCase, visit.path["reference"])
+        case = await context.read_one("conduct_cases", ConductCase, context.path["reference"])
     except HTTPException:
-        visit.status = 404
+        context.status = 404
         paragraphs = ["No report has this reference, or it is about you. Then another administrator must handle it."]
         back = ("Reports of misuse", "/admin/conduct")
-        return visit.render("message.html", "You cannot open this report", paragraphs=paragraphs, back=back)
-    steps = Steps(visit, _STEPS, case.next_acts)
+        return context.render("message.html", "You cannot open this report", paragraphs=paragraphs, back=back)
+    steps = Steps(context, _STEPS, case.next_acts)
     if notice := await steps.send(case_id=case.case_id):
-        return visit.redirect(f"/admin/conduct/{case.reference}", notice)
-    return visit.render(
+        return context.redirect(f"/admin/conduct/{case.reference}", notice)
+    return context.render(
         "help_desk/case.html",
         f"Report {case.reference}",
         case=case,

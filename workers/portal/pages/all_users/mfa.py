@@ -14,14 +14,14 @@ from textwrap import wrap
 import segno
 from starlette.responses import Response
 
-from handlers.secrets.one_time_codes import RECOVERY_CODES, setup_address
+from handlers.secrets.one_time_codes import RECOVERY_CODES, build_provisioning_uri
 from messages.account import AccountFactorAdded
 from workers.portal import cached_pages
 from workers.portal.fields import Hidden, Text
 from workers.portal.forms import Form
 from workers.portal.pages.all_users.passwords import CURRENT_PASSWORD
-from workers.portal.pages.all_users.sign_in import explain_lock
-from workers.portal.request_context import Visit
+from workers.portal.pages.all_users.sign_in import explain_lockout
+from workers.portal.request_context import RequestContext
 from workers.portal.routing import page
 
 _FIRST_SETUP = "first"
@@ -40,33 +40,39 @@ _CODE = Text(
 
 
 @page("/account/factor", "account", is_gated=False)
-async def second_factor(visit: Visit) -> Response:
+async def second_factor(context: RequestContext) -> Response:
     """Show whether MFA is set up, or add the authenticator app. With ``?new``, replace it."""
-    has_factor = visit.user.factor == "enrolled"
-    setup_id = visit.posted.get("setup") or visit.unsent.get("setup")  # Continue the setup of a posted or saved form.
+    has_factor = context.user.factor == "enrolled"
+    setup_id = context.posted.get("setup") or context.unsent.get(
+        "setup"
+    )  # Continue the setup of a posted or saved form.
     if not setup_id:
         setup_id = secrets.token_hex(16) if has_factor else _FIRST_SETUP
     password_fields = () if setup_id == _FIRST_SETUP else (CURRENT_PASSWORD,)
     form = Form(
-        visit,
+        context,
         Hidden("setup", is_sent=False),
         _CODE,
         *password_fields,
         button="Add the app",
         initial={"setup": setup_id},
     )
-    seed = base64.b32encode(visit.secret.derive("seed", setup_id)[:20]).decode()  # 160 bits, as RFC 4226 recommends.
-    codes = [_derive_recovery_code(visit, index) for index in range(RECOVERY_CODES)]
-    if await form.send(AccountFactorAdded, seed=seed, recovery_codes=" ".join(codes), session=visit.session):
-        await cached_pages.forget(visit)  # A cached page with a form error would show the seed, which is now in use.
-        return visit.render("sessions/recovery_codes.html", "Save your recovery codes", codes=codes)
-    if has_factor and (setup_id == _FIRST_SETUP or "new" not in visit.request.query_params):
-        visit.forms = []  # This page has no form, so it must not list the form's errors.
-        return visit.render("sessions/factor.html", "Your authenticator app", back=("My account", "/account"))
-    explain_lock(visit, form)
-    otpauth_uri = setup_address(seed, account=visit.user.address, issuer=visit.site.settings.programme_name)
+    seed = base64.b32encode(context.secret.derive("seed", setup_id)[:20]).decode()  # 160 bits, as RFC 4226 recommends.
+    codes = [_derive_recovery_code(context, index) for index in range(RECOVERY_CODES)]
+    if await form.send(AccountFactorAdded, seed=seed, recovery_codes=" ".join(codes), session=context.session):
+        await cached_pages.delete_pages(
+            context
+        )  # A cached page with a form error would show the seed, which is now in use.
+        return context.render("sessions/recovery_codes.html", "Save your recovery codes", codes=codes)
+    if has_factor and (setup_id == _FIRST_SETUP or "new" not in context.request.query_params):
+        context.forms = []  # This page has no form, so it must not list the form's errors.
+        return context.render("sessions/factor.html", "Your authenticator app", back=("My account", "/account"))
+    explain_lockout(context, form)
+    otpauth_uri = build_provisioning_uri(
+        seed, account=context.user.address, issuer=context.site.settings.programme_name
+    )
     qr_code = segno.make_qr(otpauth_uri).svg_inline(light="#fff", omitsize=True)
-    return visit.render(
+    return context.render(
         "sessions/add_factor.html",
         "Set up an authenticator app",
         form=form,
@@ -75,7 +81,7 @@ async def second_factor(visit: Visit) -> Response:
     )
 
 
-def _derive_recovery_code(context: Visit, index: int) -> str:
+def _derive_recovery_code(context: RequestContext, index: int) -> str:
     """Return a code of four groups of five characters. A double click gets the same codes."""
     characters = context.new_id(f"recovery code {index}")[:20].upper()
     return "-".join(wrap(characters, 5))

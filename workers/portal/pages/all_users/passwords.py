@@ -8,8 +8,8 @@ from messages.account import AccountPasswordReset, AccountPasswordResetRequested
 from messages.lists.programme import ListedProgramme
 from workers.portal.fields import Field, LinkSecret, Password, Text
 from workers.portal.forms import Form
-from workers.portal.pages.all_users.sign_in import ADDRESS, explain_lock, link_is_over
-from workers.portal.request_context import Visit
+from workers.portal.pages.all_users.sign_in import EMAIL_FIELD, explain_lockout, render_expired_link
+from workers.portal.request_context import RequestContext
 from workers.portal.routing import page
 
 CURRENT_PASSWORD = Password(
@@ -28,38 +28,38 @@ _USERNAME = Text(
 
 
 @page("/forgot-password", "anyone")
-async def forgot_password(visit: Visit) -> Response:
+async def forgot_password(context: RequestContext) -> Response:
     """Email a link for a new password. The page is the same for known and unknown addresses."""
-    form = Form(visit, ADDRESS, button="Send the link")
+    form = Form(context, EMAIL_FIELD, button="Send the link")
     if await form.send(AccountPasswordResetRequested):
-        return visit.render("sessions/reset_sent.html", "Check your e-mail", address=form.values["address"])
+        return context.render("sessions/reset_sent.html", "Check your e-mail", address=form.values["address"])
     lead = "Enter the address of your account or registration. We will e-mail you a link to set a new password."
-    return visit.render("form.html", "Reset your password", form=form, lead=lead, back=("Sign in", "/sign-in"))
+    return context.render("form.html", "Reset your password", form=form, lead=lead, back=("Sign in", "/sign-in"))
 
 
 @page("/reset/{id}", "anyone")
-async def reset_password(visit: Visit) -> Response:
+async def reset_password(context: RequestContext) -> Response:
     """Set a new password with the link from the email."""
-    form = await _build_password_form(visit, LinkSecret("token"), _USERNAME, button="Set the password")
-    if await form.send(AccountPasswordReset, reset_id=visit.path["id"]):
-        return _sign_in_again(visit)
+    form = await _build_password_form(context, LinkSecret("token"), _USERNAME, button="Set the password")
+    if await form.send(AccountPasswordReset, reset_id=context.path["id"]):
+        return _sign_in_again(context)
     if form.refusal is not None and form.refusal.code == "link_not_valid":
-        return link_is_over(visit, "/forgot-password")
-    return visit.render("form.html", "Set a new password", form=form)
+        return render_expired_link(context, "/forgot-password")
+    return context.render("form.html", "Set a new password", form=form)
 
 
 @page("/account/password", "account")
-async def change_password(visit: Visit) -> Response:
+async def change_password(context: RequestContext) -> Response:
     """Set a new password with the current one."""
-    form = await _build_password_form(visit, CURRENT_PASSWORD, button="Change the password")
+    form = await _build_password_form(context, CURRENT_PASSWORD, button="Change the password")
     if await form.send(AccountPasswordSet):
-        return _sign_in_again(visit)
-    explain_lock(visit, form)
+        return _sign_in_again(context)
+    explain_lockout(context, form)
     lead = "This signs you out in every browser."
-    return visit.render("form.html", "Change your password", form=form, lead=lead, back=("My account", "/account"))
+    return context.render("form.html", "Change your password", form=form, lead=lead, back=("My account", "/account"))
 
 
-async def _build_password_form(context: Visit, *leading_fields: Field, button: str) -> Form:
+async def _build_password_form(context: RequestContext, *leading_fields: Field, button: str) -> Form:
     """Return a form with these fields, then the new password and its confirmation."""
     programme = await context.read_one("programme", ListedProgramme)
     *requirements, last_requirement = programme.password.needs
@@ -77,6 +77,6 @@ async def _build_password_form(context: Visit, *leading_fields: Field, button: s
     return form
 
 
-def _sign_in_again(context: Visit) -> Response:
+def _sign_in_again(context: RequestContext) -> Response:
     context.forget_session()
     return context.redirect("/sign-in", "Your password is changed. Sign in with the new one.")

@@ -25,10 +25,10 @@ from messages.session import (
 )
 from workers.portal.fields import LinkSecret, Password, Text
 from workers.portal.forms import Form
-from workers.portal.request_context import Visit, result_of
+from workers.portal.request_context import RequestContext, parse_result
 from workers.portal.routing import page
 
-ADDRESS = Text(
+EMAIL_FIELD = Text(
     "address",
     "E-mail address",
     type="email",
@@ -39,11 +39,11 @@ _LOW_RECOVERY_CODES = 3
 
 
 @page("/sign-in", "anyone", takes_stale_forms=True)
-async def sign_in(visit: Visit) -> Response:
+async def sign_in(context: RequestContext) -> Response:
     """Begin a session, and go on to the page that the user wanted."""
     form = Form(
-        visit,
-        ADDRESS,
+        context,
+        EMAIL_FIELD,
         Password("password", "Password"),
         button="Sign in",
         errors={
@@ -52,19 +52,19 @@ async def sign_in(visit: Visit) -> Response:
             "not_active": "Your account is suspended or closed. Our e-mail says why, and what you can do.",
         },
     )
-    if _is_signed_in_already(visit, form):
-        return visit.redirect(visit.next_page)
-    if answer := await form.send(AccountLoginAttempted, session=visit.new_session):
-        visit.begin_session()
-        return _redirect_after_sign_in(visit, answer)
+    if _is_signed_in_already(context, form):
+        return context.redirect(context.next_page)
+    if answer := await form.send(AccountLoginAttempted, session=context.new_session):
+        context.begin_session()
+        return _redirect_after_sign_in(context, answer)
     if form.refusal is not None and form.refusal.code == "code_required":
-        visit.begin_session()  # The password was right. The session has no user until the MFA code is entered.
-        return visit.redirect(visit.with_next("/sign-in/code"))
-    explain_lock(visit, form)
-    return visit.render("sessions/sign_in.html", "Sign in", form=form, enter=_build_link_request_url(visit))
+        context.begin_session()  # The password was right. The session has no user until the MFA code is entered.
+        return context.redirect(context.with_next("/sign-in/code"))
+    explain_lockout(context, form)
+    return context.render("sessions/sign_in.html", "Sign in", form=form, enter=_build_link_request_url(context))
 
 
-def _is_signed_in_already(context: Visit, form: Form) -> bool:
+def _is_signed_in_already(context: RequestContext, form: Form) -> bool:
     """Return whether to skip the sign-in, because the same user is already signed in, perhaps from another tab."""
     user = context.visitor
     if user is None or user.holder == "link":
@@ -75,16 +75,16 @@ def _is_signed_in_already(context: Visit, form: Form) -> bool:
     return not context.is_form_current and entered_address.casefold() == user.address.casefold()
 
 
-def _build_link_request_url(context: Visit) -> str:
+def _build_link_request_url(context: RequestContext) -> str:
     """Return where to ask for a one-time link. Only pages that such a link opens may follow it."""
     return context.with_next("/enter") if context.next_page.startswith(("/tickets", "/reports")) else "/enter"
 
 
 @page("/sign-in/code", "anyone", takes_stale_forms=True)
-async def enter_code(visit: Visit) -> Response:
+async def enter_code(context: RequestContext) -> Response:
     """Ask for the second factor."""
-    if visit.visitor is not None:
-        return visit.redirect(visit.next_page)
+    if context.visitor is not None:
+        return context.redirect(context.next_page)
     errors = {
         "missing": "Enter the code.",
         "code_wrong": "This code is wrong, or it was used before. Wait for the next one, and try again.",
@@ -92,21 +92,21 @@ async def enter_code(visit: Visit) -> Response:
     }
     hint = "Open your authenticator app, and enter the 6 digits that it shows."
     code = Text("code", "Code", hint=hint, autocomplete="one-time-code", is_numeric=True, errors=errors)
-    is_recovery = "recovery" in visit.request.query_params
+    is_recovery = "recovery" in context.request.query_params
     if is_recovery:  # A recovery code has letters, which a phone's number pad lacks.
         code = replace(code, label="Recovery code", hint="Enter one of the codes that you saved.", is_numeric=False)
-    form = Form(visit, code, button="Sign in")
-    if answer := await form.send(SessionCodeEntered, session=visit.session):
-        return _redirect_after_sign_in(visit, answer)
-    if not visit.secret.is_session or (form.refusal is not None and form.refusal.code == "session_over"):
-        visit.forget_session()
-        return visit.redirect(visit.with_next("/sign-in"), "Your sign-in has ended. Start again.")
-    explain_lock(visit, form)
-    return visit.render("sessions/code.html", "Enter your code", form=form, is_recovery=is_recovery)
+    form = Form(context, code, button="Sign in")
+    if answer := await form.send(SessionCodeEntered, session=context.session):
+        return _redirect_after_sign_in(context, answer)
+    if not context.secret.is_session or (form.refusal is not None and form.refusal.code == "session_over"):
+        context.forget_session()
+        return context.redirect(context.with_next("/sign-in"), "Your sign-in has ended. Start again.")
+    explain_lockout(context, form)
+    return context.render("sessions/code.html", "Enter your code", form=form, is_recovery=is_recovery)
 
 
-def _redirect_after_sign_in(context: Visit, answer: Answer) -> Response:
-    user = result_of(answer, LoginResult).user
+def _redirect_after_sign_in(context: RequestContext, answer: Answer) -> Response:
+    user = parse_result(answer, LoginResult).user
     assert user is not None
     reminders = []
     if user.remind:  # The password expires soon.
@@ -117,13 +117,13 @@ def _redirect_after_sign_in(context: Visit, answer: Answer) -> Response:
     return context.redirect(context.next_page, " ".join(reminders))
 
 
-def explain_lock(visit: Visit, form: Form) -> None:
+def explain_lockout(context: RequestContext, form: Form) -> None:
     """Say how long to wait, if the form was refused because the address is locked."""
     if form.refusal is None or form.refusal.code != "locked":
         return
-    until = result_of(form.refusal, RefusedLogin).locked_until
+    until = parse_result(form.refusal, RefusedLogin).locked_until
     assert until is not None
-    seconds_left = (until - visit.site.clock()).total_seconds()
+    seconds_left = (until - context.site.clock()).total_seconds()
     minutes = max(1, math.ceil(seconds_left / 60))
     if minutes == 1:
         wait = "1 minute"
@@ -136,49 +136,51 @@ def explain_lock(visit: Visit, form: Form) -> None:
 
 
 @page("/sign-out", "anyone", takes_stale_forms=True)
-async def sign_out(visit: Visit) -> Response:
+async def sign_out(context: RequestContext) -> Response:
     """End the session."""
-    form = Form(visit, button="Sign out")
-    if await form.send(SessionEnded, session=visit.session):
-        visit.forget_session()
-        return visit.redirect("/sign-in", "You are signed out.")
-    return visit.render("form.html", "Sign out", form=form)
+    form = Form(context, button="Sign out")
+    if await form.send(SessionEnded, session=context.session):
+        context.forget_session()
+        return context.redirect("/sign-in", "You are signed out.")
+    return context.render("form.html", "Sign out", form=form)
 
 
 @page("/enter", "anyone")
-async def ask_for_link(visit: Visit) -> Response:
+async def request_link(context: RequestContext) -> Response:
     """Email a one-time link to someone who cannot sign in."""
-    form = Form(visit, ADDRESS, button="Send the link")
+    form = Form(context, EMAIL_FIELD, button="Send the link")
     if await form.send(SessionLinkRequested):
         paragraphs = [
             f"If {form.values['address']} has a ticket or reports for a pharmacy or practice, we have sent a link to it.",
             "The link works once, and only for a short time. If no e-mail comes, look in your spam folder.",
         ]
-        return visit.remember_next_page(visit.render("message.html", "Check your e-mail", paragraphs=paragraphs))
+        return context.remember_next_page(context.render("message.html", "Check your e-mail", paragraphs=paragraphs))
     lead = "The link opens your tickets. If you have no account, it also lets you report for your pharmacy or practice."
-    return visit.render("form.html", "Get a one-time link", form=form, lead=lead, back=("Sign in", "/sign-in"))
+    return context.render("form.html", "Get a one-time link", form=form, lead=lead, back=("Sign in", "/sign-in"))
 
 
 @page("/enter/{id}", "anyone", takes_stale_forms=True)
-async def open_link(visit: Visit) -> Response:
+async def open_link(context: RequestContext) -> Response:
     """Use up a one-time link. That takes a click, because mail scanners open links, too."""
-    form = Form(visit, LinkSecret("token"), button="Continue")
-    if answer := await form.send(SessionLinkOpened, link_id=visit.path["id"], session=visit.new_session):
-        visit.begin_session()
+    form = Form(context, LinkSecret("token"), button="Continue")
+    if answer := await form.send(SessionLinkOpened, link_id=context.path["id"], session=context.new_session):
+        context.begin_session()
         advice = "To work as an administrator, sign out and create an account with the role Admin."
-        return visit.redirect(visit.remembered_page, advice if result_of(answer, SignedIn).needs_admin_account else "")
+        return context.redirect(
+            context.remembered_page, advice if parse_result(answer, SignedIn).needs_admin_account else ""
+        )
     if form.refusal is not None and form.refusal.code == "link_not_valid":
-        if visit.visitor is not None and not visit.is_form_current:  # Another tab has used it.
-            return visit.redirect("/")
-        return link_is_over(visit, "/enter")
-    return visit.render("form.html", "Continue without a password", form=form, lead="Your link works once.")
+        if context.visitor is not None and not context.is_form_current:  # Another tab has used it.
+            return context.redirect("/")
+        return render_expired_link(context, "/enter")
+    return context.render("form.html", "Continue without a password", form=form, lead="Your link works once.")
 
 
-def link_is_over(visit: Visit, asks_again: str) -> Response:
-    """Return the page for a link that was used, was replaced or has expired. ``asks_again`` is the path for a new link."""
-    visit.forms = []
-    visit.status = 410
+def render_expired_link(context: RequestContext, new_link_path: str) -> Response:
+    """Return the page for a link that was used, was replaced or has expired. ``new_link_path`` is the path for a new link."""
+    context.forms = []
+    context.status = 410
     paragraphs = ["It was used, it is too old, or we have sent a newer one."]
-    return visit.render(
-        "message.html", "This link no longer works", paragraphs=paragraphs, link=("Get a new link", asks_again)
+    return context.render(
+        "message.html", "This link no longer works", paragraphs=paragraphs, link=("Get a new link", new_link_path)
     )

@@ -8,47 +8,47 @@ from starlette.responses import JSONResponse, Response
 
 from messages.session import SessionChecked
 from workers.portal import documents
-from workers.portal.navigation import home_of
-from workers.portal.request_context import Visit
+from workers.portal.navigation import get_home_path
+from workers.portal.request_context import RequestContext
 from workers.portal.routing import page
 from workers.portal.sending import Refused
 
 
 @page("/", "anyone")
-async def start(visit: Visit) -> Response:
+async def start(context: RequestContext) -> Response:
     """Tell visitors what the service is. Users go to the page on which their work begins."""
-    if visit.visitor is None:
-        return visit.render("about/start.html", "Check and report prescriptions for controlled substances")
-    return visit.redirect(home_of(visit.visitor))
+    if context.visitor is None:
+        return context.render("about/start.html", "Check and report prescriptions for controlled substances")
+    return context.redirect(get_home_path(context.visitor))
 
 
 @page("/privacy", "anyone")
-async def privacy(visit: Visit) -> Response:
+async def privacy(context: RequestContext) -> Response:
     """Say what the service stores, and who sees it."""
-    return visit.render("about/privacy.html", "Privacy")
+    return context.render("about/privacy.html", "Privacy")
 
 
 @page("/accessibility", "anyone")
-async def accessibility(visit: Visit) -> Response:
+async def accessibility(context: RequestContext) -> Response:
     """Say what was tested, what was not, and where to report a barrier."""
-    return visit.render("about/accessibility.html", "Accessibility")
+    return context.render("about/accessibility.html", "Accessibility")
 
 
 @page("/stay", "anyone")
-async def stay_signed_in(visit: Visit) -> Response:
+async def stay_signed_in(context: RequestContext) -> Response:
     """Say how long the session lasts now. The request itself has counted as activity."""
-    return JSONResponse(visit.visitor.seconds_left if visit.visitor else 0)
+    return JSONResponse(context.visitor.seconds_left if context.visitor else 0)
 
 
 @page("/health", "anyone")
-async def health(visit: Visit) -> Response:
+async def health(context: RequestContext) -> Response:
     """Return 200 if the back end replies and documents can be stored, and otherwise 503. The check stores nothing."""
     try:
-        await visit.send(SessionChecked, session=visit.session)
+        await context.send(SessionChecked, session=context.session)
     except Refused as refused:
         if refused.answer.code != "session_over":  # A monitor has no session, so this is the normal reply.
             return JSONResponse({"status": "failing"}, 503)
-    folder_health = await asyncio.to_thread(documents.condition_of, visit.site.settings.documents)
+    folder_health = await asyncio.to_thread(documents.check_folder, context.site.settings.documents)
     if not folder_health.can_keep:
         return JSONResponse(
             {"status": "failing", "cause": "disk_full" if folder_health.disk_fault else "documents"}, 503

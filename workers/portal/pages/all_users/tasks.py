@@ -17,11 +17,11 @@ from messages.history_report import HistoryAnswer
 from messages.list import ListedRegistration, ListPage
 from messages.lists.accounts import ListedAccount
 from workers.patient_report.wording import count
-from workers.portal.pages.clinicians.delegates import links_of, supervisors_of
-from workers.portal.request_context import Visit
+from workers.portal.pages.clinicians.delegates import load_delegate_links, load_supervisor_names
+from workers.portal.request_context import RequestContext
 from workers.portal.routing import page
 from workers.portal.sending import Refused
-from workers.portal.wording import day
+from workers.portal.wording import format_date
 
 _CREDENTIALS: Final = {
     "csp": "controlled-substance registration",
@@ -41,25 +41,28 @@ class Task(NamedTuple):
 
 
 @page("/to-do", "signed_in")
-async def to_do(visit: Visit) -> Response:
+async def to_do(context: RequestContext) -> Response:
     """List the user's tasks. A source that could not be read is named, so that its tasks do not look done."""
-    audiences = {visit.user.holder, *visit.user.rights}  # The type of user, such as "applicant", and the permissions.
+    audiences = {
+        context.user.holder,
+        *context.user.rights,
+    }  # The type of user, such as "applicant", and the permissions.
     tasks: list[Task] = []
     unavailable_sources = []
     for audience, source_name, find_tasks in _SOURCES:
         if audience not in audiences:
             continue
         try:
-            tasks += [task async for task in find_tasks(visit)]
+            tasks += [task async for task in find_tasks(context)]
         except Refused:
             unavailable_sources.append(source_name)
-    return visit.render("to_do.html", "To do", tasks=tasks, unread=unavailable_sources)
+    return context.render("to_do.html", "To do", tasks=tasks, unread=unavailable_sources)
 
 
-async def _find_patient_tasks(context: Visit) -> AsyncIterator[Task]:
+async def _find_patient_tasks(context: RequestContext) -> AsyncIterator[Task]:
     """Yield the due reviews and recent alerts of the user's patients, or of each supervisor's patients."""
     is_delegate = "delegate" in context.user.rights
-    supervisor_names = await supervisors_of(context)
+    supervisor_names = await load_supervisor_names(context)
     if is_delegate and not supervisor_names:
         yield Task("Find a supervisor", "/delegates", "Without one, you cannot look up patients.")
     for supervisor_id in supervisor_names if is_delegate else [None]:
@@ -75,8 +78,8 @@ async def _find_patient_tasks(context: Visit) -> AsyncIterator[Task]:
             yield Task(f"Read the alerts{for_whom}", f"/alerts{query}", f"{_format_count(alerts, 'recent alert')}.")
 
 
-async def _find_delegate_tasks(context: Visit) -> AsyncIterator[Task]:
-    links = await links_of(context)
+async def _find_delegate_tasks(context: RequestContext) -> AsyncIterator[Task]:
+    links = await load_delegate_links(context)
     for link in links:
         if link.state == "asked":
             path = f"/delegates/requests/{link.delegate.id}"
@@ -85,10 +88,12 @@ async def _find_delegate_tasks(context: Visit) -> AsyncIterator[Task]:
         yield Task("Confirm your list of delegates", "/delegates", "Remove everyone who no longer works for you.")
 
 
-async def _find_account_tasks(context: Visit) -> AsyncIterator[Task]:
+async def _find_account_tasks(context: RequestContext) -> AsyncIterator[Task]:
     user = context.user
     if user.remind and user.password_expires_on:
-        yield Task("Change your password", "/account/password", f"It expires on {day(user.password_expires_on)}.")
+        yield Task(
+            "Change your password", "/account/password", f"It expires on {format_date(user.password_expires_on)}."
+        )
     if user.is_limited:
         yield Task("Book your training", "/help", "You need it before you can ask for a patient's history.")
     if user.recovery_codes_left == 0:
@@ -100,11 +105,11 @@ async def _find_account_tasks(context: Visit) -> AsyncIterator[Task]:
             yield Task(
                 f"Renew your {_CREDENTIALS[credential.credential]}",
                 "/account",
-                f"It is not valid from {day(credential.lapses_on)}.",
+                f"It is not valid from {format_date(credential.lapses_on)}.",
             )
 
 
-async def _find_request_tasks(context: Visit) -> AsyncIterator[Task]:
+async def _find_request_tasks(context: RequestContext) -> AsyncIterator[Task]:
     result = await context.read(HistoryRequestsListed, HistoryAnswer)
     for request in result.requests or ():
         if request.state == "approved":
@@ -115,25 +120,25 @@ async def _find_request_tasks(context: Visit) -> AsyncIterator[Task]:
             )
 
 
-async def _find_pharmacy_tasks(context: Visit) -> AsyncIterator[Task]:
+async def _find_pharmacy_tasks(context: RequestContext) -> AsyncIterator[Task]:
     if (errors := await context.read_list("open_errors")).items:
         yield Task("Correct rejected records", "/reports", f"{_format_count(errors, 'record')} not stored yet.")
     if (late := await context.read_list("missing_days")).items:
         yield Task("Send the missing reports", "/reports", f"{_format_count(late, 'report')} overdue.")
 
 
-async def _find_registration_tasks(context: Visit) -> AsyncIterator[Task]:
+async def _find_registration_tasks(context: RequestContext) -> AsyncIterator[Task]:
     registration = await context.read_one("registration", ListedRegistration)
     if registration.expires_on:
-        detail = f"{'. '.join(registration.missing)}. It expires on {day(registration.expires_on)}."
+        detail = f"{'. '.join(registration.missing)}. It expires on {format_date(registration.expires_on)}."
         yield Task("Complete your registration", f"/registrations/{registration.registration_id}", detail)
 
 
-async def _find_administrator_tasks(_: Visit) -> AsyncIterator[Task]:
+async def _find_administrator_tasks(_: RequestContext) -> AsyncIterator[Task]:
     yield Task("Go through today's list", "/admin/today", "It has everything that waits for administrators.")
 
 
-async def _find_help_desk_tasks(context: Visit) -> AsyncIterator[Task]:
+async def _find_help_desk_tasks(context: RequestContext) -> AsyncIterator[Task]:
     if (tickets := await context.read_list("open_tickets", acting="administrator")).items:
         yield Task("Answer the help desk's tickets", "/admin/tickets", f"{_format_count(tickets, 'open ticket')}.")
 
@@ -143,7 +148,7 @@ def _format_count(rows: ListPage, noun: str) -> str:
     return ("More than " if rows.next else "") + count(len(rows.items), noun)
 
 
-_SOURCES: Final[tuple[tuple[str, str, Callable[[Visit], AsyncIterator[Task]]], ...]] = (
+_SOURCES: Final[tuple[tuple[str, str, Callable[[RequestContext], AsyncIterator[Task]]], ...]] = (
     ("reviews", "your reviews and alerts", _find_patient_tasks),
     ("supervise", "your delegates", _find_delegate_tasks),
     ("cases", "your requests", _find_request_tasks),

@@ -9,41 +9,41 @@ from messages.lists.accounts import ListedAccount
 from messages.lists.terms import ListedTerms
 from workers.portal.fields import Checkbox
 from workers.portal.forms import Form
-from workers.portal.navigation import home_of
-from workers.portal.request_context import Visit
+from workers.portal.navigation import get_home_path
+from workers.portal.request_context import RequestContext
 from workers.portal.routing import page
 from workers.portal.sending import Refused
 
 
 @page("/terms", "anyone")
 @page("/terms/{version:path}", "anyone")
-async def terms_of_use(visit: Visit) -> Response:
+async def terms_of_use(context: RequestContext) -> Response:
     """Show a version, by default the one in force. A user who has not accepted that one gets the form."""
-    version = visit.path.get("version")
-    terms_page = await visit.read_list("terms", state="in_force")
+    version = context.path.get("version")
+    terms_page = await context.read_list("terms", state="in_force")
     in_force = [row for row in terms_page.items if isinstance(row, ListedTerms)]
     # Use the current terms directly if possible, because not every version name is valid as a lookup key.
     if in_force and version in (None, in_force[0].version):
         terms = in_force[0]
     elif version:
-        terms = await visit.read_one("terms", ListedTerms, version)
+        terms = await context.read_one("terms", ListedTerms, version)
     else:
-        return visit.render("message.html", "Terms of use", paragraphs=["The program has published no terms yet."])
-    form = Form(visit, Checkbox("agrees", "I have read these terms and accept them", is_sent=False), button="Accept")
-    must_accept = visit.visitor is not None and visit.visitor.terms_to_accept == terms.version
-    if must_accept and await form.send(AccountTermsAccepted, version=terms.version, accepted_at=visit.sent_at):
+        return context.render("message.html", "Terms of use", paragraphs=["The program has published no terms yet."])
+    form = Form(context, Checkbox("agrees", "I have read these terms and accept them", is_sent=False), button="Accept")
+    must_accept = context.visitor is not None and context.visitor.terms_to_accept == terms.version
+    if must_accept and await form.send(AccountTermsAccepted, version=terms.version, accepted_at=context.sent_at):
         # Ask for a missing phone number, unless the user was on the way to a specific page.
-        has_no_destination = visit.next_page in ("/", "/account", home_of(visit.visitor))
-        if has_no_destination and await _lacks_phone(visit):
-            return visit.redirect("/account/details", "You accepted the terms of use. Please add your phone number.")
-        return visit.redirect(visit.next_page, "You accepted the terms of use.")
+        has_no_destination = context.next_page in ("/", "/account", get_home_path(context.visitor))
+        if has_no_destination and await _lacks_phone(context):
+            return context.redirect("/account/details", "You accepted the terms of use. Please add your phone number.")
+        return context.redirect(context.next_page, "You accepted the terms of use.")
     if form.is_posted and not must_accept:  # The second click of a double click, or a session that has ended.
-        return visit.redirect(visit.next_page)
+        return context.redirect(context.next_page)
     title = "Accept the terms of use" if must_accept else "Terms of use"
-    return visit.render("sessions/terms.html", title, terms=terms, form=form, must_accept=must_accept)
+    return context.render("sessions/terms.html", title, terms=terms, form=form, must_accept=must_accept)
 
 
-async def _lacks_phone(context: Visit) -> bool:
+async def _lacks_phone(context: RequestContext) -> bool:
     """Return whether the account came from an earlier system without a phone number."""
     try:
         return not (await context.read_one("account", ListedAccount)).phone

@@ -11,7 +11,7 @@ from messages.results import NewTicket
 from messages.ticket import TicketOpened, TicketReplyReceived
 from workers.portal.fields import Choice, Group, Text
 from workers.portal.forms import Form
-from workers.portal.request_context import Visit, result_of
+from workers.portal.request_context import RequestContext, parse_result
 from workers.portal.routing import page
 
 CATEGORIES: Final = {"critical": "Critical", "high": "High", "medium": "Medium", "low": "Low"}
@@ -25,14 +25,14 @@ _NO_PATIENTS: Final = "Do not include a password or a patient's name."
 
 
 @page("/help", "anyone")
-async def open_ticket(visit: Visit) -> Response:
+async def open_ticket(context: RequestContext) -> Response:
     """Open a ticket. A signed-in user who may read tickets is its requester; anyone else enters an email address."""
-    user = visit.visitor if visit.visitor is not None and "tickets" in visit.visitor.rights else None
+    user = context.visitor if context.visitor is not None and "tickets" in context.visitor.rights else None
     email_field = Text(
         "requester_email", "E-mail address", type="email", autocomplete="email", hint="We write to you here."
     )
     form = Form(
-        visit,
+        context,
         Text("subject", "Subject"),
         Text("description", "What happened?", rows=6, hint=f"Say what you did and what you saw. {_NO_PATIENTS}"),
         Choice("category", "How serious is it?", options=CATEGORIES, hints=CATEGORY_HINTS),
@@ -46,39 +46,39 @@ async def open_ticket(visit: Visit) -> Response:
         initial={"requester_name": user and user.name},
     )
     requester_fields = {"requester_email": user.address} if user else {}
-    if answer := await form.send(TicketOpened, ticket_id=visit.new_id(), **requester_fields):
-        number = result_of(answer, NewTicket).number
+    if answer := await form.send(TicketOpened, ticket_id=context.new_id(), **requester_fields):
+        number = parse_result(answer, NewTicket).number
         if user:
-            return visit.redirect(f"/tickets/{number}", "We have your ticket. We will e-mail you when we answer.")
-        return visit.redirect("/help/sent", f"Your ticket number is {number}.")
-    return visit.render("help_desk/help.html", "Get help", form=form)
+            return context.redirect(f"/tickets/{number}", "We have your ticket. We will e-mail you when we answer.")
+        return context.redirect("/help/sent", f"Your ticket number is {number}.")
+    return context.render("help_desk/help.html", "Get help", form=form)
 
 
 @page("/help/sent", "anyone")
-async def ticket_sent(visit: Visit) -> Response:
+async def ticket_sent(context: RequestContext) -> Response:
     """Say how someone who is not signed in gets the answer."""
-    return visit.render("help_desk/sent.html", "What happens to your ticket")
+    return context.render("help_desk/sent.html", "What happens to your ticket")
 
 
 @page("/tickets", "tickets")
-async def own_tickets(visit: Visit) -> Response:
+async def own_tickets(context: RequestContext) -> Response:
     """List the user's tickets."""
-    return visit.render("help_desk/tickets.html", "My tickets", tickets=await visit.read_list("tickets"))
+    return context.render("help_desk/tickets.html", "My tickets", tickets=await context.read_list("tickets"))
 
 
 @page("/tickets/{number}", "tickets")
-async def own_ticket(visit: Visit) -> Response:
+async def own_ticket(context: RequestContext) -> Response:
     """Show a ticket with its answers, and take a reply."""
-    ticket = await visit.read_one("tickets", ListedTicket, visit.path["number"])
+    ticket = await context.read_one("tickets", ListedTicket, context.path["number"])
     too_late = "This ticket takes no more replies. Open a new one if you still need help."
     form = Form(
-        visit,
+        context,
         Text("reply", "Your reply", rows=5, hint=_NO_PATIENTS),
         button="Send reply",
         errors={"ticket_closed": too_late, "reopening_over": too_late},
     )
     if await form.send(TicketReplyReceived, ticket_id=ticket.ticket_id):
-        return visit.redirect(f"/tickets/{ticket.number}", "We have your reply. We will e-mail you when we answer.")
-    return visit.render(
+        return context.redirect(f"/tickets/{ticket.number}", "We have your reply. We will e-mail you when we answer.")
+    return context.render(
         "help_desk/ticket.html", f"Ticket {ticket.number}", ticket=ticket, form=form, back=("My tickets", "/tickets")
     )

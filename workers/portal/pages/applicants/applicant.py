@@ -20,11 +20,11 @@ from workers.portal.fields import Text
 from workers.portal.forms import Form
 from workers.portal.pages.applicants import registration_parts as parts
 from workers.portal.pages.applicants.register import NEW_LINK_ERRORS
-from workers.portal.request_context import Visit
+from workers.portal.request_context import RequestContext
 from workers.portal.routing import page
 
 
-async def _load_own_registration(context: Visit) -> ListedRegistration:
+async def _load_own_registration(context: RequestContext) -> ListedRegistration:
     if context.user.id != context.path["reference"]:
         raise NotAllowed
     return await context.read_one("registration", ListedRegistration, acting="applicant")
@@ -35,7 +35,7 @@ def _build_status_path(registration: ListedRegistration) -> str:
 
 
 def _render_step(
-    context: Visit, template: str, title: str, registration: ListedRegistration, **variables: object
+    context: RequestContext, template: str, title: str, registration: ListedRegistration, **variables: object
 ) -> Response:
     """Show a step. After the decision, links in old emails lead to the registration itself."""
     if registration.state in parts.DECIDED:
@@ -45,34 +45,36 @@ def _render_step(
 
 
 @page("/registrations/{reference}", "signed_in")
-async def status(visit: Visit) -> Response:
+async def show_status(context: RequestContext) -> Response:
     """Say what is done, what the applicant must do, and what we do."""
-    registration = await _load_own_registration(visit)
-    resend_form = Form(visit, name="again", errors=NEW_LINK_ERRORS)
+    registration = await _load_own_registration(context)
+    resend_form = Form(context, name="again", errors=NEW_LINK_ERRORS)
     if await resend_form.send(RegistrationVerificationRequested, registration_id=registration.registration_id):
-        return visit.redirect(_build_status_path(registration), f"We sent a new link to {registration.email}.")
-    role = parts.role_named(await parts.programme_of(visit), registration.role)
-    return visit.render(
+        return context.redirect(_build_status_path(registration), f"We sent a new link to {registration.email}.")
+    role = parts.find_role(await parts.load_programme(context), registration.role)
+    return context.render(
         "registration/status.html", "Your registration", registration=registration, role=role, parts=parts
     )
 
 
 @page("/registrations/{reference}/documents", "signed_in", file_bytes_max=lambda _: documents.BYTES_MAX)
-async def upload(visit: Visit) -> Response:
+async def upload(context: RequestContext) -> Response:
     """Offer the blank form, and take the documents."""
-    registration = await _load_own_registration(visit)
-    form = parts.upload_form(visit, registration, "Upload")
-    if await parts.is_uploaded(visit, form, registration):
-        updated_registration = await _load_own_registration(visit)
+    registration = await _load_own_registration(context)
+    form = parts.build_upload_form(context, registration, "Upload")
+    if await parts.process_upload(context, form, registration):
+        updated_registration = await _load_own_registration(context)
         if any(
             requirement.code in ("document_missing", "document_deficient") for requirement in updated_registration.needs
         ):
-            return visit.redirect(visit.request.url.path, "We have your document. Now send the other one.")
-        return visit.redirect(_build_status_path(updated_registration), "We have your document, and we will check it.")
-    programme = await parts.programme_of(visit)
-    role = parts.role_named(programme, registration.role)
+            return context.redirect(context.request.url.path, "We have your document. Now send the other one.")
+        return context.redirect(
+            _build_status_path(updated_registration), "We have your document, and we will check it."
+        )
+    programme = await parts.load_programme(context)
+    role = parts.find_role(programme, registration.role)
     return _render_step(
-        visit,
+        context,
         "registration/documents.html",
         "Send your documents",
         registration,
@@ -83,56 +85,58 @@ async def upload(visit: Visit) -> Response:
 
 
 @page("/registrations/{reference}/documents/{document}", "signed_in")
-async def own_document(visit: Visit) -> Response:
+async def own_document(context: RequestContext) -> Response:
     """Return a document that the applicant sent."""
-    return await parts.download(visit, await _load_own_registration(visit))
+    return await parts.download(context, await _load_own_registration(context))
 
 
 @page("/registrations/{reference}/question", "signed_in")
-async def answer_question(visit: Visit) -> Response:
+async def answer_question(context: RequestContext) -> Response:
     """Show the administrators' questions, and take the answer."""
-    registration = await _load_own_registration(visit)
-    form = Form(visit, Text("answer", "Your answer", rows=6), button="Send answer")
+    registration = await _load_own_registration(context)
+    form = Form(context, Text("answer", "Your answer", rows=6), button="Send answer")
     if await form.send(RegistrationInformationSupplied):
-        return visit.redirect(_build_status_path(registration), "Thank you. We have your answer.")
-    return _render_step(visit, "registration/question.html", "Answer our question", registration, form=form)
+        return context.redirect(_build_status_path(registration), "Thank you. We have your answer.")
+    return _render_step(context, "registration/question.html", "Answer our question", registration, form=form)
 
 
 @page("/registrations/{reference}/supervisors", "signed_in")
-async def name_supervisors(visit: Visit) -> Response:
+async def name_supervisors(context: RequestContext) -> Response:
     """Show who was asked for approval, and ask more supervisors."""
-    registration = await _load_own_registration(visit)
-    form = Form(visit, parts.SUPERVISORS, button="Ask for approval")
+    registration = await _load_own_registration(context)
+    form = Form(context, parts.SUPERVISORS_FIELD, button="Ask for approval")
     if await form.send(RegistrationInformationSupplied):
-        return visit.redirect(
+        return context.redirect(
             _build_status_path(registration), "We asked your supervisor by e-mail. One approval is enough."
         )
-    role = parts.role_named(await parts.programme_of(visit), registration.role)
-    return _render_step(visit, "registration/supervisors.html", "Your supervisors", registration, form=form, role=role)
+    role = parts.find_role(await parts.load_programme(context), registration.role)
+    return _render_step(
+        context, "registration/supervisors.html", "Your supervisors", registration, form=form, role=role
+    )
 
 
 @page("/registrations/{reference}/details", "signed_in")
-async def correct(visit: Visit) -> Response:
+async def correct_details(context: RequestContext) -> Response:
     """Correct the form."""
-    registration = await _load_own_registration(visit)
-    role = parts.role_named(await parts.programme_of(visit), registration.role)
+    registration = await _load_own_registration(context)
+    role = parts.find_role(await parts.load_programme(context), registration.role)
     initial = {f"applicant.{name}": value for name, value in registration.form}
-    form = Form(visit, *parts.questions(role, registration.form), button="Save changes", initial=initial)
+    form = Form(context, *parts.build_role_fields(role, registration.form), button="Save changes", initial=initial)
     if await form.send(RegistrationInformationSupplied):
-        return visit.redirect(_build_status_path(registration), "Your details are saved.")
+        return context.redirect(_build_status_path(registration), "Your details are saved.")
     lead = "To change your role or e-mail address, withdraw this registration and register again."
     if registration.state == "information":
         lead = "Saving your changes counts as the answer to our question."
-    return _render_step(visit, "form.html", "Correct your details", registration, form=form, lead=lead)
+    return _render_step(context, "form.html", "Correct your details", registration, form=form, lead=lead)
 
 
 @page("/registrations/{reference}/withdraw", "signed_in")
-async def withdraw(visit: Visit) -> Response:
+async def withdraw(context: RequestContext) -> Response:
     """Withdraw the registration, after asking."""
-    registration = await _load_own_registration(visit)
-    form = Form(visit, button="Withdraw my registration", is_dangerous=True)
+    registration = await _load_own_registration(context)
+    form = Form(context, button="Withdraw my registration", is_dangerous=True)
     if await form.send(RegistrationWithdrawn):
-        visit.forget_session()
-        return visit.redirect("/register", "Your registration is withdrawn. You can register again at any time.")
+        context.forget_session()
+        return context.redirect("/register", "Your registration is withdrawn. You can register again at any time.")
     lead = "This cannot be undone. To get an account later, you must register and send your documents again."
-    return _render_step(visit, "form.html", "Withdraw your registration?", registration, form=form, lead=lead)
+    return _render_step(context, "form.html", "Withdraw your registration?", registration, form=form, lead=lead)

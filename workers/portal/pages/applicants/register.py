@@ -24,8 +24,14 @@ from messages.registration import (
 from workers.portal import wording
 from workers.portal.fields import Checkbox, Choice, Hidden, LinkSecret, Password, Text
 from workers.portal.forms import Form
-from workers.portal.pages.applicants.registration_parts import SUPERVISORS, answers, programme_of, questions, role_named
-from workers.portal.request_context import Visit
+from workers.portal.pages.applicants.registration_parts import (
+    SUPERVISORS_FIELD,
+    answers,
+    build_role_fields,
+    find_role,
+    load_programme,
+)
+from workers.portal.request_context import RequestContext
 from workers.portal.routing import page
 from workers.portal.sending import Refused
 
@@ -50,36 +56,36 @@ NEW_LINK_ERRORS: Final = {
 
 
 @page("/register", "anyone")
-async def choose_role(visit: Visit) -> Response:
+async def choose_role(context: RequestContext) -> Response:
     """Ask for the role, which decides the questions."""
-    roles = sorted((await programme_of(visit)).roles, key=lambda role: (role.group, role.name))
+    roles = sorted((await load_programme(context)).roles, key=lambda role: (role.group, role.name))
     options = {role.name: f"{role.group}: {role.name}" if "agency_list" in role.steps else role.name for role in roles}
-    form = Form(visit, Choice("role", "Your role", options=options, errors={"missing": "Choose your role."}))
+    form = Form(context, Choice("role", "Your role", options=options, errors={"missing": "Choose your role."}))
     if form.is_valid:
-        return visit.redirect("/register/form?" + urlencode({"role": form.values["role"]}))
-    return visit.render("registration/role.html", "Create an account", form=form)
+        return context.redirect("/register/form?" + urlencode({"role": form.values["role"]}))
+    return context.render("registration/role.html", "Create an account", form=form)
 
 
 @page("/register/form", "anyone")
-async def fill_in(visit: Visit) -> Response:
+async def enter_details(context: RequestContext) -> Response:
     """Ask the role's questions. The review carries the answers along in the page, so nothing is stored before the end."""
-    programme = await programme_of(visit)
-    role = role_named(programme, visit.request.query_params.get("role", ""))
-    step = visit.posted.get("_form")
-    supervisor_fields = [SUPERVISORS] if "supervisor" in role.steps else []
+    programme = await load_programme(context)
+    role = find_role(programme, context.request.query_params.get("role", ""))
+    step = context.posted.get("_form")
+    supervisor_fields = [SUPERVISORS_FIELD] if "supervisor" in role.steps else []
     # Both steps post the details, so this form takes the posted name in order to read them, and then its own name.
-    details = Form(visit, _EMAIL, *questions(role), *supervisor_fields, name=step or "details")
+    details = Form(context, _EMAIL, *build_role_fields(role), *supervisor_fields, name=step or "details")
     details.name = "details"
     if step == "details":
         can_review = await details.check(RegistrationFormChecked, _PLACEHOLDERS, role=role.name, hides_accounts=True)
     else:
         can_review = step == "review" and details.is_valid
     if can_review:
-        response = await _handle_review_step(visit, programme, role, details)
+        response = await _handle_review_step(context, programme, role, details)
         if response is not None:
             return response
     lead = f"You are registering as {role.name}."
-    return visit.render(
+    return context.render(
         "registration/details.html",
         "Your details",
         form=details,
@@ -90,7 +96,7 @@ async def fill_in(visit: Visit) -> Response:
 
 
 async def _handle_review_step(
-    context: Visit, programme: ListedProgramme, role: OfferedRole, details: Form
+    context: RequestContext, programme: ListedProgramme, role: OfferedRole, details: Form
 ) -> Response | None:
     """Show the answers, and submit them with the password. Return None if an answer must be corrected."""
     terms = await context.read_one("terms", ListedTerms, programme.terms_version) if programme.terms_version else None
@@ -127,7 +133,7 @@ async def _handle_review_step(
     )
 
 
-def _build_review_form(context: Visit, programme: ListedProgramme, *, has_terms: bool) -> Form:
+def _build_review_form(context: RequestContext, programme: ListedProgramme, *, has_terms: bool) -> Form:
     """Return the form for the password and the consent, and check that both passwords match."""
     consent = "I will use this service only as the law allows"
     if has_terms:
@@ -153,40 +159,40 @@ def _build_review_form(context: Visit, programme: ListedProgramme, *, has_terms:
 
 
 @page("/register/sent", "anyone")
-async def sent(visit: Visit) -> Response:
+async def show_email_sent(context: RequestContext) -> Response:
     """Say what happens after the submission."""
     paragraphs = [
         "We sent you an e-mail. Open its link to confirm your address. If you have registered before, it says how to sign in.",
         "No e-mail after a few minutes? Check your spam folder. You can also sign in to get a new link.",
     ]
-    return visit.render("message.html", "Check your e-mail", paragraphs=paragraphs, link=("Sign in", "/sign-in"))
+    return context.render("message.html", "Check your e-mail", paragraphs=paragraphs, link=("Sign in", "/sign-in"))
 
 
 @page("/verify/{reference}", "anyone")
-async def verify(visit: Visit) -> Response:
+async def verify(context: RequestContext) -> Response:
     """Confirm the address with the secret of the link, or send a new link."""
-    reference = visit.path["reference"]
+    reference = context.path["reference"]
     link_errors = {
         "link_expired": "This link has expired. Ask for a new one below.",
         "link_unknown": "This link does not work. Use the one in our latest e-mail, or ask for a new one below.",
     }
-    form = Form(visit, LinkSecret("token", errors=link_errors), button="Confirm my address")
-    resend_form = Form(visit, name="again", errors=NEW_LINK_ERRORS)
+    form = Form(context, LinkSecret("token", errors=link_errors), button="Confirm my address")
+    resend_form = Form(context, name="again", errors=NEW_LINK_ERRORS)
     status_page = f"/registrations/{quote(reference, safe='')}"
     if await form.send(RegistrationEmailVerified, registration_id=reference, must_exist=True):
-        next_step = "" if visit.visitor else " Sign in to see what comes next."
-        return visit.redirect(status_page, f"Your address is confirmed.{next_step}")
-    if resend_form.is_posted and not await _is_registered(visit, reference):
+        next_step = "" if context.visitor else " Sign in to see what comes next."
+        return context.redirect(status_page, f"Your address is confirmed.{next_step}")
+    if resend_form.is_posted and not await _is_registered(context, reference):
         resend_form.fail("We do not know this link. Copy the whole link from the e-mail.")
     if await resend_form.send(RegistrationVerificationRequested, registration_id=reference):
-        return visit.redirect("/register/sent")
+        return context.redirect("/register/sent")
     refusal = form.refusal or resend_form.refusal
     if refusal and refusal.code in ("already_verified", "not_pending"):
-        return visit.redirect(status_page, wording.refusal(refusal))
-    return visit.render("registration/verify.html", "Confirm your e-mail address", form=form)
+        return context.redirect(status_page, wording.describe_refusal(refusal))
+    return context.render("registration/verify.html", "Confirm your e-mail address", form=form)
 
 
-async def _is_registered(context: Visit, reference: str) -> bool:
+async def _is_registered(context: RequestContext, reference: str) -> bool:
     """Return whether a registration exists, by trying a wrong token, which changes nothing.
 
     Requesting a new link for a made-up ID would leave a deferred message, which would eventually alert the operators.
@@ -199,9 +205,9 @@ async def _is_registered(context: Visit, reference: str) -> bool:
 
 
 @page("/identity-form", "anyone")
-async def identity_form(visit: Visit) -> Response:
+async def identity_form(context: RequestContext) -> Response:
     """Lead to the site's blank form. Without one, show a sample to print."""
-    office = (await programme_of(visit)).office
+    office = (await load_programme(context)).office
     if office is not None and office.identity_form_url:
-        return visit.redirect(office.identity_form_url)
-    return visit.render("registration/identity_form.html", "Identity verification form")
+        return context.redirect(office.identity_form_url)
+    return context.render("registration/identity_form.html", "Identity verification form")

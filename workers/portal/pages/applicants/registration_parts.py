@@ -20,9 +20,9 @@ from messages.lists.programme import ListedProgramme, OfferedRole
 from messages.registration import Applicant, RegistrationDocumentReceived
 from workers.portal import documents, wording
 from workers.portal.fields import Choice, Date, Field, File, Group, Text
-from workers.portal.form_data import Posted
+from workers.portal.form_data import FormData
 from workers.portal.forms import Form
-from workers.portal.request_context import Visit
+from workers.portal.request_context import RequestContext
 from workers.portal.specialties import SPECIALTY
 from workers.portal.text_input import parse_addresses
 
@@ -80,7 +80,7 @@ DECIDED: Final = frozenset({"approved", "rejected", "withdrawn", "expired"})
 class Addresses(Text):
     """One or more email addresses."""
 
-    def read(self, posted: Posted) -> list[str] | None:
+    def read(self, posted: FormData) -> list[str] | None:
         """Return the addresses. Commas, semicolons or spaces may separate them, and each may have a name."""
         return parse_addresses(posted.get(self.name)) or None
 
@@ -89,7 +89,7 @@ _NO_SUPERVISOR: Final = (
     "No active prescriber’s account has this address. Check it. If your supervisor has only just registered, wait until "
     "the program has approved that account."
 )
-SUPERVISORS: Final = Addresses(
+SUPERVISORS_FIELD: Final = Addresses(
     "supervisors",
     "Supervisor’s e-mail address",
     hint="The prescriber for whom you will search. Separate several addresses with commas.",
@@ -97,12 +97,12 @@ SUPERVISORS: Final = Addresses(
 )
 
 
-async def programme_of(visit: Visit) -> ListedProgramme:
+async def load_programme(context: RequestContext) -> ListedProgramme:
     """Return the roles, the password rules and the contact."""
-    return await visit.read_one("programme", ListedProgramme)
+    return await context.read_one("programme", ListedProgramme)
 
 
-def role_named(programme: ListedProgramme, name: str) -> OfferedRole:
+def find_role(programme: ListedProgramme, name: str) -> OfferedRole:
     """Return a role. If there is none, the user gets "Page not found"."""
     for role in programme.roles:
         if role.name == name:
@@ -110,16 +110,16 @@ def role_named(programme: ListedProgramme, name: str) -> OfferedRole:
     raise HTTPException(404)
 
 
-def questions(role: OfferedRole, present: Applicant | None = None) -> list[Group]:
+def build_role_fields(role: OfferedRole, current_form: Applicant | None = None) -> list[Group]:
     """Return the form fields for a role.
 
-    ``present`` is the form that is being corrected. A correction replaces the whole form, so its filled fields are
+    ``current_form`` is the form that is being corrected. A correction replaces the whole form, so its filled fields are
     included.
     """
     required = {"first_name", "last_name", *role.fields}
     included = {"middle_name", *required}
-    if present:
-        included.update(present.model_dump(exclude_none=True))
+    if current_form:
+        included.update(current_form.model_dump(exclude_none=True))
     if required & {"dea_number", "institution_dea_number"}:  # The role prescribes.
         included |= {"institution_dea_suffix", "specialty"}
     if role.group == "Healthcare Professional":  # EHRs identify their users by NPI.
@@ -142,7 +142,7 @@ def answers(form: Applicant) -> list[tuple[str, str]]:
     for name, label in LABELS.items():
         value = getattr(form, name)
         if value is not None:
-            rows.append((label, wording.day(value) if isinstance(value, date) else value))
+            rows.append((label, wording.format_date(value) if isinstance(value, date) else value))
     return rows
 
 
@@ -152,12 +152,12 @@ def current_documents(registration: ListedRegistration) -> list[ListedDocument]:
     return [*latest_by_type.values(), *(upload for upload in registration.documents if upload.document == "other")]
 
 
-def upload_form(visit: Visit, registration: ListedRegistration, button: str) -> Form | None:
+def build_upload_form(context: RequestContext, registration: ListedRegistration, button: str) -> Form | None:
     """Return the form for a document. None if the registration takes no more."""
     is_full = len(registration.documents) >= documents.PER_REGISTRATION_MAX
     if registration.verified_at is None or registration.state in DECIDED or is_full:
         return None
-    hint = f"A PDF, JPEG or PNG of at most {wording.size(documents.BYTES_MAX)}."
+    hint = f"A PDF, JPEG or PNG of at most {wording.format_size(documents.BYTES_MAX)}."
     # Preselect the first document that is still required. One that only awaits review need not be sent again.
     missing_documents = [
         requirement.field.removeprefix("documents.")
@@ -165,7 +165,7 @@ def upload_form(visit: Visit, registration: ListedRegistration, button: str) -> 
         if requirement.code != "document_not_accepted"
     ]
     return Form(
-        visit,
+        context,
         Choice("document", "Which document is it?", options=DOCUMENTS),
         File(
             "file",
@@ -181,45 +181,47 @@ def upload_form(visit: Visit, registration: ListedRegistration, button: str) -> 
     )
 
 
-async def is_uploaded(visit: Visit, form: Form | None, registration: ListedRegistration) -> bool:
+async def process_upload(context: RequestContext, form: Form | None, registration: ListedRegistration) -> bool:
     """Store the posted file, and then register it with the back end. Return whether both succeeded."""
     if form is None or not form.is_valid:
         return False
     content = form.values["file"].content
-    if (media_type := documents.media_type_of(content)) is None:
-        form.fail(f"The file must be a PDF, a JPEG or a PNG. {documents.advice_on(content)}", "file")
+    if (media_type := documents.detect_media_type(content)) is None:
+        form.fail(f"The file must be a PDF, a JPEG or a PNG. {documents.get_conversion_advice(content)}", "file")
         return False
     try:
-        sha256 = await asyncio.to_thread(documents.keep, visit.site.settings.documents, content)
+        sha256 = await asyncio.to_thread(documents.store_document, context.site.settings.documents, content)
     except OSError as error:
         log.error("document_not_kept", error=type(error).__name__)
-        visit.status = 503
+        context.status = 503
         form.fail("We could not save the file. It is not your fault. Try again later.", "file")
         return False
     answer = await form.send(
         RegistrationDocumentReceived,
         registration_id=registration.registration_id,
-        document_id=visit.new_id(),
+        document_id=context.new_id(),
         media_type=media_type,
         size_bytes=len(content),
         sha256=sha256,
         location=f"portal:{sha256}",
-        received_at=visit.sent_at,
+        received_at=context.sent_at,
     )
     return answer is not None
 
 
-async def download(visit: Visit, registration: ListedRegistration) -> Response:
+async def download(context: RequestContext, registration: ListedRegistration) -> Response:
     """Return the document that the URL names. The caller has loaded the registration with this user's permissions."""
-    document = next((upload for upload in registration.documents if upload.document_id == visit.path["document"]), None)
+    document = next(
+        (upload for upload in registration.documents if upload.document_id == context.path["document"]), None
+    )
     if document is None:
         raise HTTPException(404)
-    content = await asyncio.to_thread(documents.find, visit.site.settings.documents, document.sha256)
+    content = await asyncio.to_thread(documents.load_document, context.site.settings.documents, document.sha256)
     if content is None:
         log.warning("document_not_found")
-        visit.status = 404
+        context.status = 404
         text = "It was sent through another system, or our copy is missing or damaged. Contact the program office."
-        return visit.render("message.html", "We cannot open this document", paragraphs=[text])
-    media_type = documents.media_type_of(content) or "application/octet-stream"
+        return context.render("message.html", "We cannot open this document", paragraphs=[text])
+    media_type = documents.detect_media_type(content) or "application/octet-stream"
     name = f"{document.document.replace('_', '-')}.{documents.EXTENSIONS.get(media_type, 'bin')}"
     return Response(content, media_type=media_type, headers={"Content-Disposition": f'attachment; filename="{name}"'})

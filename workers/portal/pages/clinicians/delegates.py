@@ -18,7 +18,7 @@ from messages.delegate import DelegateConfirmed, DelegateDecided, DelegateLinked
 from messages.list import DelegateLink, EndedLink, LinkedPerson
 from workers.portal.fields import Choice, Hidden, Text
 from workers.portal.forms import Form
-from workers.portal.request_context import Visit
+from workers.portal.request_context import RequestContext
 from workers.portal.routing import page
 
 _BACK: Final = ("Back to the list", "/delegates")
@@ -27,20 +27,20 @@ _REASON: Final = Text(
 )
 
 
-async def links_of(visit: Visit) -> list[DelegateLink]:
+async def load_delegate_links(context: RequestContext) -> list[DelegateLink]:
     """Return all open links of the user."""
     links: list[DelegateLink] = []
     cursor = None
     while True:
-        link_page = await visit.read_list("delegates", after=cursor)
+        link_page = await context.read_list("delegates", after=cursor)
         links += [link for link in link_page.items if isinstance(link, DelegateLink)]
         if (cursor := link_page.next) is None:
             return links
 
 
-async def supervisors_of(visit: Visit) -> dict[str, str]:
+async def load_supervisor_names(context: RequestContext) -> dict[str, str]:
     """Return the names of those for whom the user can act now, by their IDs. Only a delegate has any."""
-    links = await links_of(visit) if "delegate" in visit.user.rights else []
+    links = await load_delegate_links(context) if "delegate" in context.user.rights else []
     supervisors = [
         link.supervisor for link in links if link.state == "approved" and link.supervisor_standing == "active"
     ]
@@ -48,42 +48,42 @@ async def supervisors_of(visit: Visit) -> dict[str, str]:
     return {supervisor.id: supervisor.name for supervisor in supervisors}
 
 
-def no_supervisor(visit: Visit) -> Response:
+def render_no_supervisor(context: RequestContext) -> Response:
     """Tell a delegate why no patient can be looked up."""
-    visit.status = 403 if visit.posted.texts else 200
+    context.status = 403 if context.posted.texts else 200
     reason = "You need a supervisor who has approved you and whose account is active. Right now you have none."
-    return visit.render(
+    return context.render(
         "message.html", "You cannot look up patients", paragraphs=[reason], link=("See my supervisors", "/delegates")
     )
 
 
 @page("/delegates", "supervise", "delegate")
-async def roster(visit: Visit) -> Response:
+async def show_roster(context: RequestContext) -> Response:
     """List the user's links. A supervisor confirms the list as it was shown."""
-    links = await links_of(visit)
-    if "delegate" in visit.user.rights:
-        return visit.render("delegates/supervisors.html", "My supervisors", supervisors=links)
+    links = await load_delegate_links(context)
+    if "delegate" in context.user.rights:
+        return context.render("delegates/supervisors.html", "My supervisors", supervisors=links)
     approved = [link for link in links if link.state == "approved"]
     addresses = " ".join(link.delegate.email for link in approved)
     changed_error = "Your list has changed since you opened this page. Check it, and confirm it again."
     form = Form(
-        visit,
+        context,
         Hidden("shown", is_sent=False, is_optional=True),
         button="Confirm this list",
         errors={"not_on_roster": changed_error, "incomplete": changed_error},
     )
     shown_addresses = (form.values.get("shown") or "").split()
     if await form.send(DelegateConfirmed, delegates=shown_addresses):
-        return visit.redirect("/delegates", "Your list is confirmed. We will e-mail you when it is due again.")
+        return context.redirect("/delegates", "Your list is confirmed. We will e-mail you when it is due again.")
     form.show({"shown": addresses})
     pending = [link for link in links if link.state == "asked"]
-    return visit.render("delegates/roster.html", "My delegates", asked=pending, approved=approved, form=form)
+    return context.render("delegates/roster.html", "My delegates", asked=pending, approved=approved, form=form)
 
 
 @page("/delegates/add", "supervise", "delegate")
-async def add_link(visit: Visit) -> Response:
+async def add_link(context: RequestContext) -> Response:
     """Add a delegate, or ask a supervisor."""
-    own_side, other_side = _get_sides(visit)
+    own_side, other_side = _get_sides(context)
     is_supervisor = own_side == "supervisor"
     unknown = f"No {other_side} with an active account has this address. Ask for the address with which they sign in."
     errors = dict.fromkeys((f"{other_side}_unknown", f"not_a_{other_side}"), unknown)
@@ -93,63 +93,65 @@ async def add_link(visit: Visit) -> Response:
         type="email",
         errors=errors | {"already_linked": "This person is already on your list."},
     )
-    form = Form(visit, address, button="Add the delegate" if is_supervisor else "Ask for approval")
+    form = Form(context, address, button="Add the delegate" if is_supervisor else "Ask for approval")
     if await form.send(DelegateLinked, acting=own_side):
         added_notice = "The delegate can look up patients for you now. We have told them by e-mail."
         requested_notice = "We have asked the supervisor by e-mail. You will get an e-mail with the decision."
-        return visit.redirect("/delegates", added_notice if is_supervisor else requested_notice)
+        return context.redirect("/delegates", added_notice if is_supervisor else requested_notice)
     lead = "You are responsible for what your delegates do." if is_supervisor else "The supervisor must approve you."
-    return visit.render("form.html", f"Add a {other_side}", form=form, lead=lead, back=_BACK)
+    return context.render("form.html", f"Add a {other_side}", form=form, lead=lead, back=_BACK)
 
 
 @page("/delegates/remove/{id}", "supervise", "delegate")
-async def end_link(visit: Visit) -> Response:
+async def end_link(context: RequestContext) -> Response:
     """End a link, after asking."""
-    own_side, other_side = _get_sides(visit)
-    link = await _find_link(visit, "delegates", visit.path["id"])
+    own_side, other_side = _get_sides(context)
+    link = await _find_link(context, "delegates", context.path["id"])
     if link is None:
-        if await _find_link(visit, "ended_links", visit.path["id"]) is None:
+        if await _find_link(context, "ended_links", context.path["id"]) is None:
             raise HTTPException(404)
-        return visit.redirect("/delegates", "This person is no longer on your list.")
+        return context.redirect("/delegates", "This person is no longer on your list.")
     person: LinkedPerson = getattr(link, other_side)
     form = Form(
-        visit, *([_REASON] if own_side == "supervisor" else []), button=f"Remove the {other_side}", is_dangerous=True
+        context, *([_REASON] if own_side == "supervisor" else []), button=f"Remove the {other_side}", is_dangerous=True
     )
     if await form.send(DelegateUnlinked, acting=own_side, linked_id=person.id, **{other_side: person.email}):
-        return visit.redirect("/delegates", f"{person.name} is no longer your {other_side}.")
+        return context.redirect("/delegates", f"{person.name} is no longer your {other_side}.")
     if own_side == "supervisor":
         lead = f"{person.name} ({person.email}) will lose access to your patients at once."
     else:
         lead = f"You will no longer be able to look up patients for {person.name}."
-    return visit.render("form.html", f"Remove this {other_side}?", form=form, lead=lead, back=_BACK)
+    return context.render("form.html", f"Remove this {other_side}?", form=form, lead=lead, back=_BACK)
 
 
 @page("/delegates/requests/{reference}", "supervise")
-async def decide_link(visit: Visit) -> Response:
+async def decide_link(context: RequestContext) -> Response:
     """Approve or refuse a delegate. Afterward, the page says what was decided."""
-    reference = visit.path["reference"]
-    link = await _find_link(visit, "delegates", reference) or await _find_link(visit, "ended_links", reference)
+    reference = context.path["reference"]
+    link = await _find_link(context, "delegates", reference) or await _find_link(context, "ended_links", reference)
     if link is None:
         raise HTTPException(404)
     if not isinstance(link, DelegateLink) or link.state != "asked":
-        return visit.render("delegates/decided.html", "Nothing to decide", link=link, back=_BACK)
+        return context.render("delegates/decided.html", "Nothing to decide", link=link, back=_BACK)
     question = Choice(
         "decision", "Does this person work for you?", options={"approve": "Yes, approve", "refuse": "No, refuse"}
     )
-    form = Form(visit, question, _REASON, button="Send my decision")
+    form = Form(context, question, _REASON, button="Send my decision")
     if link.registration:  # The delegate is still an applicant, without an account.
         answer = await form.send(ApprovalSupervisorDecided, registration_id=reference)
     else:
         answer = await form.send(DelegateDecided, delegate=link.delegate.email, linked_id=reference)
     if answer is None:
-        return visit.render("delegates/request.html", "Approve a delegate", form=form, link=link, back=_BACK)
+        return context.render("delegates/request.html", "Approve a delegate", form=form, link=link, back=_BACK)
     if form.values["decision"] == "refuse":
-        return visit.redirect("/delegates", f"You refused {link.delegate.name}, who cannot look up patients for you.")
+        return context.redirect("/delegates", f"You refused {link.delegate.name}, who cannot look up patients for you.")
     when = "now" if link.delegate_standing == "active" else "once the account is active"
-    return visit.redirect("/delegates", f"You approved {link.delegate.name}, who can look up patients for you {when}.")
+    return context.redirect(
+        "/delegates", f"You approved {link.delegate.name}, who can look up patients for you {when}."
+    )
 
 
-async def _find_link(context: Visit, list_name: str, other_id: str) -> DelegateLink | EndedLink | None:
+async def _find_link(context: RequestContext, list_name: str, other_id: str) -> DelegateLink | EndedLink | None:
     """Return the user's link with this person, from the list of current links or that of ended ones."""
     link_page = await context.read_list(list_name, only=other_id)
     _, other_side = _get_sides(context)
@@ -159,6 +161,6 @@ async def _find_link(context: Visit, list_name: str, other_id: str) -> DelegateL
     return None
 
 
-def _get_sides(context: Visit) -> tuple[str, str]:
+def _get_sides(context: RequestContext) -> tuple[str, str]:
     """Return the user's side of a link, and the other one."""
     return ("delegate", "supervisor") if "delegate" in context.user.rights else ("supervisor", "delegate")

@@ -17,52 +17,52 @@ from messages.history import Criteria
 from messages.history_report import HistoryAnswer, HistoryReport
 from workers.patient_report import embedded, fills, gaps, wording
 from workers.portal import cached_pages
-from workers.portal.request_context import Visit, result_of
+from workers.portal.request_context import RequestContext, parse_result
 from workers.portal.routing import Audience
 from workers.server_common.guard import policy_with_style
 
-SEARCHERS: Final[tuple[Audience, ...]] = ("search", "cases", "administer")
+SEARCH_RIGHTS: Final[tuple[Audience, ...]] = ("search", "cases", "administer")
 """The permissions that give access to the search pages."""
 
 
-def show_answer(visit: Visit, answer: Answer, *, is_reopened: bool = False) -> Response:
+def show_answer(context: RequestContext, answer: Answer, *, is_reopened: bool = False) -> Response:
     """Return the report, or go to the page of the request."""
     result = answer.result or {}
     if result.get("outcome") == "deferred":
-        return visit.redirect(f"/requests/{result['request_id']}", "We have your request.")
-    opened = result_of(answer, HistoryAnswer)
+        return context.redirect(f"/requests/{result['request_id']}", "We have your request.")
+    opened = parse_result(answer, HistoryAnswer)
     if opened.report is None:
-        return visit.redirect(f"/requests/{opened.request_id}")
-    return show_report(visit, opened, opened.report, "history/report.html", is_reopened=is_reopened)
+        return context.redirect(f"/requests/{opened.request_id}")
+    return show_report(context, opened, opened.report, "history/report.html", is_reopened=is_reopened)
 
 
 def show_report(
-    visit: Visit, opened: HistoryAnswer, report: HistoryReport, template: str, *, is_reopened: bool = False
+    context: RequestContext, result: HistoryAnswer, report: HistoryReport, template: str, *, is_reopened: bool = False
 ) -> Response:
     """Return the report of an answer. ``template`` is the page around a patient's report."""
     # The bookmark lets other pages link back to this report in the session cache.
-    visit.bookmark = f"report {opened.request_id}"
+    context.bookmark = f"report {result.request_id}"
     if report.subject:
-        return _show_fills(visit, opened, report, is_reopened=is_reopened)
+        return _show_fills(context, result, report, is_reopened=is_reopened)
     # The Content Security Policy allows one inline style with this nonce: the patient's name on each printed page.
     nonce = secrets.token_urlsafe(16)
-    response = visit.render(
+    response = context.render(
         template,
         "Prescription history",
-        article=embedded.report_article(opened, add_form="" if is_reopened else "add"),
+        article=embedded.report_article(result, add_form="" if is_reopened else "add"),
         running_head=embedded.running_head(report),
         nonce=nonce,
         searched=_describe_unmatched_search(report),
-        answer=opened,
+        answer=result,
         is_reopened=is_reopened,
     )
     response.headers.update(policy_with_style(nonce))
     return response
 
 
-async def way_back(visit: Visit, request_id: str) -> tuple[str, str]:
+async def build_back_link(context: RequestContext, request_id: str) -> tuple[str, str]:
     """Return the label and address of a link to the request's report, or to the request if no report is open."""
-    if report := await cached_pages.bookmarked(visit, f"report {request_id}"):
+    if report := await cached_pages.find_bookmarked_url(context, f"report {request_id}"):
         return "Back to the report", report
     return "Back to the request", f"/requests/{request_id}"
 
@@ -80,23 +80,25 @@ def _describe_unmatched_search(report: HistoryReport) -> str:
     recorded_keys = [_normalize_person(variant) for variant in variants]
     if _normalize_person(criteria) in recorded_keys:
         return ""
-    return f"{criteria.first_name} {criteria.last_name}, born {wording.inline(criteria.date_of_birth)}"
+    return f"{criteria.first_name} {criteria.last_name}, born {wording.format_inline_date(criteria.date_of_birth)}"
 
 
 def _normalize_person(person: Criteria | wording.Named) -> tuple[object, ...]:
     return letters_of(person.first_name), letters_of(person.last_name), person.date_of_birth
 
 
-def _show_fills(context: Visit, answer: HistoryAnswer, report: HistoryReport, *, is_reopened: bool) -> Response:
+def _show_fills(
+    context: RequestContext, answer: HistoryAnswer, report: HistoryReport, *, is_reopened: bool
+) -> Response:
     """Return the report about a prescriber or a pharmacy."""
     return context.render(
         "history/fills.html",
         "Prescriptions filled",
         report=report,
         text=answer.text,
-        cautions=gaps.cautions_of(report),
-        included=gaps.included(report),
-        notices=gaps.notices_of(report),
+        cautions=gaps.list_cautions(report),
+        included=gaps.describe_cutoff(report),
+        notices=gaps.list_notices(report),
         patients={patient.no: patient for patient in report.patients or ()},
         pharmacies={pharmacy.no: pharmacy for pharmacy in report.pharmacies},
         words=wording,

@@ -17,16 +17,16 @@ from messages.history import HistoryPersonChosen, HistoryReportCollected, Histor
 from messages.history_report import HistoryAnswer, ListedPerson, ListedRequest
 from messages.patient import PatientMixReported
 from workers.patient_report import wording as words
-from workers.patient_report.page import differences
+from workers.patient_report.page import describe_differences
 from workers.portal import wording
 from workers.portal.fields import Choice, Text
-from workers.portal.form_data import Posted
+from workers.portal.form_data import FormData
 from workers.portal.forms import Form
-from workers.portal.pages.clinicians.history_replies import SEARCHERS, show_answer, way_back
-from workers.portal.request_context import Visit
+from workers.portal.pages.clinicians.history_replies import SEARCH_RIGHTS, build_back_link, show_answer
+from workers.portal.request_context import RequestContext
 from workers.portal.routing import page
 
-STATES: Final = {
+REQUEST_STATE_TAGS: Final = {
     "complete": ("Report made", "good"),
     "collected": ("Report collected", "good"),
     "choose": ("No patient chosen", "look"),
@@ -45,17 +45,17 @@ _EXPIRED: Final = "This list is no longer valid. Search again."
 class _PersonChoice(Choice):
     """A choice of candidates by number. The back end validates them, so a double click's second click still gets the report."""
 
-    def read(self, posted: Posted) -> Any:
+    def read(self, posted: FormData) -> Any:
         texts = posted.texts.getlist(self.name)
         return [int(text) for text in texts if text.isdecimal() and len(text) < 4] or None
 
 
-async def read_request(visit: Visit, request_id: str, *, is_deciding: bool = False) -> ListedRequest:
+async def read_request(context: RequestContext, request_id: str, *, is_deciding: bool = False) -> ListedRequest:
     """Return a request that the user may see, whichever program sent it. Otherwise the user gets "Page not found".
 
     An administrator gets the patient of somebody else's request only to decide on it.
     """
-    answer = await visit.read(
+    answer = await context.read(
         HistoryRequestsListed, HistoryAnswer, only=request_id, hides_others=True, is_waiting=is_deciding
     )
     requests = answer.requests
@@ -64,7 +64,7 @@ async def read_request(visit: Visit, request_id: str, *, is_deciding: bool = Fal
     return requests[0]
 
 
-def asked_for(request: ListedRequest) -> str:
+def describe_search_subject(request: ListedRequest) -> str:
     """Return whom a request is about, as the user typed it."""
     if request.patient is None:
         if not request.subject:
@@ -74,32 +74,32 @@ def asked_for(request: ListedRequest) -> str:
     person = request.patient
     name = f"{words.readable(person.first_name)} {words.readable(person.last_name)}"
     animal = f"{request.animal.name or 'Animals'}, owner " if request.animal else ""
-    return f"{animal}{name}, born {wording.day(person.date_of_birth)}"
+    return f"{animal}{name}, born {wording.format_date(person.date_of_birth)}"
 
 
-@page("/requests", *SEARCHERS)
-async def earlier_requests(visit: Visit) -> Response:
+@page("/requests", *SEARCH_RIGHTS)
+async def earlier_requests(context: RequestContext) -> Response:
     """List the user's requests and those of the user's delegates, the newest first."""
-    cursor = visit.posted.get("_after")
+    cursor = context.posted.get("_after")
     before = int(cursor) if cursor.isdecimal() and len(cursor) < 19 else None  # It must fit into 64 bits.
-    answer = await visit.read(HistoryRequestsListed, HistoryAnswer, before=before, hides_others=True)
-    return visit.render(
+    answer = await context.read(HistoryRequestsListed, HistoryAnswer, before=before, hides_others=True)
+    return context.render(
         "history/requests.html",
         "Earlier requests",
         requests=answer.requests or (),
         following=answer.next,
-        asked_for=asked_for,
-        states=STATES,
+        asked_for=describe_search_subject,
+        states=REQUEST_STATE_TAGS,
     )
 
 
-@page("/requests/{id}", *SEARCHERS)
-async def one_request(visit: Visit) -> Response:
+@page("/requests/{id}", *SEARCH_RIGHTS)
+async def show_request(context: RequestContext) -> Response:
     """Say what came of a request, and offer its next step."""
-    request = await read_request(visit, visit.path["id"])
-    choice_form = choosing(visit, request)
-    reopen_form = _build_reopen_form(visit, request)
-    collect_form = Form(visit, name="collect", button="Collect the report")
+    request = await read_request(context, context.path["id"])
+    choice_form = build_patient_choice_form(context, request)
+    reopen_form = _build_reopen_form(context, request)
+    collect_form = Form(context, name="collect", button="Collect the report")
     actions = (
         (choice_form, HistoryPersonChosen),
         (collect_form, HistoryReportCollected),
@@ -107,19 +107,19 @@ async def one_request(visit: Visit) -> Response:
     )
     for form, message_class in actions:
         if answer := await form.send(message_class, request_id=request.request_id):
-            return show_answer(visit, answer, is_reopened=form is reopen_form)
+            return show_answer(context, answer, is_reopened=form is reopen_form)
     is_choosing = request.state == "choose" and bool(request.persons)
-    is_own = request.requester == visit.user.id
-    can_collect = is_own and visit.user.history == "investigator" and not is_choosing
+    is_own = request.requester == context.user.id
+    can_collect = is_own and context.user.history == "investigator" and not is_choosing
     if is_choosing:
         title = "Which patient is it?"
     else:
-        title, _tone = STATES[request.state]
-    return visit.render(
+        title, _tone = REQUEST_STATE_TAGS[request.state]
+    return context.render(
         "history/request.html",
         title,
         request=request,
-        asked=asked_for(request),
+        asked=describe_search_subject(request),
         choose=choice_form if is_choosing else None,
         reopen=reopen_form if request.report_ids else None,
         collect=collect_form if can_collect else None,
@@ -127,23 +127,23 @@ async def one_request(visit: Visit) -> Response:
     )
 
 
-def choosing(visit: Visit, request: ListedRequest) -> Form:
+def build_patient_choice_form(context: RequestContext, request: ListedRequest) -> Form:
     """Return the form in which the user chooses among the persons who may be meant."""
     persons = {str(person.no): person for person in request.persons or ()}
-    is_multiple = visit.user.history != "investigator"
+    is_multiple = context.user.history != "investigator"
     field = _PersonChoice(
         "persons",
         "Patient",
         hint="If several records are one patient, check them all. The report joins them." if is_multiple else "",
         options={
-            number: f"{words.patient_name(person)}, born {wording.day(person.date_of_birth)}"
+            number: f"{words.patient_name(person)}, born {wording.format_date(person.date_of_birth)}"
             for number, person in persons.items()
         },
         hints={number: _describe_candidate(person, request) for number, person in persons.items()},
         is_multiple=is_multiple,
         errors={"missing": "Choose the patient.", "not_listed": _EXPIRED, "list_expired": _EXPIRED},
     )
-    return Form(visit, field, name="choose", button="Show the report")
+    return Form(context, field, name="choose", button="Show the report")
 
 
 def _describe_candidate(person: ListedPerson, request: ListedRequest) -> str:
@@ -154,11 +154,11 @@ def _describe_candidate(person: ListedPerson, request: ListedRequest) -> str:
     if person.is_exact or request.patient is None:
         comparison = "Same name and birth date as in your search."
     else:
-        comparison = f"Differs from your search: {differences(person, request.patient)}."
+        comparison = f"Differs from your search: {describe_differences(person, request.patient)}."
     return f"Record {person.no}. {', '.join(filter(None, details))}. {comparison} {words.among_listed(person)}".rstrip()
 
 
-def _build_reopen_form(context: Visit, request: ListedRequest) -> Form:
+def _build_reopen_form(context: RequestContext, request: ListedRequest) -> Form:
     first_id, *later_ids = request.report_ids or ("",)
     versions = {first_id: "The first report"} | {
         report_id: f"Report {position}, with the fills of a similar person added"
@@ -176,21 +176,21 @@ def _build_reopen_form(context: Visit, request: ListedRequest) -> Form:
     )
 
 
-@page("/requests/{id}/mixed-up", *SEARCHERS)
-async def mixed_up(visit: Visit) -> Response:
+@page("/requests/{id}/mixed-up", *SEARCH_RIGHTS)
+async def report_mix_up(context: RequestContext) -> Response:
     """Tell the administrators that a report has fills of two people."""
-    request = await read_request(visit, visit.path["id"])
+    request = await read_request(context, context.path["id"])
     if request.patient is None:
         raise HTTPException(404)
     hint = "For example, which fills belong to somebody else, and how you know."
-    form = Form(visit, Text("text", "What did you notice?", hint=hint, rows=5, is_optional=True), button="Send")
+    form = Form(context, Text("text", "What did you notice?", hint=hint, rows=5, is_optional=True), button="Send")
     request_path = f"/requests/{request.request_id}"
     if await form.send(PatientMixReported, request_id=request.request_id):
         notice = (
             "Thank you. An administrator will look at the records, and may call you. You get no message about the outcome, "
             "so check doubtful fills with the pharmacy."
         )
-        return visit.redirect(request_path, notice)
-    lead = f"Tell us if the report for {asked_for(request)}, has fills of another person."
-    back = await way_back(visit, request.request_id)
-    return visit.render("form.html", "Report mixed-up patients", form=form, lead=lead, back=back)
+        return context.redirect(request_path, notice)
+    lead = f"Tell us if the report for {describe_search_subject(request)}, has fills of another person."
+    back = await build_back_link(context, request.request_id)
+    return context.render("form.html", "Report mixed-up patients", form=form, lead=lead, back=back)

@@ -18,10 +18,10 @@ from messages.patient import PatientAlertPosted, PatientAlertWithdrawn
 from workers.patient_report.wording import readable
 from workers.portal.fields import Choice, Text
 from workers.portal.forms import Form
-from workers.portal.pages.clinicians.delegates import no_supervisor, supervisors_of
-from workers.portal.pages.clinicians.history_replies import way_back
-from workers.portal.pages.clinicians.requests import asked_for, read_request
-from workers.portal.request_context import Visit
+from workers.portal.pages.clinicians.delegates import load_supervisor_names, render_no_supervisor
+from workers.portal.pages.clinicians.history_replies import build_back_link
+from workers.portal.pages.clinicians.requests import describe_search_subject, read_request
+from workers.portal.request_context import RequestContext
 from workers.portal.routing import page
 
 _CONCERNS: Final = {"misuse": "Misuse", "diversion": "Diversion"}
@@ -33,22 +33,24 @@ _RULES: Final = {
 
 
 @page("/reviews", "reviews")
-async def reviews(visit: Visit) -> Response:
+async def reviews(context: RequestContext) -> Response:
     """List the reviews that are due. Each button posts the search for its patient."""
-    return await _render_patient_list(visit, "reviews_due", "reviews/due.html", "Reviews due", state="open")
+    return await _render_patient_list(context, "reviews_due", "reviews/due.html", "Reviews due", state="open")
 
 
 @page("/alerts", "reviews")
-async def alerts(visit: Visit) -> Response:
+async def alerts(context: RequestContext) -> Response:
     """List the clinical alerts about the user's patients."""
-    return await _render_patient_list(visit, "alerts", "reviews/alerts.html", "Alerts")
+    return await _render_patient_list(context, "alerts", "reviews/alerts.html", "Alerts")
 
 
-async def _render_patient_list(context: Visit, list_name: str, template: str, title: str, **filters: Any) -> Response:
+async def _render_patient_list(
+    context: RequestContext, list_name: str, template: str, title: str, **filters: Any
+) -> Response:
     """Show a list of the user's patients, or of those of the supervisor whom ``for`` in the address names."""
-    supervisors = await supervisors_of(context)
+    supervisors = await load_supervisor_names(context)
     if "delegate" in context.user.rights and not supervisors:
-        return no_supervisor(context)
+        return render_no_supervisor(context)
     requested_id = context.request.query_params.get("for")
     supervisor = requested_id if requested_id in supervisors else next(iter(supervisors), None)
     rows = await context.read_list(list_name, on_behalf_of=supervisor, **filters)
@@ -58,38 +60,38 @@ async def _render_patient_list(context: Visit, list_name: str, template: str, ti
 
 
 @page("/requests/{id}/alert", "search")
-async def post_alert(visit: Visit) -> Response:
+async def post_alert(context: RequestContext) -> Response:
     """Post an alert about the patient of a report."""
-    request = await read_request(visit, visit.path["id"])
+    request = await read_request(context, context.path["id"])
     if not request.patient_ids:
         raise HTTPException(404)
     hints = {"misuse": "The patient uses a drug other than as prescribed.", "diversion": "A drug goes to other people."}
     form = Form(
-        visit,
+        context,
         Choice("concern", "Concern", options=_CONCERNS, hints=hints),
         Text("text", "What did you observe?", rows=6),
         button="Post the alert",
         errors={"told_apart": "The records of this patient have changed. Search again, and post from the new report."},
     )
-    if await form.send(PatientAlertPosted, alert_id=visit.new_id(), patient={"patient_id": request.patient_ids[0]}):
-        return visit.redirect("/alerts/posted", "Your alert is posted. The program's administrators will see it.")
-    return visit.render(
+    if await form.send(PatientAlertPosted, alert_id=context.new_id(), patient={"patient_id": request.patient_ids[0]}):
+        return context.redirect("/alerts/posted", "Your alert is posted. The program's administrators will see it.")
+    return context.render(
         "reviews/post.html",
         "Post an alert",
         form=form,
-        asked=asked_for(request),
-        back=await way_back(visit, request.request_id),
+        asked=describe_search_subject(request),
+        back=await build_back_link(context, request.request_id),
     )
 
 
 @page("/alerts/posted", "search", "administer")
-async def posted_alerts(visit: Visit) -> Response:
+async def posted_alerts(context: RequestContext) -> Response:
     """List the alerts that the user has posted. An administrator gets those of everybody."""
-    is_staff = "administer" in visit.user.rights
-    rows = await visit.read_list(
-        "posted_alerts" if is_staff else "own_alerts", acting=_choose_acting_role(visit, "reader")
+    is_staff = "administer" in context.user.rights
+    rows = await context.read_list(
+        "posted_alerts" if is_staff else "own_alerts", acting=_choose_acting_role(context, "reader")
     )
-    return visit.render(
+    return context.render(
         "reviews/posted.html",
         "Alerts of users" if is_staff else "Alerts I posted",
         page=rows,
@@ -99,16 +101,22 @@ async def posted_alerts(visit: Visit) -> Response:
 
 
 @page("/alerts/posted/{id}", "search", "administer")
-async def withdraw_alert(visit: Visit) -> Response:
+async def withdraw_alert(context: RequestContext) -> Response:
     """Withdraw an alert, after asking."""
-    form = Form(visit, button="Withdraw the alert", is_dangerous=True)
-    if await form.send(PatientAlertWithdrawn, alert_id=visit.path["id"], acting=_choose_acting_role(visit, "author")):
-        return visit.redirect("/alerts/posted", "The alert is withdrawn. Administrators see it as withdrawn.")
-    is_staff = "administer" in visit.user.rights
+    form = Form(context, button="Withdraw the alert", is_dangerous=True)
+    if await form.send(
+        PatientAlertWithdrawn, alert_id=context.path["id"], acting=_choose_acting_role(context, "author")
+    ):
+        return context.redirect("/alerts/posted", "The alert is withdrawn. Administrators see it as withdrawn.")
+    is_staff = "administer" in context.user.rights
     list_name = "posted_alerts" if is_staff else "own_alerts"
-    alert = await visit.read_one(list_name, PostedAlert, visit.path["id"], acting=_choose_acting_role(visit, "reader"))
-    author = await visit.read_one("accounts", ListedAccount, alert.author, acting="administrator") if is_staff else None
-    return visit.render(
+    alert = await context.read_one(
+        list_name, PostedAlert, context.path["id"], acting=_choose_acting_role(context, "reader")
+    )
+    author = (
+        await context.read_one("accounts", ListedAccount, alert.author, acting="administrator") if is_staff else None
+    )
+    return context.render(
         "reviews/withdraw.html",
         "Alert about a patient" if is_staff else "Withdraw this alert?",
         author=author,
@@ -120,5 +128,5 @@ async def withdraw_alert(visit: Visit) -> Response:
     )
 
 
-def _choose_acting_role(context: Visit, default_role: str) -> str:
+def _choose_acting_role(context: RequestContext, default_role: str) -> str:
     return "administrator" if "administer" in context.user.rights else default_role

@@ -17,12 +17,12 @@ from messages.account import AccountChangeWithdrawn, AccountDeaNumberRequested, 
 from messages.list import ListedRegistration
 from messages.lists.accounts import ListedAccount, ListedChange
 from messages.lists.programme import ListedProgramme, OfferedRole
-from messages.values.typed import plain_number
+from messages.values.typed import normalize_identifier
 from workers.portal import documents
 from workers.portal.fields import Choice, Field, Group, Hidden, Text
 from workers.portal.forms import Form
 from workers.portal.pages.applicants import registration_parts as parts
-from workers.portal.request_context import Visit
+from workers.portal.request_context import RequestContext
 from workers.portal.routing import page
 
 _BACK: Final = ("My account", "/account")
@@ -33,7 +33,7 @@ _IDENTITY_FIELDS: Final = frozenset({"first_name", "middle_name", "last_name", "
 _UNIQUE_NUMBER_FIELDS: Final = frozenset({"dea_number", "institution_dea_suffix", "npi"})
 
 
-def _list_requestable_roles(context: Visit, programme: ListedProgramme) -> list[OfferedRole]:
+def _list_requestable_roles(context: RequestContext, programme: ListedProgramme) -> list[OfferedRole]:
     """Return the roles that this user can ask for. Nobody becomes an administrator this way, and none leaves that role."""
     roles = [role for role in programme.roles if role.group != "System Admin" and "authorisation" not in role.steps]
     others = [role for role in roles if role.name != context.user.role]
@@ -47,36 +47,38 @@ def _format_role(role: OfferedRole) -> str:
 
 
 @page("/account/role", "account")
-async def choose_role(visit: Visit) -> Response:
+async def choose_role(context: RequestContext) -> Response:
     """Ask for the new role, which decides the questions."""
-    programme = await parts.programme_of(visit)
-    options = {role.name: _format_role(role) for role in _list_requestable_roles(visit, programme)}
+    programme = await parts.load_programme(context)
+    options = {role.name: _format_role(role) for role in _list_requestable_roles(context, programme)}
     if not options:
-        return visit.redirect("/account", "An administrator’s account keeps its role. Register again for another one.")
-    form = Form(visit, Choice("role", "New role", options=options, errors={"missing": "Choose your new role."}))
+        return context.redirect(
+            "/account", "An administrator’s account keeps its role. Register again for another one."
+        )
+    form = Form(context, Choice("role", "New role", options=options, errors={"missing": "Choose your new role."}))
     if form.is_valid:
-        return visit.redirect("/account/role/details?" + urlencode({"role": form.values["role"]}))
+        return context.redirect("/account/role/details?" + urlencode({"role": form.values["role"]}))
     lead = "You keep your present access until the program office has decided."
-    return visit.render("form.html", "Ask for a new role", form=form, lead=lead, back=_BACK)
+    return context.render("form.html", "Ask for a new role", form=form, lead=lead, back=_BACK)
 
 
 @page("/account/role/details", "account")
-async def request_role(visit: Visit) -> Response:
+async def request_role(context: RequestContext) -> Response:
     """Ask the new role's registration questions, except for the name and date of birth, which stay as approved."""
-    offered = _list_requestable_roles(visit, await parts.programme_of(visit))
-    role = next((role for role in offered if role.name == visit.request.query_params.get("role")), None)
+    offered = _list_requestable_roles(context, await parts.load_programme(context))
+    role = next((role for role in offered if role.name == context.request.query_params.get("role")), None)
     if role is None:
-        return visit.redirect("/account/role")
-    account = await visit.read_one("account", ListedAccount)
-    registration = await _load_registration(visit)
+        return context.redirect("/account/role")
+    account = await context.read_one("account", ListedAccount)
+    registration = await _load_registration(context)
     identity = registration.form.model_dump(include=set(_IDENTITY_FIELDS), exclude_none=True)
-    questions = _build_questions(role, identity, is_delegate="delegate" in visit.user.rights)
-    form = Form(visit, *questions, button="Send request", initial=_build_initial_values(account, registration, role))
+    questions = _build_questions(role, identity, is_delegate="delegate" in context.user.rights)
+    form = Form(context, *questions, button="Send request", initial=_build_initial_values(account, registration, role))
     applicant = form.message_fields().get("applicant", {}) | identity
-    if await form.send(AccountRoleRequested, change_id=visit.new_id(), role=role.name, applicant=applicant):
-        return visit.redirect(_REQUESTS_PATH, _SENT)
+    if await form.send(AccountRoleRequested, change_id=context.new_id(), role=role.name, applicant=applicant):
+        return context.redirect(_REQUESTS_PATH, _SENT)
     lead = f"You are asking for the role {_format_role(role)}. Check each answer, and change what is new."
-    return visit.render(
+    return context.render(
         "form.html", "Your new role", form=form, lead=lead, back=("Choose another role", "/account/role")
     )
 
@@ -93,7 +95,7 @@ def _build_initial_values(
     # The account stores numbers without punctuation. Show the user's own spelling if the number is unchanged.
     for name in ("license_number", "csp_number"):
         spelling = getattr(registration.form, name)
-        if spelling and plain_number(spelling) == values[name]:
+        if spelling and normalize_identifier(spelling) == values[name]:
             values[name] = spelling
     if "institution_dea_number" not in role.fields:  # A hospital's suffix does not apply to a personal DEA number.
         del values["institution_dea_suffix"]
@@ -103,12 +105,12 @@ def _build_initial_values(
 def _build_questions(role: OfferedRole, identity: dict[str, object], *, is_delegate: bool) -> list[Field | Group]:
     """Return the role's form fields without those in ``identity``. A current delegate need not name a supervisor again."""
     questions: list[Field | Group] = []
-    for group in parts.questions(role):
+    for group in parts.build_role_fields(role):
         fields = [_adapt_errors(field) for field in group.fields if _is_question_needed(field, identity)]
         if fields:
             questions.append(Group(group.legend, *fields))
     if "supervisor" in role.steps:
-        questions.append(replace(parts.SUPERVISORS, is_optional=is_delegate))
+        questions.append(replace(parts.SUPERVISORS_FIELD, is_optional=is_delegate))
     return questions
 
 
@@ -124,7 +126,7 @@ def _adapt_errors(field: Field) -> Field:
 
 
 @page("/account/dea-number", "account")
-async def request_dea_number(visit: Visit) -> Response:
+async def request_dea_number(context: RequestContext) -> Response:
     """Ask for a further DEA number."""
     number = Text(
         "dea_number",
@@ -133,28 +135,28 @@ async def request_dea_number(visit: Visit) -> Response:
         is_short=True,
         errors={"number_in_use": _IN_USE, "missing": "Enter the DEA number."},
     )
-    form = Form(visit, number, button="Send request")
-    if await form.send(AccountDeaNumberRequested, change_id=visit.new_id()):
-        return visit.redirect(_REQUESTS_PATH, _SENT)
+    form = Form(context, number, button="Send request")
+    if await form.send(AccountDeaNumberRequested, change_id=context.new_id()):
+        return context.redirect(_REQUESTS_PATH, _SENT)
     lead = "You keep your present numbers. After the approval, prescriptions under the new one count as yours too."
-    return visit.render("form.html", "Add a DEA number", form=form, lead=lead, back=_BACK)
+    return context.render("form.html", "Add a DEA number", form=form, lead=lead, back=_BACK)
 
 
 @page(_REQUESTS_PATH, "account", file_bytes_max=lambda _: documents.BYTES_MAX)
-async def own_requests(visit: Visit) -> Response:
+async def own_requests(context: RequestContext) -> Response:
     """Show what waits for a decision. Take the documents for a new role, or withdraw a request."""
-    requests = (await visit.read_one("account", ListedAccount)).requests or ()
-    withdrawal = Form(visit, Hidden("change_id"), name="withdraw")
+    requests = (await context.read_one("account", ListedAccount)).requests or ()
+    withdrawal = Form(context, Hidden("change_id"), name="withdraw")
     if await withdrawal.send(AccountChangeWithdrawn):
-        return visit.redirect("/account", "The change will not be made.")
+        return context.redirect("/account", "The change will not be made.")
     upload = None
     if any(map(lacks_documents, requests)):
-        registration = await _load_registration(visit)
-        upload = upload_form(visit, registration, requests)
-        if await parts.is_uploaded(visit, upload, registration):
-            return visit.redirect(_REQUESTS_PATH, "We have the document. The program office will check it.")
-    office = (await parts.programme_of(visit)).office if upload else None
-    return visit.render(
+        registration = await _load_registration(context)
+        upload = build_role_upload_form(context, registration, requests)
+        if await parts.process_upload(context, upload, registration):
+            return context.redirect(_REQUESTS_PATH, "We have the document. The program office will check it.")
+    office = (await parts.load_programme(context)).office if upload else None
+    return context.render(
         "accounts/own_changes.html",
         "Changes that wait for a decision",
         requests=requests,
@@ -169,13 +171,15 @@ def lacks_documents(request: ListedChange) -> bool:
     return any(requirement.field.startswith("documents.") for requirement in request.needs)
 
 
-def upload_form(visit: Visit, registration: ListedRegistration, requests: tuple[ListedChange, ...]) -> Form | None:
+def build_role_upload_form(
+    context: RequestContext, registration: ListedRegistration, requests: tuple[ListedChange, ...]
+) -> Form | None:
     """Return the registration's form for a document, which a request for a new role opens again."""
     needs = tuple(requirement for request in requests for requirement in request.needs)
     # The upload form exists only for a pending registration, so it gets a copy that looks like one.
     reopened = registration.model_copy(update={"state": "documents", "needs": needs, "verified_at": registration.since})
-    return parts.upload_form(visit, reopened, "Add document")
+    return parts.build_upload_form(context, reopened, "Add document")
 
 
-async def _load_registration(context: Visit) -> ListedRegistration:
+async def _load_registration(context: RequestContext) -> ListedRegistration:
     return await context.read_one("registration", ListedRegistration, acting="applicant")

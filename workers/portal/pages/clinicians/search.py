@@ -18,28 +18,28 @@ from messages.errors import Invalid
 from messages.history import HistoryActivityRequested, HistoryRequested
 from messages.history_report import ListedRequest
 from messages.lists.investigators import ListedCase
-from messages.values.typed import plain_number
+from messages.values.typed import normalize_identifier
 from workers.portal.fields import Checkbox, Choice, Date, Field, Group, Text
 from workers.portal.forms import Form
-from workers.portal.pages.clinicians.delegates import no_supervisor, supervisors_of
-from workers.portal.pages.clinicians.history_replies import SEARCHERS, show_answer
+from workers.portal.pages.clinicians.delegates import load_supervisor_names, render_no_supervisor
+from workers.portal.pages.clinicians.history_replies import SEARCH_RIGHTS, show_answer
 from workers.portal.pages.clinicians.requests import read_request
-from workers.portal.request_context import Visit
+from workers.portal.request_context import RequestContext
 from workers.portal.routing import page
 
 _NO_NAME: Final = {"no_name": "Enter the name in letters. For somebody with one name, enter FNU as the first name."}
-PATIENT: Final[tuple[Field, ...]] = (
+PATIENT_FIELDS: Final[tuple[Field, ...]] = (
     Text("patient.first_name", "First name", errors=_NO_NAME),
     Text("patient.last_name", "Last name", errors=_NO_NAME),
     Date("patient.date_of_birth", "Date of birth"),
 )
-DETAILS: Final[tuple[Field, ...]] = (
+PATIENT_DETAIL_FIELDS: Final[tuple[Field, ...]] = (
     Text("patient.middle_name", "Middle name", is_optional=True),
     Choice("patient.gender", "Sex", options={"F": "Female", "M": "Male", "U": "Unknown"}, is_optional=True),
     Text("patient.zip", "ZIP code", is_optional=True, is_short=True),
 )
 _REASON: Final = Text("reason", "Reason", hint="It is stored with the request.", rows=3)
-PERIOD: Final = (
+PERIOD_FIELDS: Final = (
     Date(
         "period",
         "First day of the report",
@@ -56,35 +56,35 @@ _REFUSALS: Final = {
 }
 
 
-@page("/search", *SEARCHERS)
-async def search(visit: Visit) -> Response:
+@page("/search", *SEARCH_RIGHTS)
+async def search(context: RequestContext) -> Response:
     """Answer the form with the report. ``again`` in the address fills it in from an earlier request."""
-    supervisors = await supervisors_of(visit)
-    if "delegate" in visit.user.rights and not supervisors:
-        return no_supervisor(visit)
+    supervisors = await load_supervisor_names(context)
+    if "delegate" in context.user.rights and not supervisors:
+        return render_no_supervisor(context)
     initial: dict[str, Any] = {"on_behalf_of": next(iter(supervisors))} if len(supervisors) == 1 else {}
-    if earlier_request_id := visit.request.query_params.get("again"):
-        earlier = await read_request(visit, earlier_request_id)
+    if earlier_request_id := context.request.query_params.get("again"):
+        earlier = await read_request(context, earlier_request_id)
         if earlier.is_copy:  # The request was for a patient's own copy, which has its own page.
-            return visit.redirect(f"/admin/copy?again={earlier.request_id}")
-        initial |= values_of(earlier)
-    needs_approval = visit.user.history == "investigator"
+            return context.redirect(f"/admin/copy?again={earlier.request_id}")
+        initial |= get_search_values(earlier)
+    needs_approval = context.user.history == "investigator"
     form = Form(
-        visit,
-        *_build_search_fields(visit.user.history, supervisors),
+        context,
+        *_build_search_fields(context.user.history, supervisors),
         button="Send the request" if needs_approval else "Search",
         initial=initial,
         errors=_REFUSALS,
     )
-    period = period_of(visit, form, form.values.get("date_of_death"))
-    await _check_case_number(visit, form)
-    if answer := await form.send(HistoryRequested, request_id=_derive_request_id(visit, form), period=period):
-        return show_answer(visit, answer)
+    period = read_period(context, form, form.values.get("date_of_death"))
+    await _check_case_number(context, form)
+    if answer := await form.send(HistoryRequested, request_id=_derive_request_id(context, form), period=period):
+        return show_answer(context, answer)
     title = "Request a patient's history" if needs_approval else "Search for a patient"
-    return visit.render("history/search.html", title, form=form)
+    return context.render("history/search.html", title, form=form)
 
 
-async def _check_case_number(context: Visit, form: Form) -> None:
+async def _check_case_number(context: RequestContext, form: Form) -> None:
     """Catch a case number that is one typing error away from one of the user's open cases.
 
     The back end logs a search with any other wrong number as rejected, and three rejections open a misconduct case.
@@ -95,8 +95,10 @@ async def _check_case_number(context: Visit, form: Form) -> None:
         if (await context.read_list("cases", only=number)).items:
             return
         cases = (await context.read_list("cases", state="open")).items
-        open_numbers = [plain_number(case.case_number) for case in cases if isinstance(case, ListedCase)]
-        if any(damerau_levenshtein_distance(plain_number(number), open_number) <= 1 for open_number in open_numbers):
+        open_numbers = [normalize_identifier(case.case_number) for case in cases if isinstance(case, ListedCase)]
+        if any(
+            damerau_levenshtein_distance(normalize_identifier(number), open_number) <= 1 for open_number in open_numbers
+        ):
             form.fail(form.fields["case_number"].errors["no_active_case"], "case_number")
 
 
@@ -109,7 +111,7 @@ def _build_search_fields(access_type: str, supervisors: Mapping[str, str]) -> It
         case_errors = {"no_active_case": "You have no open case with this number. Open it under “Cases” first."}
         yield Text("case_number", "Case number", is_short=True, errors=case_errors)
     is_vet = access_type == "animals"
-    for field in PATIENT:
+    for field in PATIENT_FIELDS:
         yield replace(field, label=f"Owner's {field.label.lower()}") if is_vet else field
     animal_fields: list[Field] = [Date("animal.date_of_birth", "Animal's date of birth", is_optional=True)]
     if is_vet:
@@ -121,7 +123,9 @@ def _build_search_fields(access_type: str, supervisors: Mapping[str, str]) -> It
         animal_fields.insert(0, Text("animal.name", "Animal's name", hint=hint, is_optional=True))
     if access_type == "examiner":
         yield Date("date_of_death", "Date of death")
-    yield Group("Add details or change the period", *DETAILS, *animal_fields, *PERIOD, is_folded=True)
+    yield Group(
+        "Add details or change the period", *PATIENT_DETAIL_FIELDS, *animal_fields, *PERIOD_FIELDS, is_folded=True
+    )
     if access_type in ("treating", "animals"):
         missing = {"missing": "Confirm that this is a current patient. You may not look up anybody else."}
         yield Checkbox("is_current_patient", "This is a current patient", errors=missing)
@@ -129,7 +133,7 @@ def _build_search_fields(access_type: str, supervisors: Mapping[str, str]) -> It
         yield _REASON
 
 
-def values_of(request: ListedRequest) -> dict[str, Any]:
+def get_search_values(request: ListedRequest) -> dict[str, Any]:
     """Return the values of the form that made a request. A new search gets the usual period."""
     values: dict[str, Any] = {}
     for prefix, criteria in (("patient", request.patient), ("animal", request.animal)):
@@ -139,9 +143,9 @@ def values_of(request: ListedRequest) -> dict[str, Any]:
 
 
 @page("/activity", "search", "administer")
-async def activity(visit: Visit) -> Response:
+async def activity(context: RequestContext) -> Response:
     """List the fills under the user's own numbers. An administrator names a prescriber or a pharmacy."""
-    is_own = visit.user.history != "administrator"
+    is_own = context.user.history != "administrator"
     subject_fields = (
         Text("prescriber", "Prescriber's DEA number or NPI", is_optional=True, is_short=True),
         Text("pharmacy", "Or the pharmacy's DEA number", is_optional=True, is_short=True),
@@ -149,25 +153,25 @@ async def activity(visit: Visit) -> Response:
     )
     no_numbers = "Your account has no DEA number or NPI under which pharmacies report your prescriptions."
     form = Form(
-        visit,
+        context,
         *(() if is_own else subject_fields),
-        Group("Change the period", *PERIOD, is_folded=True),
+        Group("Change the period", *PERIOD_FIELDS, is_folded=True),
         button="Show the fills",
         errors=_REFUSALS | {"no_numbers": no_numbers, "supervisor_missing": no_numbers},
     )
-    period = period_of(visit, form)
-    if answer := await form.send(HistoryActivityRequested, request_id=_derive_request_id(visit, form), period=period):
-        return show_answer(visit, answer)
+    period = read_period(context, form)
+    if answer := await form.send(HistoryActivityRequested, request_id=_derive_request_id(context, form), period=period):
+        return show_answer(context, answer)
     if is_own:
         title = "Fills under my name"
         lead = "See what pharmacies have reported under your DEA number or NPI, for all patients."
     else:
         title = "Fills of a prescriber or pharmacy"
         lead = "Enter the number of one prescriber or of one pharmacy."
-    return visit.render("form.html", title, form=form, back=("Back to the search", "/search"), lead=lead)
+    return context.render("form.html", title, form=form, back=("Back to the search", "/search"), lead=lead)
 
 
-def period_of(visit: Visit, form: Form, last_day: object = None) -> dict[str, Any] | None:
+def read_period(context: RequestContext, form: Form, last_day: object = None) -> dict[str, Any] | None:
     """Return the period that the user entered, or None for the default. Without an end, it ends on ``last_day`` or today."""
     first = form.values.get("period")
     last = form.values.get("until")
@@ -175,12 +179,12 @@ def period_of(visit: Visit, form: Form, last_day: object = None) -> dict[str, An
         if last is not None:
             form.fail("Enter the first day too.", "period")
         return None
-    last = last or last_day or visit.today
+    last = last or last_day or context.today
     if last < first:
         form.fail("The first day must not be after the last day.", "period")
     return {"from_on": first, "to_on": last}
 
 
-def _derive_request_id(context: Visit, form: Form) -> str:
+def _derive_request_id(context: RequestContext, form: Form) -> str:
     """Return the same ID for a double click, and another one if the user went back and changed the form."""
     return context.new_id(repr(form.values))

@@ -11,10 +11,10 @@ from messages.list import ListedTicket
 from messages.results import NewTicket
 from messages.ticket import TicketOpened
 from messages.values.identifiers import dea_is_valid
-from messages.values.typed import plain_number
+from messages.values.typed import normalize_identifier
 from workers.portal.fields import Choice, Text
 from workers.portal.forms import Form
-from workers.portal.request_context import Visit, result_of
+from workers.portal.request_context import RequestContext, parse_result
 from workers.portal.routing import page
 
 _DISPENSER_KINDS: Final = {
@@ -30,11 +30,11 @@ _DESCRIPTION: Final = re.compile(
 
 
 @page("/reports/register", "anyone")
-async def ask_to_be_registered(visit: Visit) -> Response:
+async def ask_to_be_registered(context: RequestContext) -> Response:
     """Open a ticket with what an administrator needs to register a dispenser."""
-    user = visit.visitor
+    user = context.visitor
     form = Form(
-        visit,
+        context,
         Text("subject", "Name of the pharmacy or practice", autocomplete="organization"),
         Choice("kind", "Kind of dispenser", options=_KIND_OPTIONS, is_sent=False),
         Text(
@@ -52,20 +52,20 @@ async def ask_to_be_registered(visit: Visit) -> Response:
         initial={"requester_name": user.name, "requester_email": user.address} if user else {},
     )
     name = form.values.get("subject")
-    dea = plain_number(form.values.get("dea") or "")
+    dea = normalize_identifier(form.values.get("dea") or "")
     if dea and not dea_is_valid(dea):
         form.fail("Check the DEA number. It has two letters and seven digits, as on your certificate.", "dea")
     details = f"Kind: {form.values.get('kind')}\nDEA number: {dea or 'none'}"
     description = f"Please register {name} for reporting, with me as its contact.\n{details}"
     if answer := await form.send(
-        TicketOpened, ticket_id=visit.new_id(), category="medium", subject=f"Register {name}", description=description
+        TicketOpened, ticket_id=context.new_id(), category="medium", subject=f"Register {name}", description=description
     ):
-        number = result_of(answer, NewTicket).number
-        return visit.redirect(
+        number = parse_result(answer, NewTicket).number
+        return context.redirect(
             "/help/sent", f"Your request is ticket {number}. Once you are registered, we e-mail you how to report."
         )
     lead = "The program office registers your pharmacy or practice, with you as its contact. You need no account."
-    return visit.render(
+    return context.render(
         "form.html", "Ask to be registered", form=form, lead=lead, back=("How to report", "/reports/how")
     )
 

@@ -21,7 +21,7 @@ from starlette.datastructures import ImmutableMultiDict
 from starlette.responses import Response
 
 from messages.asap.fields import ANIMAL
-from messages.asap.form_messages import words_of
+from messages.asap.form_messages import format_form_error
 from messages.dispensation import DispensationFileUploaded
 from messages.errors import Invalid, Transient
 from messages.list import OpenError
@@ -29,18 +29,18 @@ from messages.lists.pharmacies import ListedDrug, OwnFill, OwnPharmacy
 from messages.lists.programme import ListedProgramme
 from messages.results import ReportedFault, SubmissionReport
 from workers.portal.fields import Choice, Date, Field, Group, Hidden
-from workers.portal.fill_file import FIRST_RECORD_LINE, KEY, ndc_of, records_of, write_file
+from workers.portal.fill_file import FIRST_RECORD_LINE, KEY_FIELDS, build_records, parse_typed_ndc, write_file
 from workers.portal.forms import Form
 from workers.portal.pages.dispensers.fill_defaults import load_default_answers
 from workers.portal.pages.dispensers.fill_questions import (
     ABROAD,
-    KEPT,
+    INHERITED_KEY_FIELDS,
     PRESCRIBER,
     REPORTED,
-    fill_groups,
-    reported_group,
+    build_fill_groups,
+    build_reported_key_group,
 )
-from workers.portal.request_context import Visit, result_of
+from workers.portal.request_context import RequestContext, parse_result
 from workers.portal.routing import page
 
 _BACK: Final = ("Dispensing reports", "/reports")
@@ -70,57 +70,57 @@ _MODES: Final = {
     "correct": _Mode("Correct a fill", "Send the correction", "Correction (web form)", "We corrected the fill"),
     "withdraw": _Mode("Withdraw a fill", "Withdraw the fill", "Withdrawal (web form)", "We withdrew the fill"),
 }
-FILE_NAMES: Final = frozenset(mode.file_name for mode in _MODES.values())
+WEB_FORM_FILE_NAMES: Final = frozenset(mode.file_name for mode in _MODES.values())
 
 
 @page("/reports/how", "anyone")
-async def how_to_report(visit: Visit) -> Response:
+async def how_to_report(context: RequestContext) -> Response:
     """Lead to the form, or say how to become able to use it."""
-    if visit.visitor is not None and "pharmacy" in visit.visitor.rights:
-        return visit.redirect("/reports/fill")
-    days = (await visit.read_one("programme", ListedProgramme)).veterinarian_report_days
-    return visit.render("pharmacy/how.html", "Report a drug that you dispensed", report_days=days)
+    if context.visitor is not None and "pharmacy" in context.visitor.rights:
+        return context.redirect("/reports/fill")
+    days = (await context.read_one("programme", ListedProgramme)).veterinarian_report_days
+    return context.render("pharmacy/how.html", "Report a drug that you dispensed", report_days=days)
 
 
 @page("/reports/fill", "signed_in")
-async def fill(visit: Visit) -> Response:
+async def submit_fill_form(context: RequestContext) -> Response:
     """Show the form for one fill, submit it as a file, and show the confirmation or the errors."""
-    state = visit.request.query_params.get("state", "")
+    state = context.request.query_params.get("state", "")
     state = state if state in _MODES else "new"
     mode = _MODES[state]
-    if "pharmacy" not in visit.user.rights:
-        return visit.redirect("/reports/how")
-    pharmacy_page = await visit.read_list("pharmacies")
+    if "pharmacy" not in context.user.rights:
+        return context.redirect("/reports/how")
+    pharmacy_page = await context.read_list("pharmacies")
     pharmacies = [row for row in pharmacy_page.items if isinstance(row, OwnPharmacy)]
     portal_pharmacies = [pharmacy for pharmacy in pharmacies if pharmacy.allows_sender]  # They may report by portal.
-    form = await _build_form(visit, state, portal_pharmacies)
+    form = await _build_form(context, state, portal_pharmacies)
     _check_patient(form)
     if form.is_valid and state == "correct":
         _default_to_reported_key(form)
     faults: Sequence[ReportedFault] = ()
-    report = await _submit_fill(visit, form, mode) if form.is_valid else None
+    report = await _submit_fill(context, form, mode) if form.is_valid else None
     if report is not None:
         faults = report.faults
         if _has_taken_effect(report):
-            return await _render_confirmation(visit, form, state, faults)
+            return await _render_confirmation(context, form, state, faults)
         _show_faults(form, report, state)
     if form.is_unanswered:  # The message is queued, but the back end has not replied in time.
-        visit.status = 202
-        visit.forms.clear()
-        return visit.render("pharmacy/fill_waits.html", "Your fill is received, but not checked yet", back=_BACK)
-    return visit.render(
+        context.status = 202
+        context.forms.clear()
+        return context.render("pharmacy/fill_waits.html", "Your fill is received, but not checked yet", back=_BACK)
+    return context.render(
         "pharmacy/fill.html",
         mode.title,
         form=form,
         state=state,
         pharmacies=pharmacies,
         checks={fault.check for fault in faults},
-        answers=_collect_inputs(visit, form),
+        answers=_collect_inputs(context, form),
         back=_BACK,
     )
 
 
-def answers_of_error(error: OpenError) -> dict[str, str]:
+def prefill_from_error(error: OpenError) -> dict[str, str]:
     """Return what an open error says about its fill, as the form's inputs."""
     answers = {"dispenser": error.dispenser, "DSP02": error.prescription_number, "DSP06": error.fill_number}
     answers["DSP13"] = error.partial_fill.lstrip("0")
@@ -128,7 +128,7 @@ def answers_of_error(error: OpenError) -> dict[str, str]:
     return _add_reported_key(answers | {"error_id": str(error.error_id or "")})
 
 
-def answers_of_fill(fill: OwnFill) -> dict[str, str]:
+def prefill_from_fill(fill: OwnFill) -> dict[str, str]:
     """Return the key of a stored fill as the inputs of its correction or withdrawal."""
     key = {
         "DSP02": fill.prescription_number,
@@ -140,7 +140,7 @@ def answers_of_fill(fill: OwnFill) -> dict[str, str]:
     return {"dispenser": fill.dispenser, "DSP09": fill.quantity} | {REPORTED + name: str(key[name]) for name in key}
 
 
-async def _build_form(context: Visit, state: str, pharmacies: Sequence[OwnPharmacy]) -> Form:
+async def _build_form(context: RequestContext, state: str, pharmacies: Sequence[OwnPharmacy]) -> Form:
     """Return the form with what the user sent, or else with the answers that are already known."""
     submitted = context.posted if context.posted.get("_form") == "form" else context.unsent
     is_submitted = submitted.get("_form") == "form"
@@ -154,7 +154,9 @@ async def _build_form(context: Visit, state: str, pharmacies: Sequence[OwnPharma
     return form
 
 
-async def _load_initial_answers(context: Visit, state: str, pharmacies: Sequence[OwnPharmacy]) -> dict[str, str]:
+async def _load_initial_answers(
+    context: RequestContext, state: str, pharmacies: Sequence[OwnPharmacy]
+) -> dict[str, str]:
     answers = {"DSP06" if state == "new" else f"{REPORTED}DSP06": "0"}
     if state != "withdraw" and pharmacies:
         answers |= await load_default_answers(context, pharmacies)
@@ -171,9 +173,9 @@ def _list_questions(state: str, pharmacies: Sequence[OwnPharmacy], answers: Mapp
         Hidden("dispenser") if len(options) == 1 else Choice("dispenser", "Dispensed at", options=options)
     ]
     if state != "new":
-        parts.append(reported_group("The fill as you reported it"))
+        parts.append(build_reported_key_group("The fill as you reported it"))
     if state != "withdraw":
-        parts += fill_groups(answers, is_correction=state == "correct")
+        parts += build_fill_groups(answers, is_correction=state == "correct")
     return parts
 
 
@@ -189,7 +191,7 @@ def _check_patient(form: Form) -> None:
 
 def _default_to_reported_key(form: Form) -> None:
     """Give each key field that a correction left empty the value that was reported."""
-    for name in KEPT:
+    for name in INHERITED_KEY_FIELDS:
         form.values[name] = form.values[name] or form.values[REPORTED + name]
 
 
@@ -201,14 +203,14 @@ def _exclude_from_message(part: Field | Group) -> Field | Group:
     return replace(part, is_sent=False)
 
 
-async def _submit_fill(context: Visit, form: Form, mode: _Mode) -> SubmissionReport | None:
+async def _submit_fill(context: RequestContext, form: Form, mode: _Mode) -> SubmissionReport | None:
     """Return the workers' report, if there is one. The same form always gives the same file, so it takes effect once."""
     values = dict(form.values)
     if values.get("PAT15") == ABROAD:
         values["PAT15"] = None
     dispenser = values.pop("dispenser")
-    reported = {name: values.pop(REPORTED + name) for name in KEY if REPORTED + name in values}
-    records = records_of(reported, values)
+    reported = {name: values.pop(REPORTED + name) for name in KEY_FIELDS if REPORTED + name in values}
+    records = build_records(reported, values)
     file = write_file(dispenser, records, number=context.new_id()[:16], made_at=context.shown_at)
     content = base64.b64encode(file).decode()
     answer = await form.send(DispensationFileUploaded, content=content, file_name=mode.file_name, is_from_form=True)
@@ -216,7 +218,7 @@ async def _submit_fill(context: Visit, form: Form, mode: _Mode) -> SubmissionRep
     if answer is None or answer.result is None:
         return None
     form.errors.clear()  # The report explains a refusal better.
-    return result_of(answer, SubmissionReport)
+    return parse_result(answer, SubmissionReport)
 
 
 def _has_taken_effect(report: SubmissionReport) -> bool:
@@ -234,16 +236,18 @@ def _show_faults(form: Form, report: SubmissionReport, state: str) -> None:
     has_void = state == "withdraw" or sum(counts.total for counts in report.pharmacies) > 1
     for fault in report.faults:
         if fault.check == _VOID_NOT_FOUND:
-            form.fail(words_of(fault))  # At no field, because any part of the key may be the wrong one.
+            form.fail(format_form_error(fault))  # At no field, because any part of the key may be the wrong one.
         elif fault.severity != "warning" or fault.check == _NEWER_RECORD_EXISTS:
             is_of_void = has_void and fault.line == FIRST_RECORD_LINE
             prefix = REPORTED if is_of_void else ""
-            form.fail(words_of(fault), prefix + (fault.field or ""))
+            form.fail(format_form_error(fault), prefix + (fault.field or ""))
     if not form.errors:
         form.fail("Nothing was changed. Check your answers, or contact the program office.")
 
 
-async def _render_confirmation(context: Visit, form: Form, state: str, warnings: Sequence[ReportedFault]) -> Response:
+async def _render_confirmation(
+    context: RequestContext, form: Form, state: str, warnings: Sequence[ReportedFault]
+) -> Response:
     answers = _collect_inputs(context, form)
     reused_names = {"dispenser", *(field.name for field in PRESCRIBER.fields)}  # They prefill the next fill's form.
     animal_name = form.values.get("PAT23")
@@ -254,29 +258,29 @@ async def _render_confirmation(context: Visit, form: Form, state: str, warnings:
         "pharmacy/fill_done.html",
         _MODES[state].done,
         state=state,
-        values={name: form.values.get(name, form.values.get(REPORTED + name)) for name in KEY},
+        values={name: form.values.get(name, form.values.get(REPORTED + name)) for name in KEY_FIELDS},
         patient=patient_name,
         drug=await _look_up_drug_name(context, form.values.get("DSP08")),
-        warnings=list(dict.fromkeys(map(words_of, warnings))),
+        warnings=list(dict.fromkeys(map(format_form_error, warnings))),
         answers=answers,
         next_answers={name: text for name, text in answers.items() if name in reused_names},
         back=_BACK,
     )
 
 
-async def _look_up_drug_name(context: Visit, ndc: str | None) -> str:
+async def _look_up_drug_name(context: RequestContext, ndc: str | None) -> str:
     """Return the name for a typed NDC, if the workers can tell. The fill is stored either way."""
     if ndc:
         with suppress(Invalid, Transient):
-            drugs = await context.read_list("drugs", only=ndc_of(ndc))
+            drugs = await context.read_list("drugs", only=parse_typed_ndc(ndc))
             return next((drug.name for drug in drugs.items if isinstance(drug, ListedDrug)), "")
     return ""
 
 
-def _collect_inputs(context: Visit, form: Form) -> dict[str, str]:
+def _collect_inputs(context: RequestContext, form: Form) -> dict[str, str]:
     """Return the posted inputs and the key values that a correction kept, for a button that prefills another form."""
     inputs = dict(context.posted.without_secrets("_token", "_form", "_id"))
-    for name in KEPT:
+    for name in INHERITED_KEY_FIELDS:
         if value := form.values.get(name):
             inputs.update(form.fields[name].inputs(value))
     return _add_reported_key(inputs)
@@ -284,4 +288,4 @@ def _collect_inputs(context: Visit, form: Form) -> dict[str, str]:
 
 def _add_reported_key(answers: Mapping[str, str]) -> dict[str, str]:
     """Copy the fill's key into the fields that identify the reported fill."""
-    return {**answers, **{REPORTED + name: text for name, text in answers.items() if name.startswith(KEY)}}
+    return {**answers, **{REPORTED + name: text for name, text in answers.items() if name.startswith(KEY_FIELDS)}}

@@ -14,18 +14,18 @@ from messages.lists.accounts import ListedAccount
 from messages.lists.pharmacies import OwnPharmacy
 from messages.lists.programme import ListedProgramme
 from messages.values.identifiers import dea_is_valid
-from workers.portal.request_context import Visit
+from workers.portal.request_context import RequestContext
 
 
-async def load_default_answers(visit: Visit, pharmacies: Sequence[OwnPharmacy]) -> dict[str, str]:
+async def load_default_answers(context: RequestContext, pharmacies: Sequence[OwnPharmacy]) -> dict[str, str]:
     """Return what the program's settings, the user's account and the registered practices say about the next fill."""
-    programme = await visit.read_one("programme", ListedProgramme)
+    programme = await context.read_one("programme", ListedProgramme)
     answers = {"PAT15": programme.state or "", "DSP04": "0"}
     # Only veterinary practices have a number of days between their reports.
     is_veterinary_practice = all(pharmacy.report_days is not None for pharmacy in pharmacies)
-    if is_veterinary_practice or visit.user.history == "animals":  # That is the access type of veterinarians.
+    if is_veterinary_practice or context.user.history == "animals":  # That is the access type of veterinarians.
         answers["PAT20"] = ANIMAL
-    account = await _load_prescriber_account(visit)
+    account = await _load_prescriber_account(context)
     if account is not None:
         answers |= _describe_prescriber(account, pharmacies)
     elif is_veterinary_practice and len(pharmacies) == 1 and dea_is_valid(pharmacies[0].dispenser):
@@ -33,7 +33,7 @@ async def load_default_answers(visit: Visit, pharmacies: Sequence[OwnPharmacy]) 
     return answers
 
 
-async def _load_prescriber_account(context: Visit) -> ListedAccount | None:
+async def _load_prescriber_account(context: RequestContext) -> ListedAccount | None:
     """Return the user's account if its role prescribes. A pharmacist or a contact without an account does not."""
     if context.user.holder != "account":
         return None

@@ -1,7 +1,7 @@
 """Define the form fields for one fill (a dispensed prescription).
 
 Fields are named as in ASAP, the pharmacy reporting standard: PAT for the patient, DSP for the dispensing and PRE for
-the prescriber. Option values are ASAP's codes. ``KEY`` lists the fields that identify a fill. A folded group is
+the prescriber. Option values are ASAP's codes. ``KEY_FIELDS`` lists the fields that identify a fill. A folded group is
 collapsed at first.
 """
 
@@ -13,12 +13,12 @@ from typing import Final
 
 from messages.asap.fields import ANIMAL
 from workers.portal.fields import Choice, Date, Field, Group, Text
-from workers.portal.fill_file import KEY
+from workers.portal.fill_file import KEY_FIELDS
 from workers.portal.us_states import US_STATES
 
 REPORTED: Final = "reported_"
 """Begins the name of each field that identifies the fill to correct or withdraw."""
-KEPT: Final = ("DSP02", "DSP05", "DSP06", "DSP13")
+INHERITED_KEY_FIELDS: Final = ("DSP02", "DSP05", "DSP06", "DSP13")
 """The fields that a correction takes from the reported fill if they are empty."""
 ABROAD: Final = "abroad"
 """The choice in the list of states for an address outside the US. It is not reported as a state."""
@@ -75,10 +75,10 @@ PRESCRIBER: Final = Group(
 )
 _RARE_PRESCRIPTION_FIELDS: Final = ("DSP17", "DSP13")
 _RARE_PRESCRIBER_FIELDS: Final = ("PRE01", "PRE04")
-_KEY_FIELDS: Final = [field for field in (*_PRESCRIPTION.fields, *_DRUG.fields) if field.name in KEY]
+_KEY_FIELDS: Final = [field for field in (*_PRESCRIPTION.fields, *_DRUG.fields) if field.name in KEY_FIELDS]
 
 
-def reported_group(legend: str) -> Group:
+def build_reported_key_group(legend: str) -> Group:
     """Return the questions that identify a fill that was reported before."""
     fields: list[Field] = []
     for field in _KEY_FIELDS:
@@ -88,7 +88,7 @@ def reported_group(legend: str) -> Group:
     return Group(legend, *fields)
 
 
-def fill_groups(typed: Mapping[str, str], *, is_correction: bool) -> tuple[Group, ...]:
+def build_fill_groups(typed: Mapping[str, str], *, is_correction: bool) -> tuple[Group, ...]:
     """Return the questions about a fill. The answers so far decide the labels, and which questions are required.
 
     In the browser, ``static/fill.js`` follows these answers as they change.
@@ -136,7 +136,7 @@ def _build_patient_group(*, is_animal: bool, is_abroad: bool) -> Group:
 def _build_prescription_group(*, is_correction: bool) -> Group:
     fields = []
     for field in _PRESCRIPTION.fields:
-        if is_correction and field.name in KEPT:
+        if is_correction and field.name in INHERITED_KEY_FIELDS:
             fields.append(replace(field, is_optional=True, hint="Leave it empty to keep the reported one."))
         else:
             fields.append(field)

@@ -15,40 +15,40 @@ from messages.errors import Invalid
 from messages.list import OpenError
 from workers.portal.fields import Hidden
 from workers.portal.forms import Form
-from workers.portal.pages.dispensers.fill import answers_of_fill
-from workers.portal.request_context import Visit
+from workers.portal.pages.dispensers.fill import prefill_from_fill
+from workers.portal.request_context import RequestContext
 from workers.portal.routing import page
 
 _BACK: Final = ("Dispensing reports", "/reports")
 
 
 @page("/reports/not-dispensed", "pharmacy")
-async def confirm_not_dispensed(visit: Visit) -> Response:
+async def confirm_not_dispensed(context: RequestContext) -> Response:
     """Close the error after one confirmation. The prescription number is posted, so that it stays out of the URL."""
-    error_id = visit.posted.get("error_id")
+    error_id = context.posted.get("error_id")
     if not (error_id.isascii() and error_id.isdecimal() and len(error_id) < 19):  # It must fit into 64 bits.
-        return visit.redirect("/reports")
-    prescription_number = visit.posted.get("prescription_number")
+        return context.redirect("/reports")
+    prescription_number = context.posted.get("prescription_number")
     form = Form(
-        visit,
+        context,
         Hidden("error_id", is_sent=False),
         Hidden("prescription_number", is_optional=True, is_sent=False),
         button="Close the error",
         initial={"error_id": error_id, "prescription_number": prescription_number},
     )
     if await form.send(DispenserErrorDismissed, error_id=int(error_id)):
-        return visit.redirect("/reports", "This error is closed.")
-    return visit.render(
+        return context.redirect("/reports", "This error is closed.")
+    return context.render(
         "pharmacy/not_dispensed.html",
         "Confirm that it was not dispensed",
         form=form,
-        error=await _find_error(visit, int(error_id), prescription_number),
-        answers_of=answers_of_fill,
+        error=await _find_error(context, int(error_id), prescription_number),
+        answers_of=prefill_from_fill,
         back=_BACK,
     )
 
 
-async def _find_error(context: Visit, error_id: int, prescription_number: str) -> OpenError | None:
+async def _find_error(context: RequestContext, error_id: int, prescription_number: str) -> OpenError | None:
     """Return the open error with the stored fills that fit it, or None if its prescription number does not find it."""
     with suppress(Invalid):
         errors = await context.read_list("open_errors", only=prescription_number or None)

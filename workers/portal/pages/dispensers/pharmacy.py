@@ -16,7 +16,7 @@ from typing import Final
 
 from starlette.responses import Response
 
-from messages.asap.form_messages import words_of
+from messages.asap.form_messages import format_form_error
 from messages.codec import Limits
 from messages.dispensation import DispensationFileUploaded, DispensationZeroReported
 from messages.list import MissingDays, OpenError, Submission
@@ -26,8 +26,8 @@ from messages.results import ReportedFault, SubmissionReport
 from workers.portal import wording
 from workers.portal.fields import Checkbox, Choice, Date, File
 from workers.portal.forms import Form
-from workers.portal.pages.dispensers.fill import FILE_NAMES, answers_of_error, answers_of_fill
-from workers.portal.request_context import Visit, result_of
+from workers.portal.pages.dispensers.fill import WEB_FORM_FILE_NAMES, prefill_from_error, prefill_from_fill
+from workers.portal.request_context import RequestContext, parse_result
 from workers.portal.routing import page
 from workers.portal.site import PortalSettings
 
@@ -74,17 +74,17 @@ class Outcome:
 
 
 @page("/reports", "pharmacy")
-async def reports(visit: Visit) -> Response:
+async def show_submissions(context: RequestContext) -> Response:
     """Show the days that are missing, the records to correct, and what was sent."""
-    pharmacies = await _load_pharmacies(visit)
+    pharmacies = await _load_pharmacies(context)
     names = {pharmacy.dispenser: pharmacy.name for pharmacy in pharmacies}
     if len(names) < 2:  # Errors name their pharmacy only if the user has several.
         names = {}
-    errors = await visit.read_list("open_errors")
-    submissions = await visit.read_list("submissions")
-    missing_days = await visit.read_list("missing_days")
+    errors = await context.read_list("open_errors")
+    submissions = await context.read_list("submissions")
+    missing_days = await context.read_list("missing_days")
     corrections = [_describe_open_error(error, names) for error in errors.items if isinstance(error, OpenError)]
-    return visit.render(
+    return context.render(
         "pharmacy/reports.html",
         "Dispensing reports",
         missing=missing_days,
@@ -93,8 +93,8 @@ async def reports(visit: Visit) -> Response:
         corrections=corrections,
         outcome_of=_describe_submission,
         pharmacies=pharmacies,
-        form_names=FILE_NAMES,
-        answers_of=answers_of_fill,
+        form_names=WEB_FORM_FILE_NAMES,
+        answers_of=prefill_from_fill,
     )
 
 
@@ -104,11 +104,11 @@ def _file_bytes_max(settings: PortalSettings) -> int:
 
 
 @page("/reports/new", "pharmacy", file_bytes_max=_file_bytes_max)
-async def new_report(visit: Visit) -> Response:
+async def new_report(context: RequestContext) -> Response:
     """Take an ASAP file, and show its report."""
-    bytes_max = _file_bytes_max(visit.site.settings)
-    hint = f"The ASAP file from your pharmacy software, up to {wording.size(bytes_max)}."
-    form = Form(visit, File("content", "Report file", bytes_max=bytes_max, hint=hint), button="Send the report")
+    bytes_max = _file_bytes_max(context.site.settings)
+    hint = f"The ASAP file from your pharmacy software, up to {wording.format_size(bytes_max)}."
+    form = Form(context, File("content", "Report file", bytes_max=bytes_max, hint=hint), button="Send the report")
     if form.is_valid:
         upload = form.values["content"]
         name = "".join(filter(str.isprintable, upload.name))[:200]
@@ -116,33 +116,33 @@ async def new_report(visit: Visit) -> Response:
         answer = await form.send(DispensationFileUploaded, content=content, file_name=name or None) or form.refusal
         if answer is not None and answer.result is not None:
             form.errors.clear()  # The report explains a refusal better.
-            outcome = _describe_report(result_of(answer, SubmissionReport))
-            return visit.render("pharmacy/outcome.html", outcome.title, outcome=outcome, back=_BACK)
+            outcome = _describe_report(parse_result(answer, SubmissionReport))
+            return context.render("pharmacy/outcome.html", outcome.title, outcome=outcome, back=_BACK)
         if form.is_unanswered:
-            return _render_queued(visit)
-    open_errors = await visit.read_list("open_errors")
-    return visit.render(
+            return _render_queued(context)
+    open_errors = await context.read_list("open_errors")
+    return context.render(
         "pharmacy/new.html",
         "Send a report",
         form=form,
-        pharmacies=await _load_pharmacies(visit),
+        pharmacies=await _load_pharmacies(context),
         waiting=open_errors,
         back=_BACK,
     )
 
 
 @page("/reports/zero", "pharmacy")
-async def zero_report(visit: Visit) -> Response:
+async def zero_report(context: RequestContext) -> Response:
     """Take a report that nothing was dispensed on some days."""
-    pharmacies = await _load_pharmacies(visit)
+    pharmacies = await _load_pharmacies(context)
     options = {
         pharmacy.dispenser: f"{pharmacy.name} ({pharmacy.dispenser})"
         for pharmacy in pharmacies
         if pharmacy.allows_sender  # It may report through the portal.
     }
-    example = f"For example, {visit.today.month} {visit.today.day} {visit.today.year}"
+    example = f"For example, {context.today.month} {context.today.day} {context.today.year}"
     form = Form(
-        visit,
+        context,
         Choice("dispenser", "Pharmacy or practice", options=options),
         Date("from_on", "First day", hint=example),
         Date("to_on", "Last day", hint="For one day, repeat the first day."),
@@ -151,15 +151,17 @@ async def zero_report(visit: Visit) -> Response:
         initial={"dispenser": next(iter(options))} if len(options) == 1 else {},
     )
     if await form.send(DispensationZeroReported, is_from_form=True):
-        first_day = wording.day(form.values["from_on"])
-        last_day = wording.day(form.values["to_on"])
+        first_day = wording.format_date(form.values["from_on"])
+        last_day = wording.format_date(form.values["to_on"])
         days = first_day if first_day == last_day else f"{first_day} to {last_day}"
-        return visit.redirect("/reports", f"Your zero report for {days} is accepted. You get a confirmation by e-mail.")
+        return context.redirect(
+            "/reports", f"Your zero report for {days} is accepted. You get a confirmation by e-mail."
+        )
     if form.is_unanswered:
-        return _render_queued(visit)
-    missing_page = await visit.read_list("missing_days")
+        return _render_queued(context)
+    missing_page = await context.read_list("missing_days")
     missing = [row for row in missing_page.items if isinstance(row, MissingDays)]
-    return visit.render(
+    return context.render(
         "pharmacy/zero.html",
         "Report days with nothing dispensed",
         form=form,
@@ -169,12 +171,12 @@ async def zero_report(visit: Visit) -> Response:
     )
 
 
-async def _load_pharmacies(context: Visit) -> Sequence[OwnPharmacy]:
+async def _load_pharmacies(context: RequestContext) -> Sequence[OwnPharmacy]:
     pharmacy_page = await context.read_list("pharmacies")
     return [row for row in pharmacy_page.items if isinstance(row, OwnPharmacy)]
 
 
-def _render_queued(context: Visit) -> Response:
+def _render_queued(context: RequestContext) -> Response:
     """Say that a submission is queued but not processed yet. This page makes no query, because the back end may be down."""
     context.status = 202
     context.forms.clear()
@@ -184,8 +186,10 @@ def _render_queued(context: Visit) -> Response:
 def _describe_submission(submission: Submission) -> Outcome:
     """Describe an earlier submission. One from the web form gets messages in the form's words instead of ASAP's."""
     report = SubmissionReport.model_validate(submission.report)
-    if submission.file_name in FILE_NAMES:
-        faults = [fault.model_copy(update={"message": words_of(fault), "for_vendor": ""}) for fault in report.faults]
+    if submission.file_name in WEB_FORM_FILE_NAMES:
+        faults = [
+            fault.model_copy(update={"message": format_form_error(fault), "for_vendor": ""}) for fault in report.faults
+        ]
         outcome = _describe_report(report.model_copy(update={"faults": tuple(faults)}))
         is_in_doubt = outcome.warnings and submission.fill is not None and submission.fill.is_active
         return replace(outcome, tag="Stored with a warning", tone="look") if is_in_doubt else outcome
@@ -224,7 +228,7 @@ def _describe_open_error(error: OpenError, names: dict[str, str]) -> Correction:
     pharmacy = names.get(error.dispenser, error.dispenser) if names else ""
     if error.problem == "failed_file":
         return _describe_failed_file(error, pharmacy)
-    answers = answers_of_error(error)
+    answers = prefill_from_error(error)
     if faults := [ReportedFault.model_validate(fault) for fault in error.faults]:
         correction = _build_correction(error.prescription_number, error.filled_on, faults, pharmacy)
         return replace(correction, answers=answers)
@@ -239,11 +243,11 @@ def _describe_failed_file(error: OpenError, pharmacy: str) -> Correction:
     faults = [ReportedFault.model_validate(fault) for fault in error.faults]
     correction = _build_correction("", "", faults, pharmacy)
     name = error.file_name or error.transaction
-    return replace(correction, heading=f"The whole file {name} failed on {wording.day(error.reported_on)}")
+    return replace(correction, heading=f"The whole file {name} failed on {wording.format_date(error.reported_on)}")
 
 
 def _format_date(text: str) -> str:
     """Format an ISO date. Return an empty string if the date itself was invalid."""
     with suppress(ValueError):
-        return wording.day(date.fromisoformat(text))
+        return wording.format_date(date.fromisoformat(text))
     return ""

@@ -8,19 +8,19 @@ from messages.card import CardChecked
 from messages.history_report import HistoryAnswer
 from workers.portal.fields import Date, Text
 from workers.portal.forms import Form
-from workers.portal.request_context import Visit, result_of
+from workers.portal.request_context import RequestContext, parse_result
 from workers.portal.routing import page
 
 
 @page("/cards", "cards")
-async def check_card(visit: Visit) -> Response:
+async def check_card(context: RequestContext) -> Response:
     """Show whether a card is valid today. The result appears above the input, so that a typing error is easy to spot."""
     form = Form(
-        visit,
+        context,
         Text("number", "Card number", is_short=True, hint="Spaces and dashes do not matter."),
         Date("date_of_birth", "Cardholder's date of birth"),
         button="Check card",
     )
-    answer = await form.send(CardChecked, request_id=visit.new_id())
-    result = result_of(answer, HistoryAnswer) if answer else None
-    return visit.render("enforcement/cards.html", "Check a medical marijuana card", form=form, told=result)
+    answer = await form.send(CardChecked, request_id=context.new_id())
+    result = parse_result(answer, HistoryAnswer) if answer else None
+    return context.render("enforcement/cards.html", "Check a medical marijuana card", form=form, told=result)

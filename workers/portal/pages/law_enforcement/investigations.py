@@ -17,15 +17,15 @@ from messages.review import ReviewCaseClosed, ReviewCaseOpened
 from workers.portal.fields import Choice, Date, Group, Hidden, Text
 from workers.portal.forms import Form
 from workers.portal.pages.clinicians.requests import read_request
-from workers.portal.request_context import Visit
+from workers.portal.request_context import RequestContext
 from workers.portal.routing import page
-from workers.portal.wording import day
+from workers.portal.wording import format_date
 
 _DECISIONS: Final = {"approve": "Approve", "deny": "Deny"}
 
 
 @page("/cases", "cases")
-async def cases(visit: Visit) -> Response:
+async def list_cases(context: RequestContext) -> Response:
     """List the user's cases, and open another one."""
     number_field = Text(
         "case_number",
@@ -34,22 +34,22 @@ async def cases(visit: Visit) -> Response:
         hint="As in your agency's records. Do not use a person's name.",
         errors={"case_open": "You have an open case with this number already."},
     )
-    form = Form(visit, number_field, button="Open case")
+    form = Form(context, number_field, button="Open case")
     if await form.send(ReviewCaseOpened):
-        needs_training = visit.user.is_limited
+        needs_training = context.user.is_limited
         subject = "After your training, you" if needs_training else "You"
-        return visit.redirect("/cases", f"The case is open. {subject} can request a patient's history for it.")
-    return visit.render("enforcement/cases.html", "Cases", form=form, cases=await visit.read_list("cases"))
+        return context.redirect("/cases", f"The case is open. {subject} can request a patient's history for it.")
+    return context.render("enforcement/cases.html", "Cases", form=form, cases=await context.read_list("cases"))
 
 
 @page("/cases/close", "cases")
-async def close_case(visit: Visit) -> Response:
+async def close_case(context: RequestContext) -> Response:
     """Close a case after a confirmation. The case number is posted, so that it stays out of the URL."""
-    number = visit.posted.get("case_number")
+    number = context.posted.get("case_number")
     if not number:
-        return visit.redirect("/cases")
+        return context.redirect("/cases")
     form = Form(
-        visit,
+        context,
         Hidden("case_number"),
         button="Close case",
         name="confirm",
@@ -58,24 +58,24 @@ async def close_case(visit: Visit) -> Response:
         is_dangerous=True,
     )
     if await form.send(ReviewCaseClosed):
-        return visit.redirect("/cases", "The case is closed.")
+        return context.redirect("/cases", "The case is closed.")
     lead = f"After you close case {number}, you cannot request, collect or open reports for it."
-    return visit.render("form.html", "Close this case?", form=form, lead=lead, back=("Cases", "/cases"))
+    return context.render("form.html", "Close this case?", form=form, lead=lead, back=("Cases", "/cases"))
 
 
 @page("/admin/requests", "administer")
-async def waiting_requests(visit: Visit) -> Response:
+async def list_pending_requests(context: RequestContext) -> Response:
     """List the requests that wait for a decision, the oldest first."""
-    answer = await visit.read(HistoryRequestsListed, HistoryAnswer, is_waiting=True)
-    return visit.render("enforcement/requests.html", "Investigators’ requests", requests=answer.requests)
+    answer = await context.read(HistoryRequestsListed, HistoryAnswer, is_waiting=True)
+    return context.render("enforcement/requests.html", "Investigators’ requests", requests=answer.requests)
 
 
 @page("/admin/requests/{request}", "administer")
-async def decide(visit: Visit) -> Response:
+async def decide_request(context: RequestContext) -> Response:
     """Show a request, and approve or deny it."""
-    request = await read_request(visit, visit.path["request"], is_deciding=True)
+    request = await read_request(context, context.path["request"], is_deciding=True)
     form = Form(
-        visit,
+        context,
         Choice("decision", "Your decision", options=_DECISIONS, hint="It cannot be changed later."),
         Group(
             "Period that the report may cover",
@@ -91,8 +91,8 @@ async def decide(visit: Visit) -> Response:
         _check_approved_period(form, request.period.from_on, request.period.to_on)
     if await form.send(HistoryRequestDecided, request_id=request.request_id):
         verb = "approved" if form.values["decision"] == "approve" else "denied"
-        return visit.redirect("/admin/requests", f"You {verb} the request. The investigator gets an e-mail.")
-    return visit.render(
+        return context.redirect("/admin/requests", f"You {verb} the request. The investigator gets an e-mail.")
+    return context.render(
         "enforcement/decide.html",
         "Request of an investigator",
         request=request,
@@ -106,4 +106,6 @@ def _check_approved_period(form: Form, first_day: date, last_day: date) -> None:
     for name in ("period.from_on", "period.to_on"):
         entered_day = form.values[name]
         if entered_day is not None and not first_day <= entered_day <= last_day:
-            form.fail(f"Enter a day within the request, from {day(first_day)} to {day(last_day)}.", name)
+            form.fail(
+                f"Enter a day within the request, from {format_date(first_day)} to {format_date(last_day)}.", name
+            )
