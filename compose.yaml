@@ -1,6 +1,6 @@
 # RabbitMQ, PostgreSQL and PMP Workers on one machine: for a trial. Set three values first, in the file .env or in the shell:
 #     PASSWORD=$(openssl rand -hex 16)  SEALING_KEY=$(openssl rand -base64 32)  AUDIT_KEY=$(openssl rand -hex 16)
-# Then: docker compose up. The messages stay in the volumes. E-mails are files in the volume `data`.
+# Then: docker compose up. The messages stay in the volumes. Emails are files in the volume `data`.
 # The portal is at http://127.0.0.1:8480. In this trial it shares the workers' broker user and sealing key; on a server it must not.
 # SFTP is at sftp://pmp@127.0.0.1:2222/CT/, with the same password.
 services:

@@ -24,7 +24,7 @@ _RESET = {"name": "Robin Example", "link": "/reset/1", "minutes_valid": 20}
 
 @dataclass
 class _Service:
-    """The limits of a mail service, and what it accepted. It takes ``most`` e-mails in ``seconds``."""
+    """The limits of a mail service, and what it accepted. It takes ``most`` emails in ``seconds``."""
 
     name: str
     most: int
@@ -32,7 +32,7 @@ class _Service:
     seconds_each: float
     refusal: bytes
     measured: int
-    """So many e-mails are measured: a multiple of ``most``."""
+    """So many emails are measured: a multiple of ``most``."""
     accepted: list[tuple[float, bytes]] = field(default_factory=list)
 
     async def serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:

@@ -53,7 +53,7 @@ async def take_portal() -> None:
             doctor = (await site.add_samples())["prescriber"]
             page = await site.browser(viewport={"width": 1100, "height": 850})
             await page.goto("/sign-in")
-            await fill(page, {"E-mail address": doctor.email, "Password": doctor.password})
+            await fill(page, {"Email address": doctor.email, "Password": doctor.password})
             await press(page, "Sign in")
             await fill(page, {"First name": "Casey", "Last name": "Juniper", "Date of birth": date(1975, 4, 28)})
             await fill(page, {"This is a current patient": True})

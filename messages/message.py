@@ -246,7 +246,7 @@ def _parse_date(text: str) -> date:
 def _validate_email(value: str) -> str:
     local, _, domain = value.rpartition("@")
     if len(local) > 64 or len(domain) > 253 or not _EMAIL.fullmatch(value):
-        raise ValueError("is not an e-mail address")
+        raise ValueError("is not an email address")
     return value
 
 
@@ -264,7 +264,7 @@ def flatten_to_line(text: str) -> str:
 def person_name(value: str) -> str:
     """Return the name, or refuse a web or email address. Emails keep a name such as St.Clair from becoming a link."""
     if _WEB_OR_EMAIL_ADDRESS.search(value):
-        raise ValueError("is not a person's name: it has a web or e-mail address")
+        raise ValueError("is not a person's name: it has a web or email address")
     return value
 
 

@@ -37,7 +37,7 @@ def normalize_mailbox(address: str) -> str:
     """
     local, at, domain = address.rpartition("@")
     if not at:
-        raise RecipientRefused("an e-mail address has one @", field="recipient")
+        raise RecipientRefused("an email address has one @", field="recipient")
     local = unicodedata.normalize("NFC", local)
     ascii_domain = _normalize_domain(domain)
     for atom in local.split("."):

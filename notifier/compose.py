@@ -47,7 +47,7 @@ class Composer:
 
     def __init__(self, overrides: Path | None, *, page: Callable[..., str], **programme: str) -> None:
         if overrides is not None and not overrides.is_dir():
-            raise Misconfigured("the folder of the programme's own e-mail templates does not exist")
+            raise Misconfigured("the folder of the programme's own email templates does not exist")
         self._overrides = overrides
         folders = [TEMPLATES] if overrides is None else [overrides, TEMPLATES]
         loader = _AnyEncodingLoader(folders, encoding="latin-1")

@@ -59,7 +59,7 @@ def parse_delivery_report(content: bytes) -> Sequence[Failure | Invalid] | None:
     try:
         mail = email.message_from_string(content.decode("utf-8-sig", "replace"), policy=email.policy.compat32)
     except RecursionError:
-        return [Invalid("The e-mail has too many parts inside each other.")]
+        return [Invalid("The email has too many parts inside each other.")]
     if mail.get_content_type() != "multipart/report":
         return None
     status_parts = [part for part in _parts(mail) if part.get_content_subtype() in _STATUS_SUBTYPES]
@@ -98,7 +98,7 @@ def _find_structure_errors(mail: Message, last_status_part: Message) -> Iterator
     if is_truncated and last_status_part is _parts(mail)[-1]:
         yield Invalid(f"The list of recipients is cut off, or ends after the first {EMAIL_BYTES_READ_MAX:,} bytes.")
     if _NEXT_MAIL.search(mail.epilogue or ""):
-        yield Invalid('Another e-mail follows the report. In an mbox, each must begin with a "From " line.')
+        yield Invalid('Another email follows the report. In an mbox, each must begin with a "From " line.')
 
 
 def _parts(mail: Message) -> list[Message]:
@@ -148,7 +148,7 @@ def _parse_failure(block: Message, report_id: str, mail: Message) -> Failure | I
             )
             digest = hashlib.sha256(f"{report_id}\n{address.casefold()}\n{status[0]}".encode())
             return Failure(f"bounce-{digest.hexdigest()[:40]}", bounced)
-    return Invalid("The report has no valid e-mail address in Final-Recipient, or an impossible date.")
+    return Invalid("The report has no valid email address in Final-Recipient, or an impossible date.")
 
 
 def _correct_status(status: str, diagnostic: str, mail: Message) -> str:

@@ -136,7 +136,7 @@ class Renderer:
             except Misconfigured as error:
                 errors[str(error)] = None
         if errors:
-            raise Misconfigured("These e-mail templates are wrong:\n  " + "\n  ".join(errors))
+            raise Misconfigured("These email templates are wrong:\n  " + "\n  ".join(errors))
 
     def preview(self, name: str, facts: Mapping[str, object] | None = None) -> Mail:
         """Render a notice with these facts, or with those of its sample."""

@@ -186,10 +186,10 @@ async def expire(tx: Transaction, *, today: date) -> int:
 
 
 async def hurry(tx: Transaction, *, operator: Operator, why: str, now: datetime) -> int:
-    """Make all e-mails due now that wait for their next attempt. Return how many."""
+    """Make all emails due now that wait for their next attempt. Return how many."""
     number = await tx.run("outbox.hurry", now=format_db_timestamp(now))
     if number:
-        await record_operator_action(tx, "outbox hurried", f"e-mails: {number}", operator=operator, reason=why, now=now)
+        await record_operator_action(tx, "outbox hurried", f"emails: {number}", operator=operator, reason=why, now=now)
     return number
 
 

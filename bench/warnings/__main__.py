@@ -94,13 +94,13 @@ def _print_figures(verdicts: Sequence[Verdict]) -> None:
         ('ordinary: a false warning, caution or "cannot tell"', usual, lambda found: found.page),
         ('  besides: a true caution with "cannot tell"', usual, lambda found: found.is_doubted),
         ("  besides: a true caution alone", usual, lambda found: found.is_cautioned and not found.is_doubted),
-        ("ordinary: an e-mailed alert", usual, lambda found: found.email),
-        ("at risk, one spelling: warned on the page and by e-mail", openly + gaming, is_warned),
+        ("ordinary: an emailed alert", usual, lambda found: found.email),
+        ("at risk, one spelling: warned on the page and by email", openly + gaming, is_warned),
         ("  those who game no rule", openly, is_warned),
         ("  those who game a rule", gaming, is_warned),
         ('  warned or "cannot tell" on the page', openly + gaming, lambda found: not found.page or found.is_cautioned),
         ("at risk, several spellings: warned or named on the page", split, lambda found: not found.page),
-        ("at risk, several spellings: warned by e-mail", split, lambda found: not found.email),
+        ("at risk, several spellings: warned by email", split, lambda found: not found.email),
     )
     print()
     for title, group, counts in figures:
@@ -113,7 +113,7 @@ def _print_kinds(verdicts: Sequence[Verdict]) -> None:
     for found in verdicts:
         groups[found.story.kind, found.story.variant].append(found)
     kinds = list(dict.fromkeys(kind for kind, _ in groups))
-    print(f"\n{'false, or missing for those at risk':58}patients  page  e-mail  on the page")
+    print(f"\n{'false, or missing for those at risk':58}patients  page  email  on the page")
     for kind, variant in sorted(groups, key=lambda key: (kinds.index(key[0]), key[1])):
         group, title = groups[kind, variant], kind.replace("_", " ") + (f": {variant}" if variant else "")
         page, email = sum(bool(found.page) for found in group), sum(bool(found.email) for found in group)

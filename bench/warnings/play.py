@@ -98,7 +98,7 @@ async def _ask(office: Office, no: int, forms: list[list[str]]) -> list[dict[str
 
 
 async def _alerts(office: Office) -> list[tuple[str, str]]:
-    """Return the prescriber and the rule of each alert of the year that the morning's e-mail counts."""
+    """Return the prescriber and the rule of each alert of the year that the morning's email counts."""
     today = office.now.date()
 
     async def told(tx: Any) -> set[str]:

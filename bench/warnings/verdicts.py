@@ -33,7 +33,7 @@ def forms_of(story: Story) -> list[list[str]]:
 
 
 def verdict(story: Story, answers: Sequence[Shown], alerts: set[str], *, is_split: bool) -> Verdict:
-    """Judge the answers to a search, which are a report or a list and then a report, and the rules of the e-mailed alerts."""
+    """Judge the answers to a search, which are a report or a list and then a report, and the rules of the emailed alerts."""
     report = answers[-1].get("report")
     email = sorted(story.risks - alerts if story.risks else alerts)
     if report is None:

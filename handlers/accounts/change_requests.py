@@ -27,7 +27,7 @@ def describe_request(request: ChangeRequest) -> str:
         return request.value
     if request.what == "dea_number":
         return f"Further DEA number: {request.value}"
-    return f"E-mail address: {request.value}"
+    return f"Email address: {request.value}"
 
 
 async def open_request(context: Context, account: Account, request: ChangeRequest) -> None:

@@ -169,7 +169,7 @@ def check_overdue(
 
 
 async def list_escalated_dispensers(tx: Transaction, today: date, policy: Policy) -> AsyncIterator[Sequence[Overdue]]:
-    """Yield the dispensers that are still overdue after the last e-mail, for the administrators' daily e-mail (rule 42)."""
+    """Yield the dispensers that are still overdue after the last email, for the administrators' daily email (rule 42)."""
     last_reminder_day = max(policy.overdue_notice_days)
     async for page in overdue(tx, today, policy):
         yield [dispenser for dispenser in page if dispenser.business_days > last_reminder_day]

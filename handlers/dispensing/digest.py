@@ -41,11 +41,11 @@ async def _records_kept_out(context: DigestContext) -> SectionRows:
 @digest_section(
     22,
     "Missing reports",
-    "These pharmacies and practitioners did not answer our e-mails. Call them, or mark them as exempt or closed.",
+    "These pharmacies and practitioners did not answer our emails. Call them, or mark them as exempt or closed.",
     page="admin_pharmacy",
 )
 async def dispensers_overdue(context: DigestContext) -> SectionRows:
-    """Return who has reported nothing since the last e-mail about it (rule 42)."""
+    """Return who has reported nothing since the last email about it (rule 42)."""
     return await collect_rows(
         list_escalated_dispensers(context.tx, context.today, context.policy), partial(_describe_overdue, context)
     )
@@ -129,7 +129,7 @@ async def _load_pharmacy_names(context: DigestContext, numbers: Collection[str])
     return {number: dispenser.name for number, dispenser in register.items()}
 
 
-# The list ``today`` has a link for each row. The e-mail has none here, so its rows say more.
+# The list ``today`` has a link for each row. The email has none here, so its rows say more.
 
 
 def _describe_unregistered(context: DigestContext, pharmacy: RegisterRejections, name: str | None) -> DigestEntry:

@@ -131,7 +131,7 @@ async def _announce_registration(
     message = context.message
     if message.further_contacts is not None:
         await dispensers.set_additional_contacts(context.tx, dispenser)
-    # Systems that copy a whole register here send neither field, and must not cause an e-mail to every pharmacy.
+    # Systems that copy a whole register here send neither field, and must not cause an email to every pharmacy.
     if message.administrator or message.further_contacts is not None:
         await _welcome_new_contacts(context, dispenser, before)
     context.publish("dispenser.registered", {"dispenser": dispenser.dispenser, "kind": dispenser.kind})

@@ -22,7 +22,7 @@ from store.dispensing import dispensations, submissions
 
 _FINDING_BY_STATUS: Final = {"new": Finding("R30", "DSP02"), "revise": UNKNOWN_REVISED, "void": UNKNOWN_VOIDED}
 _PORTAL_WAIT: Final = timedelta(seconds=10)
-"""A portal waits a little longer for the answer. After that, only an e-mail reaches the person."""
+"""A portal waits a little longer for the answer. After that, only an email reaches the person."""
 
 
 async def refuse_unless_all_apply(context: AnyContext, read: ParsedSubmission, *, file_name: str, contact: str) -> None:

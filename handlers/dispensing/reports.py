@@ -50,7 +50,7 @@ def get_pharmacy_number(pharmacy: Mapping[str, Any]) -> str:
 
 
 def restrict_result(result: Mapping[str, Any], numbers: Collection[str]) -> dict[str, JsonValue]:
-    """Return a stored result as the contact of some of its pharmacies got it by e-mail."""
+    """Return a stored result as the contact of some of its pharmacies got it by email."""
     all_pharmacies = result["pharmacies"]
     own_indexes = [index for index, pharmacy in enumerate(all_pharmacies) if get_pharmacy_number(pharmacy) in numbers]
     if len(own_indexes) == len(all_pharmacies):
@@ -120,7 +120,7 @@ async def mail_reports(
     file_name: str,
     contact: str = "",
 ) -> None:
-    """E-mail the report on a submission: failed, the counts, or that zero reports were accepted (rules 46, 47)."""
+    """Email the report on a submission: failed, the counts, or that zero reports were accepted (rules 46, 47)."""
     full_report = checked.report
     file_variables = _describe_file(context, file_name, full_report.transaction)
     recipients = await _find_recipients(context, sources, contact)

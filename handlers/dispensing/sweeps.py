@@ -138,7 +138,7 @@ async def _describe_error(context: Context, error: UncorrectedSubmission) -> dic
 
 @daily("08:00", waits_for_reports=True)
 async def overdue_dispensers(context: Context) -> AsyncIterator[None]:
-    """E-mail overdue dispensers on the first, third and fifth business day (rule 42)."""
+    """Email overdue dispensers on the first, third and fifth business day (rule 42)."""
     policy = context.policy
     if not is_business_day(context.today, policy):
         return
@@ -156,7 +156,7 @@ async def overdue_dispensers(context: Context) -> AsyncIterator[None]:
 
 
 def _notify_overdue(context: Context, one: Overdue, address: str, step: int) -> None:
-    """Send one e-mail for each missed deadline and step. If the system did not run on the day of a step, it is sent later."""
+    """Send one email for each missed deadline and step. If the system did not run on the day of a step, it is sent later."""
     context.notify(
         "submission.overdue",
         address,

@@ -89,7 +89,7 @@ async def mixes_reported(context: DigestContext) -> SectionRows:
 async def duplicates_found(context: DigestContext) -> SectionRows:
     """Return how many proposals are new since the last digest, and how many wait (rule 117).
 
-    The e-mail has them only if some are new. The list ``today`` has them until all are decided.
+    The email has them only if some are new. The list ``today`` has them until all are decided.
     """
     waiting, new = await proposals.count_pending(context.tx, *context.since_last)
     number = waiting if context.includes_today else new
@@ -105,7 +105,7 @@ async def duplicates_found(context: DigestContext) -> SectionRows:
     is_slow=has_many_looks,
 )
 async def unusual_use(context: DigestContext) -> list[DigestEntry]:
-    """Return each user with an unusual pattern since the last e-mail, and how often (rule 115)."""
+    """Return each user with an unusual pattern since the last email, and how often (rule 115)."""
     treating = Treating(context)
     usage = await _scan_requests(context, treating)
     for (user_id, hour), miss_count in usage.misses.items():

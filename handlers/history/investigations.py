@@ -21,7 +21,7 @@ _COLLECTED_FROM = frozenset({"approved", "choose", "no-data"})
 
 @handles(HistoryRequestDecided)
 async def decided(context: HandlerContext[HistoryRequestDecided]) -> Done:
-    """Store the decision, and tell the investigator that there is one. The e-mail does not say which (rule 27)."""
+    """Store the decision, and tell the investigator that there is one. The email does not say which (rule 27)."""
     message = context.message
     request = await requests.get(context.tx, message.request_id)
     investigator = await accounts.get(context.tx, request.requester_id) if request else None

@@ -68,7 +68,7 @@ async def requester(context: AnyContext) -> Sequence[str]:
         return [normalize_address((await _load_reader_account(context)).email)]
     registration = await registrations.get(context.tx, context.message.applicant)
     if registration is None or registration.verified_at is None:
-        raise Refuse("email_unverified", "The applicant has not verified an e-mail address.", field="applicant")
+        raise Refuse("email_unverified", "The applicant has not verified an email address.", field="applicant")
     account = await accounts.get(context.tx, registration.registration_id)  # its address may have changed since
     return [normalize_address((account or registration).email)]
 

@@ -39,7 +39,7 @@ _PAGES_ABOUT_PEOPLE: Final = frozenset({"admin_account", "admin_change", "admin_
 
 @computed_list(owners.administrator, is_slow=True)
 async def today(context: Context, _: Sequence[Row]) -> Sequence[TodaySection]:
-    """Sections of the daily e-mail, urgent first; `only` takes a `follow_up`."""
+    """Sections of the daily email, urgent first; `only` takes a `follow_up`."""
     tx = context.tx
     last_digest_on = await sweep_runs.find_previous_run_date(tx, "administrators_digest", context.today)
     reader = only = None
@@ -78,7 +78,7 @@ async def _load_section(digest: DigestContext, section: Section) -> tuple[Sectio
         return await section.find(digest), section.to_do
     snapshot = await load_section_rows(digest, section)
     if snapshot is None:
-        return _placeholder("Not checked yet."), "This is checked once a day, for the daily e-mail."
+        return _placeholder("Not checked yet."), "This is checked once a day, for the daily email."
 
     checked_on, stored = snapshot
     current = stored

@@ -60,7 +60,7 @@ async def _find_due_quarter(context: Context) -> Quarter | None:
 
 @daily("08:00", waits_for_reports=True)
 async def prescriber_figures(context: Context) -> AsyncIterator[None]:
-    """E-mail prescribers their figures on the 15th after a quarter, if the setting `figures_email` is on (rule 128).
+    """Email prescribers their figures on the 15th after a quarter, if the setting `figures_email` is on (rule 128).
 
     If that day is missed, or the figures are not true yet, each later day tries again until the next quarter ends.
     """

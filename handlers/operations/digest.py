@@ -27,7 +27,7 @@ async def dead_letters(context: DigestContext) -> list[DigestEntry]:
     return [_describe_cause(cause, context) for cause in causes]
 
 
-@follow_up_section(81, "E-mails that were not sent", _FORWARD)
+@follow_up_section(81, "Emails that were not sent", _FORWARD)
 async def mails_not_left(context: DigestContext) -> list[DigestEntry]:
     """Return how many emails are held, and how many were refused since the last digest."""
     period_start, _ = context.since_last
@@ -37,7 +37,7 @@ async def mails_not_left(context: DigestContext) -> list[DigestEntry]:
 
 @follow_up_section(
     82,
-    "Addresses that reject e-mail",
+    "Addresses that reject email",
     "Call these people, and correct their addresses. Your system operator has the whole list, and can restore an address.",
     page="admin_account",
 )
@@ -50,7 +50,7 @@ async def addresses_marked(context: DigestContext) -> list[DigestEntry]:
     other_bounce_times = []
     for account_id, bounced_at in await bounces.list_suppressed_with_accounts(context.tx):
         if account_id:
-            entries.append(DigestEntry("gets no e-mail", reference=account_id, task=account_id, newest=bounced_at))
+            entries.append(DigestEntry("gets no email", reference=account_id, task=account_id, newest=bounced_at))
         else:
             other_bounce_times.append(bounced_at)
     if other_bounce_times:
@@ -92,7 +92,7 @@ def _describe_failure(failure: Failure, context: DigestContext) -> DigestEntry:
 @digest_section(
     99,
     "Heads of the audit trail",
-    "Keep this e-mail. With this line, your system operator can prove that no older entry was removed or changed.",
+    "Keep this email. With this line, your system operator can prove that no older entry was removed or changed.",
     needs_you=False,
     is_listed=False,
 )

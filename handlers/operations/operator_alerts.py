@@ -86,7 +86,7 @@ _EFFECTS_OF_NO_WRITES: Final = frozenset(
         "events_stand_still",
     }
 )
-_CHANNEL_LABELS = {"mail": "e-mail", "event": "event", "answer": "answer"}
+_CHANNEL_LABELS = {"mail": "email", "event": "event", "answer": "answer"}
 _HELD_STATES: Final = {
     "held": ("held", "It may have arrived. Sending it twice could do harm."),
     "refused": ("refused", "The mail server or the broker does not accept it."),
@@ -227,10 +227,8 @@ def _check_outbox(status: Status, pauses: Sequence[Pause], _: Policy) -> Iterato
     is_all_mail_refused = status.last_reply.endswith(ALL_RECIPIENTS_SUFFIX)
     if is_all_mail_refused and "mail" not in explained_services:
         smtp_code = status.last_reply[:3]
-        detail = f"It answers {smtp_code} for every recipient. The e-mails stay due."
-        yield OperatorAlert(
-            "mail_stands_still", "now", "The mail server refuses all e-mails", detail, "pmp outbox list"
-        )
+        detail = f"It answers {smtp_code} for every recipient. The emails stay due."
+        yield OperatorAlert("mail_stands_still", "now", "The mail server refuses all emails", detail, "pmp outbox list")
         explained_services.add("mail")
     if "mail" in _list_failing_subjects(status, "disk_full"):
         explained_services.add("mail")
@@ -458,7 +456,7 @@ def _check_drug_table(
 
 def _check_bounces(recipients_by_status: Mapping[str, int]) -> Iterator[OperatorAlert]:
     for code, number in recipients_by_status.items():
-        text = f"E-mails to {format_capped_count(number)} recipients came back with the status {code}"
+        text = f"Emails to {format_capped_count(number)} recipients came back with the status {code}"
         detail = "They did not arrive. So many point to our sender or a mail server, so no address was stopped."
         yield OperatorAlert("bounces_for_site", "today", text, detail, "pmp mail test ADDRESS", code)
 

@@ -27,7 +27,7 @@ from store.operations.flow import Process
 
 @daily("07:00", is_for_staff=True)
 async def administrators_digest(context: Context) -> AsyncIterator[None]:
-    """E-mail the administrators what waits for them, what is late and what failed (rule 11)."""
+    """Email the administrators what waits for them, what is late and what failed (rule 11)."""
     last_digest_on = await sweep_runs.find_previous_run_date(context.tx, "administrators_digest", context.today)
     digest = DigestContext(tx=context.tx, programme=context.programme, now=context.now, last_on=last_digest_on)
     email_sections: list[JsonValue] = []
@@ -74,7 +74,7 @@ _ROWS_PER_STEP = 500
 
 
 async def _delete_sent(context: Context) -> int:
-    """Delete the texts of old e-mails, events and answers."""
+    """Delete the texts of old emails, events and answers."""
     return await retention.delete_sent(
         context.tx, _start_of_day(context, context.policy.outbox_days), page=_ROWS_PER_STEP
     )
@@ -126,7 +126,7 @@ _SOLVED_BY_STARTING = frozenset(
 
 @every(minutes=1, is_for_staff=True)
 async def operators_on_call(context: Context) -> AsyncIterator[None]:
-    """E-mail the operators on call what needs them at once."""
+    """Email the operators on call what needs them at once."""
     if context.programme.operators_on_call:
         snapshot = await operator_alerts.take_snapshot(context.tx, context.policy, context.now)
         urgent_alerts = [alert for alert in snapshot.needs if alert.urgency == "now"]

@@ -111,12 +111,12 @@ class Policy(BaseModel):
     second_factor_required: bool = Field(
         default=True, description="Whether a session has no rights until its account has a second factor (rule 122)."
     )
-    address_change_hours: Positive = Field(24, description="How long a link to a new e-mail address works (rule 22).")
+    address_change_hours: Positive = Field(24, description="How long a link to a new email address works (rule 22).")
     credential_warning_days: tuple[Days, ...] = Field(
         (30, 14, 7, 1), description="Days before a credential expires on which its holder gets a warning (rule 21)."
     )
     invite_unregistered: bool = Field(
-        default=False, description="Whether CSP holders without an account get reminders by e-mail (rule 5)."
+        default=False, description="Whether CSP holders without an account get reminders by email (rule 5)."
     )
     invitation_days: Length = Field(30, description="The least number of days between two such reminders (rule 5).")
     verification_hours: int = Field(
@@ -161,7 +161,7 @@ class Policy(BaseModel):
     begins_on: Annotated[date, Field(ge=date(1970, 1, 1), le=date(2199, 12, 31))] | None = Field(
         None,
         description="The first day of duty after a switch from another system, such as 2027-03-01. Nothing earlier is late "
-        "or missed, and until then sweeps send no e-mail to users or pharmacies.",
+        "or missed, and until then sweeps send no email to users or pharmacies.",
     )
     closing_days: frozenset[date] = Field(frozenset(), description="Further days on which the program is closed.")
     help_desk_opens: time = Field(
@@ -189,7 +189,7 @@ class Policy(BaseModel):
     )
     mails_per_recipient_hour: Positive = Field(
         30,
-        description="E-mails to one recipient in an hour. Further ones are delayed, except urgent ones.",
+        description="Emails to one recipient in an hour. Further ones are delayed, except urgent ones.",
     )
     transient_bounces_max: int = Field(
         5,
@@ -208,7 +208,7 @@ class Policy(BaseModel):
     )
     refused_days: int = Field(30, ge=1, le=90, description="Days for which a refused message is kept for operators.")
     outbox_days: int = Field(
-        90, ge=14, le=36_600, description="Days for which the texts of e-mails, events and answers are kept."
+        90, ge=14, le=36_600, description="Days for which the texts of emails, events and answers are kept."
     )
     review_supply_days_max: Days = Field(
         3, description="Days of supply that need no review before the prescription (rule 51)."
@@ -253,7 +253,7 @@ class Policy(BaseModel):
         False, description='Whether a sweep computes the quarters for the administrators\' page "Figures" (rule 128).'
     )
     figures_email: bool = Field(
-        False, description="Whether prescribers get an e-mail with their figures after each quarter (rule 128)."
+        False, description="Whether prescribers get an email with their figures after each quarter (rule 128)."
     )
     check_severities: dict[str, Setting] = Field(
         default_factory=dict,
@@ -301,7 +301,7 @@ class Policy(BaseModel):
     overdue_notice_days: tuple[Annotated[int, Field(ge=1, le=366)], ...] = Field(
         (1, 3, 5),
         min_length=1,
-        description="Business days on which an overdue dispenser gets an e-mail (rule 42). Later the administrators see it in "
+        description="Business days on which an overdue dispenser gets an email (rule 42). Later the administrators see it in "
         "their list.",
     )
     error_reminder_days: Days = Field(7, description="Days with a daily reminder of records in error (rule 47).")

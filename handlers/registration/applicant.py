@@ -244,7 +244,7 @@ async def store_information(context: HandlerContext[RegistrationInformationSuppl
         form = await validate_form(context, message.applicant, role, hides_accounts=registration.is_unproven)
     _refuse_unneeded_supervisors(message.supervisors, role)
     if message.supervisors and registration.is_unproven:
-        raise Refuse("not_ready", "Confirm your e-mail address first (rule 127).", field="supervisors")
+        raise Refuse("not_ready", "Confirm your email address first (rule 127).", field="supervisors")
     supervisors = await load_supervisors(context, message.supervisors)
     was_asked = await registrations.has_open_question(context.tx, registration.registration_id)
     if not was_asked and _identity_values(form) != _identity_values(registration.applicant):

@@ -24,7 +24,7 @@ _WAITING_SUFFIXES = {"administrator": "", "authorisation": ", for the programme 
 _CHANGE_LABELS = {
     "role": "new role",
     "dea_number": "further DEA number",
-    "address": "new e-mail address",
+    "address": "new email address",
     "numbers": "correction of numbers",
 }
 

@@ -162,7 +162,7 @@ def send_approval(
     details: list[JsonValue] = [
         ["Name", registration.name],
         ["Role", role_title(registration.role)],
-        ["E-mail", registration.email],
+        ["Email", registration.email],
     ]
     details += [[label, str(form[field])] for field, label in _FIELD_LABELS.items() if field in form]
     details += [["Supervisor", name] for name in supervisors]

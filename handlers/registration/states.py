@@ -148,7 +148,7 @@ def list_unmet_requirements(progress: RegistrationProgress, role: Role) -> tuple
     return tuple(sorted(unmet, key=lambda requirement: requirement.state == "administrator"))
 
 
-_VERIFIED_ADDRESS = Requirement("email_verification", "email_unverified", "email", "Confirmation of the e-mail address")
+_VERIFIED_ADDRESS = Requirement("email_verification", "email_unverified", "email", "Confirmation of the email address")
 _ANSWERED_QUESTION = Requirement("information", "information_wanted", "question", "Your answer to our question")
 _SUPERVISOR_APPROVAL = Requirement("supervisor", "supervisor_missing", "supervisors", "Approval of a supervisor")
 _AGENCY_LIST = Requirement(

@@ -25,7 +25,7 @@ from store.reviews.treatments import ReviewCounts
 
 @daily("06:00", catches_up=True)
 async def clinical_alerts(context: Context) -> AsyncIterator[None]:
-    """E-mail prescribers how many new clinical alerts they have (rule 29).
+    """Email prescribers how many new clinical alerts they have (rule 29).
 
     The occasion has the day of the newest alert. So alerts of a missed day are sent later, and none is sent twice.
     """

@@ -51,7 +51,7 @@ def _list_prerequisites(row: ImportedDispenser) -> list[str]:
 
 async def _warn_of_missing_email(context: AnyContext, rows: Mapping[int, ImportedDispenser]) -> Warnings:
     """Yield a warning for each dispenser that has no email address, either in its row or from before."""
-    text = "is lacking, so this dispenser gets no e-mail and cannot sign in to the portal until you import an address"
+    text = "is lacking, so this dispenser gets no email and cannot sign in to the portal until you import an address"
     for position, row in rows.items():
         if row.contact_email:
             continue

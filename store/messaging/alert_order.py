@@ -44,7 +44,7 @@ async def _decide_withholding(
         return SendingOutcome(mail.no, "discarded", mail.attempts, now, "not sent: it is no longer true")
     previous = next((row for row in rows if row["no"] not in leased_numbers), None)
     if previous is not None and previous["state"] in _IN_FLIGHT_STATES:
-        return SendingOutcome(mail.no, "due", mail.attempts, now + _WAIT, "delayed: the e-mail before it is on its way")
+        return SendingOutcome(mail.no, "due", mail.attempts, now + _WAIT, "delayed: the email before it is on its way")
     last_sent_key = next((row["key"] for row in rows if row["state"] in ("sent", "held")), "")
     if key["state"] == "over" and not last_sent_key.startswith(f"{key['alert_prefix']}now:"):
         return SendingOutcome(mail.no, "discarded", mail.attempts, now, "not sent: its alert was not sent")

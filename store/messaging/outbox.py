@@ -298,7 +298,7 @@ async def make_due_now(
         count += await tx.run("outbox.hurry_one", no=row_number, now=format_db_timestamp(now))
     if count:
         await record_operator_action(
-            tx, "outbox hurried", f"e-mails: {count}", operator=operator, reason=reason, now=now
+            tx, "outbox hurried", f"emails: {count}", operator=operator, reason=reason, now=now
         )
     return count
 

@@ -17,7 +17,7 @@ from store.operations import unprocessed
 from store.operations.message_attempts import PastAttempt, list_attempts
 
 _AFTER_ALL_ROWS = 1 << 62
-_EVENT_BY_CHANNEL = {"mail": "e-mail", "event": "event", "answer": "answered"}
+_EVENT_BY_CHANNEL = {"mail": "email", "event": "event", "answer": "answered"}
 
 
 @dataclass(frozen=True, slots=True)

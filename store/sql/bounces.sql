@@ -1,5 +1,5 @@
 -- name: mark
--- The address accepts no e-mail. Changes 0 rows if it was restored after this bounce.
+-- The address accepts no email. Changes 0 rows if it was restored after this bounce.
 INSERT INTO bounced_addresses (address_key, address, state, status, bounced_at)
 VALUES (:address_key, :address, 'bounced', :status, :bounced_at)
 ON CONFLICT (address_key) DO UPDATE SET state = 'bounced', status = excluded.status, bounced_at = excluded.bounced_at
@@ -7,7 +7,7 @@ WHERE bounced_addresses.bounced_at < excluded.bounced_at
     AND (bounced_addresses.restored_at IS NULL OR bounced_addresses.restored_at < excluded.bounced_at)
 
 -- name: restore
--- The address accepts e-mail again. Changes 0 rows if it was not marked.
+-- The address accepts email again. Changes 0 rows if it was not marked.
 UPDATE bounced_addresses SET state = 'restored', restored_at = :restored_at WHERE address_key = :address_key AND state = 'bounced'
 
 -- name: record
@@ -20,7 +20,7 @@ VALUES (:address_key, :act, :status, :actor, :text, :acted_at, :seq)
 SELECT count(*) AS number FROM bounce_history WHERE address_key = :address_key AND act = 'transient' AND acted_at > :since
 
 -- name: marked_among sqlite
--- Those of these addresses that accept no e-mail.
+-- Those of these addresses that accept no email.
 SELECT address_key FROM bounced_addresses WHERE state = 'bounced' AND address_key IN (SELECT value FROM json_each(:keys))
 
 -- name: marked_among postgres
@@ -44,7 +44,7 @@ SELECT count(*) AS number FROM (
 ) AS recipients
 
 -- name: acquit
--- The addresses that bounces with one status stopped in a period accept e-mail again.
+-- The addresses that bounces with one status stopped in a period accept email again.
 UPDATE bounced_addresses SET state = 'restored'
 WHERE state = 'bounced' AND status = :status AND bounced_at > :since AND bounced_at < :until
 

@@ -24,7 +24,7 @@ SELECT seq AS no, kind, properties FROM deferred WHERE seq > :after ORDER BY seq
 SELECT body FROM deferred WHERE seq = :no
 
 -- name: links
--- The facts of e-mails that have a link and may still be sent. Each part has its own index.
+-- The facts of emails that have a link and may still be sent. Each part has its own index.
 SELECT facts FROM outbox WHERE state = 'due' AND channel = 'mail' AND facts LIKE '%"sealed"%'
 UNION ALL
 SELECT facts FROM outbox WHERE state IN ('claimed', 'handed_over') AND channel = 'mail' AND facts LIKE '%"sealed"%'

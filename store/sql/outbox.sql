@@ -6,8 +6,8 @@ ON CONFLICT DO NOTHING
 
 -- name: lease sqlite
 -- Reserves the messages that are due for one relay. If it does not finish before the lease ends, they are free again. resting
--- lists destinations that accept nothing now. sender is the sender of the message that caused the row. E-mails that are due at
--- the same time are in the order of their recipients, because notices to one person may become one e-mail.
+-- lists destinations that accept nothing now. sender is the sender of the message that caused the row. Emails that are due at
+-- the same time are in the order of their recipients, because notices to one person may become one email.
 UPDATE outbox SET state = 'claimed', leased_until = :leased_until, leased_by = :leased_by
 WHERE no IN (SELECT no FROM outbox WHERE channel = :channel AND state = 'due' AND due_at <= :now
              AND destination NOT IN (SELECT value FROM json_each(:resting)) ORDER BY due_at,
@@ -27,7 +27,7 @@ RETURNING no, channel, name, destination, key, facts, seq, correlation_id, attem
     (SELECT sender FROM inbox WHERE inbox.seq = outbox.seq) AS sender
 
 -- name: lease_named sqlite
--- Reserves the due e-mails that have one of these names.
+-- Reserves the due emails that have one of these names.
 UPDATE outbox SET state = 'claimed', leased_until = :leased_until, leased_by = :leased_by
 WHERE no IN (SELECT no FROM outbox INDEXED BY outbox_due_by_name WHERE channel = 'mail' AND state = 'due' AND due_at <= :now
              AND name IN (SELECT value FROM json_each(:names)) ORDER BY due_at, no LIMIT :most)
@@ -45,7 +45,7 @@ RETURNING no, channel, name, destination, key, facts, seq, correlation_id, attem
     (SELECT sender FROM inbox WHERE inbox.seq = outbox.seq) AS sender
 
 -- name: due_named sqlite
--- One due e-mail that has one of these names.
+-- One due email that has one of these names.
 SELECT no FROM outbox INDEXED BY outbox_due_by_name WHERE channel = 'mail' AND state = 'due' AND due_at <= :now
     AND name IN (SELECT value FROM json_each(:names)) LIMIT 1
 
@@ -54,7 +54,7 @@ SELECT no FROM outbox WHERE channel = 'mail' AND state = 'due' AND due_at <= :no
     AND name = ANY (ARRAY(SELECT jsonb_array_elements_text(CAST(:names AS jsonb)))) LIMIT 1
 
 -- name: acquit
--- The e-mail was charged for a refusal that concerns the whole site. Changes 0 rows if something else happened to it since.
+-- The email was charged for a refusal that concerns the whole site. Changes 0 rows if something else happened to it since.
 UPDATE outbox SET state = 'due', attempts = :attempts, due_at = :due_at, reply = :reply, settled_at = NULL
 WHERE no = :no AND state IN ('due', 'refused') AND attempts = :attempts + 1
 
@@ -65,12 +65,12 @@ SELECT no FROM outbox WHERE channel = 'mail' AND state = 'due' AND due_at > :now
 UPDATE outbox SET due_at = :now WHERE no = :no AND state = 'due' AND due_at > :now AND reply NOT LIKE 'delayed:%'
 
 -- name: hurry
--- E-mails that wait for their next attempt are due now. Those that are planned for later have no reply.
+-- Emails that wait for their next attempt are due now. Those that are planned for later have no reply.
 UPDATE outbox SET due_at = :now WHERE channel = 'mail' AND state = 'due' AND due_at > :now AND reply IS NOT NULL
     AND reply NOT LIKE 'delayed:%'
 
 -- name: alerts_to
--- The newest e-mails about one need to one operator on call.
+-- The newest emails about one need to one operator on call.
 SELECT no, key, state FROM outbox WHERE name = 'administrators.need' AND destination = :destination AND key LIKE :pattern
 ORDER BY no DESC LIMIT 1000
 
@@ -94,7 +94,7 @@ UPDATE outbox SET state = CASE state WHEN 'claimed' THEN 'due' ELSE 'unknown' EN
 WHERE state IN ('claimed', 'handed_over') AND leased_until <= :now
 
 -- name: hand_over sqlite
--- From now on the mail server may have the e-mails. The relay gets a whole lease to wait for the answer.
+-- From now on the mail server may have the emails. The relay gets a whole lease to wait for the answer.
 UPDATE outbox SET state = 'handed_over', leased_until = :leased_until
 WHERE no IN (SELECT value FROM json_each(:numbers)) AND leased_by = :leased_by AND state = 'claimed'
 RETURNING no
@@ -136,13 +136,13 @@ FROM jsonb_array_elements(CAST(:ended AS jsonb)) AS ended
 WHERE outbox.no = (ended.value ->> 0)::bigint AND outbox.leased_by = :leased_by
 
 -- name: unknown
--- E-mails that may have been sent or not. Their template decides whether they are sent again. SQLite uses the index only if the
+-- Emails that may have been sent or not. Their template decides whether they are sent again. SQLite uses the index only if the
 -- query repeats its condition.
 SELECT no, name, unknowns FROM outbox
 WHERE state IN ('refused', 'unknown', 'held') AND state = 'unknown' ORDER BY no LIMIT :most
 
 -- name: judge
--- Sends an e-mail once more with the same Message-ID, or holds it for an operator.
+-- Sends an email once more with the same Message-ID, or holds it for an operator.
 UPDATE outbox SET state = :state, due_at = :due_at, unknowns = unknowns + 1 WHERE no = :no AND state = 'unknown'
 
 -- name: listed
@@ -180,7 +180,7 @@ SELECT no, channel, name, destination, state, attempts, created_at, due_at, sett
 WHERE seq = :seq ORDER BY no
 
 -- name: sent_lately sqlite
--- How many e-mails of each notice these recipients got since a moment, or are about to get, and the time of the oldest.
+-- How many emails of each notice these recipients got since a moment, or are about to get, and the time of the oldest.
 SELECT recipient, name, sum(number) AS number, min(oldest_at) AS oldest_at FROM (
     SELECT lower(destination) AS recipient, name, count(*) AS number, min(settled_at) AS oldest_at FROM outbox
     WHERE channel = 'mail' AND state = 'sent' AND settled_at > :since
@@ -207,6 +207,6 @@ SELECT recipient, name, CAST(sum(number) AS bigint) AS number, min(oldest_at) AS
 ) AS counted GROUP BY recipient, name
 
 -- name: hold_mails
--- After a backup was restored, nobody knows which of these e-mails were sent. An operator decides about them.
+-- After a backup was restored, nobody knows which of these emails were sent. An operator decides about them.
 UPDATE outbox SET state = 'held', leased_until = NULL, leased_by = NULL, reply = 'may have been sent before the database was restored'
 WHERE channel = 'mail' AND state IN ('due', 'claimed', 'handed_over', 'unknown')

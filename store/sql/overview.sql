@@ -28,7 +28,7 @@ SELECT count(*) AS number, min(deferred_at) AS oldest_at, min(CASE WHEN d.in_lin
 FROM deferred AS d
 
 -- name: last_reply
--- The last reply of the mail server to an e-mail that it did not accept yet.
+-- The last reply of the mail server to an email that it did not accept yet.
 SELECT reply FROM outbox WHERE channel = 'mail' AND state = 'due' AND reply IS NOT NULL ORDER BY due_at DESC LIMIT 1
 
 -- name: messages
@@ -169,7 +169,7 @@ SELECT rule, message_id, number FROM (
 ) AS ranked WHERE place <= :most ORDER BY rule, place
 
 -- name: mails_not_left
--- E-mails that wait for an operator, and those that a mail server refused since a moment.
+-- Emails that wait for an operator, and those that a mail server refused since a moment.
 SELECT state, count(*) AS number, min(created_at) AS oldest_at, max(coalesce(settled_at, created_at)) AS newest_at FROM outbox
 WHERE state IN ('refused', 'unknown', 'held') AND channel = 'mail'
     AND (state = 'held' OR (state = 'refused' AND settled_at >= :refused_since))

@@ -42,7 +42,7 @@ WHERE no > :after AND no < (SELECT max(no) FROM outbox) ORDER BY no LIMIT :most
 DELETE FROM outbox WHERE no > :after AND no <= :upto AND state = 'sent' AND channel <> 'mail' AND key IS NULL
 
 -- name: empty_mails
--- Deletes the content of e-mails that were sent. The key stays and prevents a second one.
+-- Deletes the content of emails that were sent. The key stays and prevents a second one.
 UPDATE outbox SET facts = '{}' WHERE no > :after AND no <= :upto AND state = 'sent' AND channel = 'mail'
 
 -- name: forget_refused

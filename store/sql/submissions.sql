@@ -187,7 +187,7 @@ SELECT seq, report FROM submissions
 WHERE seq IN (SELECT value::bigint FROM jsonb_array_elements_text(CAST(:seqs AS jsonb))) ORDER BY seq
 
 -- name: told_nobody
--- Senders whose submissions caused no e-mail in a period, with the number of submissions. Those that have a contact by now
+-- Senders whose submissions caused no email in a period, with the number of submissions. Those that have a contact by now
 -- are left out.
 SELECT s.sender, count(*) AS files FROM submissions AS s
 WHERE s.received_at >= :since AND s.received_at < :until

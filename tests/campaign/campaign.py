@@ -125,7 +125,7 @@ class Campaign:
             if number := self.checker.repeated_mails(round_):
                 repeated += number
                 if all("broker" in fault.name for fault in round_.faults):  # these lose no reply of the mail server
-                    found.doubled["e-mail under its old Message-ID"] = number
+                    found.doubled["email under its old Message-ID"] = number
             if any(found) and round_.seed not in self.failed:
                 self.say(f"{round_.seed:>5}  DIFFERENT at the end")
                 self.failed.append(round_.seed)
@@ -136,7 +136,7 @@ class Campaign:
         self.say(
             f"{len(self.rounds):,} rounds, {sum(len(round_.sendings) for round_ in self.rounds):,} messages. "
             f"After the faults everything had happened within {median(self.waits):.1f} s (median), {max(self.waits):.0f} s "
-            f"(longest), {late} times later than {LATE_SECONDS:.0f} s. {repeated} e-mails came again under their Message-ID."
+            f"(longest), {late} times later than {LATE_SECONDS:.0f} s. {repeated} emails came again under their Message-ID."
         )
         self.say(f"Senders had {await self.checker.turns():,} turns in the backlog.")
         self.say(f"{self.recoveries:,} rounds ended with a recovery." if self.recovery else "The site had no journal.")
@@ -157,7 +157,7 @@ class Campaign:
         await asyncio.gather(*(strike(self.site, one) for one in round_.faults), *map(publish, round_.sendings))
 
     async def _settled(self, round_: Round) -> bool:
-        """Wait until nothing differs. Release e-mails that are held, as an operator does.
+        """Wait until nothing differs. Release emails that are held, as an operator does.
 
         What waits for its time does not delay the campaign: the clock moves on.
         """
@@ -169,7 +169,7 @@ class Campaign:
                 return True
             if now != last:
                 last, moved_at = now, time.monotonic()
-            elif any("held" in effect for effect in now.doubled):  # two replies to one e-mail were lost
+            elif any("held" in effect for effect in now.doubled):  # two replies to one email were lost
                 why = "The mail server works again"
                 await self.site.pmp("outbox", "release", "--state", "held", "--all-matching", "--why", why)
             if await self._pass_time(round_, is_still=time.monotonic() > moved_at + _STILL_SECONDS):

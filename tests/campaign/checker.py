@@ -28,7 +28,7 @@ UNION ALL SELECT 'ticket ' || t.ticket_id || ' ' || h.act FROM tickets t JOIN ti
 UNION ALL SELECT 'record ' || prescription_number FROM dispensations WHERE seq IN ({_OURS})
 UNION ALL SELECT 'record ' || prescription_number || CASE state WHEN 'voided' THEN ' voided' ELSE ' revised' END
     FROM dispensations WHERE seq IN ({_OURS}) AND (state = 'voided' OR basis = 'revise')
-UNION ALL SELECT 'e-mail ' || name || ' held for an operator' FROM outbox WHERE seq IN ({_OURS}) AND state = 'held'
+UNION ALL SELECT 'email ' || name || ' held for an operator' FROM outbox WHERE seq IN ({_OURS}) AND state = 'held'
 """
 _WAITING = f"""
 SELECT due, is_leased FROM (
@@ -58,7 +58,7 @@ class Checker:
     _connection: asyncpg.Connection[Any] | None = None
     _mails_read: int = 0
     _mails: dict[str, Counter[str]] = field(default_factory=lambda: defaultdict(Counter))
-    """For each e-mail in words, how often each Message-ID came."""
+    """For each email in words, how often each Message-ID came."""
 
     async def difference(self, round_: Round) -> Difference:
         """Compare one round. An empty difference means that everything happened once."""
@@ -73,7 +73,7 @@ class Checker:
         return Difference(expected - seen, seen - expected)
 
     def repeated_mails(self, round_: Round) -> int:
-        """Return how many e-mails came again under their old Message-ID."""
+        """Return how many emails came again under their old Message-ID."""
         return sum(sum(ids.values()) - len(ids) for effect, ids in self._mails.items() if f" {round_.seed}-" in effect)
 
     async def next_due(self, round_: Round, now: datetime) -> tuple[datetime | None, bool]:
@@ -96,7 +96,7 @@ class Checker:
         for mail in new:
             notice = re.search(rb"^X-PMP-Notice: (\S+)", mail.content, re.MULTILINE)
             name = notice[1].decode() if notice else "without a name"
-            self._mails[f"e-mail {name} to {mail.recipient.partition('@')[0]}"][mail.message_id] += 1
+            self._mails[f"email {name} to {mail.recipient.partition('@')[0]}"][mail.message_id] += 1
 
     async def _rows(self, query: str, seed: int) -> list[Any]:
         query = query.format(seed=seed, users=", ".join(f"'{user}'" for user in self.senders))

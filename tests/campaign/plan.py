@@ -129,13 +129,13 @@ class _Writer:
         }  # fmt: skip
         self.send(
             message_id, "ticket.opened", content, f"message {message_id} done", f"answer accepted for {message_id}",
-            f"ticket {name} opened", f"event ticket.opened {name}", f"e-mail ticket.opened to {name}",
+            f"ticket {name} opened", f"event ticket.opened {name}", f"email ticket.opened to {name}",
         )  # fmt: skip
         if self.chance.random() < 1 / 3 and message_id == name:
             step = {"ticket_id": name, "actor": "support@example.org", "answer": "Try again."}
             self.send(
                 f"{name}.1", "ticket.answered", step, f"message {name}.1 done", f"answer accepted for {name}.1",
-                f"ticket {name} answered", f"event ticket.answered {name}", f"e-mail ticket.answered to {name}",
+                f"ticket {name} answered", f"event ticket.answered {name}", f"email ticket.answered to {name}",
             )  # fmt: skip
 
     def records(self) -> None:

@@ -130,7 +130,7 @@ def _against(live: Tables, recovered: Tables) -> list[str]:
 
 
 def _after_recovery(row: Kept) -> Kept:
-    """Return a row of the outbox as a recovery must leave it: it holds each e-mail that may have been sent."""
+    """Return a row of the outbox as a recovery must leave it: it holds each email that may have been sent."""
     if row["channel"] != "mail" or row["state"] not in ("due", "claimed", "handed_over", "unknown"):
         return row
     reply = "may have been sent before the database was restored"

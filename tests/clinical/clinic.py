@@ -129,7 +129,7 @@ class Clinic:
         return {(date.fromisoformat(one) - day(0)).days for (one,) in await rows(self.office.store, due)}
 
     async def alerts(self):
-        """Return the rules of the alerts that are e-mailed to the prescriber."""
+        """Return the rules of the alerts that are emailed to the prescriber."""
         await self.office.read_all()
         raised = f"SELECT rule FROM clinical_alerts WHERE prescriber = '{self._dea(0)}'"
         return {rule for (rule,) in await rows(self.office.store, raised)}

@@ -1,4 +1,4 @@
-"""E-mailed alerts count the records of one person together, however they are written (rule 29). All people are made up."""
+"""Emailed alerts count the records of one person together, however they are written (rule 29). All people are made up."""
 
 from datetime import timedelta
 

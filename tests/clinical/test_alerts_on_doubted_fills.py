@@ -1,4 +1,4 @@
-"""A dose that only a doubted fill takes to the threshold is e-mailed with that doubt (rule 29). All people are made up."""
+"""A dose that only a doubted fill takes to the threshold is emailed with that doubt (rule 29). All people are made up."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""Ordinary patients get no warning, and patients at risk get theirs on the page and by e-mail. All people are made up."""
+"""Ordinary patients get no warning, and patients at risk get theirs on the page and by email. All people are made up."""
 
 import pytest
 
@@ -14,7 +14,7 @@ def facts(report):
 
 
 async def calm_report(clinic):
-    """Return the report. It has no warning, no caution and no "cannot tell", and nobody gets an e-mail."""
+    """Return the report. It has no warning, no caution and no "cannot tell", and nobody gets an email."""
     report = await clinic.report()
     assert [one.result for one in report.assessments] == ["not_reached"] * 3
     assert cautions(report) == set()

@@ -30,7 +30,7 @@ FROM inbox i WHERE i.kind = 'ticket.opened'
 
 
 class Mailbox(MailSink):
-    """The mail server of the cluster. It notes when the first e-mail to each person came."""
+    """The mail server of the cluster. It notes when the first email to each person came."""
 
     arrived: dict[str, float]
 
@@ -40,7 +40,7 @@ class Mailbox(MailSink):
         return HERE
 
     def keep(self, envelope: Any) -> None:
-        """Keep the e-mail."""
+        """Keep the email."""
         MailSink.keep(self, envelope)
         for recipient in envelope.rcpt_tos:
             self.arrived.setdefault(recipient.partition("@")[0], time.time())
@@ -99,7 +99,7 @@ class Load:
                 yield f"{name}: {found or 'lost'}"
 
     def pause(self, begin: float, end: float, effects: Mapping[str, asyncpg.Record]) -> tuple[float, float, float]:
-        """Return the longest time without a stored message, and how long the slowest message and e-mail took."""
+        """Return the longest time without a stored message, and how long the slowest message and email took."""
         ended = {
             name: datetime.fromisoformat(row["settled_at"]).timestamp()
             for name, row in effects.items()
@@ -115,5 +115,5 @@ class Load:
         )
 
     def repeated_mails(self) -> int:
-        """Return how many e-mails came again under their Message-ID."""
+        """Return how many emails came again under their Message-ID."""
         return sum(number - 1 for number in Counter(mail.message_id for mail in self.mailbox.mails).values())

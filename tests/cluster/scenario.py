@@ -168,7 +168,7 @@ class Scenario:
         say(
             "pause: the longest time without a stored message. After: from the end of the fault until everything was done"
         )
-        say("pause  slowest message  slowest e-mail  after")
+        say("pause  slowest message  slowest email  after")
         for name, strike in faults.items():
             if not words or any(word in name for word in words):
                 await self._measure(name, strike)
@@ -313,7 +313,7 @@ async def main(root: Path, words: Sequence[str]) -> None:
             twice = sweeps_run_twice()
             for task in running:
                 task.cancel()
-    say(f"{len(load.confirmed):,} messages, {load.repeated_mails()} e-mails came again under their Message-ID")
+    say(f"{len(load.confirmed):,} messages, {load.repeated_mails()} emails came again under their Message-ID")
     say(f"pmp reconcile: clean: {found['clean']}, {found['taken']:,} messages")
     if not found["clean"] or twice or scenario.latest > 60:
         raise SystemExit(f"Wrong: {found['offences']} {twice}, done {scenario.latest:.0f} s after a fault")

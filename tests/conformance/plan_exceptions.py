@@ -46,7 +46,7 @@ BOUNDED = {
     "the bounces of one day, and the addresses that are stopped now": "bounces.recipients:bounce_history "
     "bounces.of_site:bounce_history bounces.acquit:bounced_addresses bounces.stopped:bounced_addresses "
     "bounces.stopped_with_accounts:bounced_addresses",
-    "the cases that were closed since the last daily e-mail": "conduct.closed_between:conduct_cases",
+    "the cases that were closed since the last daily email": "conduct.closed_between:conduct_cases",
     "one page in the order of the index, which begins at the name of the last row": "lists_dispensers.all:dispensers",
     "the cards that are valid today, for an administrator's page": "cards.unlisted:cards cards.end_unlisted:cards",
     "who is late now, and the errors that are open now": "lists_dispensers.late:dispensers "

@@ -69,7 +69,7 @@ def settled(counted: Counted) -> int:
 
 
 async def each_once(site: Site, load: Sequence[TicketOpened], *, seconds: float = 60) -> None:
-    """Check that each ticket is stored once, with one e-mail. Wait as long as the number of handled messages grows."""
+    """Check that each ticket is stored once, with one email. Wait as long as the number of handled messages grows."""
     reached = 0
     while reached < len(load):
         before = reached

@@ -45,7 +45,7 @@ async def outcome_of(
 @pytest.mark.parametrize("code", [421, 450, 451, 452])
 @pytest.mark.parametrize("stage", [*EARLY, "content"])
 async def test_a_4yz_at_any_stage_is_temporary(stage: Stage, code: int) -> None:
-    """The server did not accept the e-mail. It is sent again later."""
+    """The server did not accept the email. It is sent again later."""
     outcome, sink = await outcome_of(stage, Say(f"{code} 4.3.0 later"))
     assert isinstance(outcome, Temporary)
     assert outcome.code == code

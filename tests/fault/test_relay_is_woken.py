@@ -1,4 +1,4 @@
-"""A relay in a process of its own sends answers and e-mails without its poll."""
+"""A relay in a process of its own sends answers and emails without its poll."""
 
 import os
 
@@ -37,5 +37,5 @@ async def test_the_worker_wakes_the_relay_also_after_a_lost_connection(site):
         line.cut_all()
         assert [await is_answered(f"after-{number}") for number in range(3)] == [True] * 3
         unsent = "SELECT count(*) FROM outbox WHERE state <> 'sent' AND channel = 'mail'"
-        await until(lambda: not site.counted.number(unsent), "the e-mails are sent")
+        await until(lambda: not site.counted.number(unsent), "the emails are sent")
     assert len(list((site.folder / "mail").glob("*.eml"))) == 6

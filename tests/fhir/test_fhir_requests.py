@@ -85,7 +85,7 @@ async def test_an_unsure_match_is_chosen_in_the_portal(ehr):
     assert (await (await ehr.portal.browser(await ehr.portal.person())).open(link)).status == 404
     browser = await ehr.portal.browser()
     await browser.open(link)
-    await browser.press("Sign in", {"E-mail address": ehr.doctor.email, "Password": ehr.doctor.password})
+    await browser.press("Sign in", {"Email address": ehr.doctor.email, "Password": ehr.doctor.password})
     assert "Oxycodone" in (await browser.press("Show the report", {"Patient": "Robin"})).text
 
     ehr.has_portal = False

@@ -1,4 +1,4 @@
-"""What must hold for any bytes that the readers of tables, workbooks and returned e-mails get."""
+"""What must hold for any bytes that the readers of tables, workbooks and returned emails get."""
 
 import io
 import tempfile
@@ -73,7 +73,7 @@ def read_fills(body):
 
 
 def read_mails(body):
-    """The e-mails cover the file without a gap, so deleting one touches no other, and each gets a verdict."""
+    """The emails cover the file without a gap, so deleting one touches no other, and each gets a verdict."""
     end = 0
     for mail in Mailbox(io.BytesIO(body)).mails():
         assert mail.span.start == end < mail.span.stop

@@ -62,7 +62,7 @@ def result(outcome: Outcome) -> dict[str, Any]:
 
 
 def secret_link(bench: Bench) -> tuple[str, str]:
-    """Return the id and the secret of the link in the last e-mail."""
+    """Return the id and the secret of the link in the last email."""
     (mail,) = [one for one in bench.mails if "link" in one.facts]
     opened = decrypt_links(json.loads(json.dumps(dict(mail.facts))), bench.programme.vault)
     path, _, secret = str(opened["link"]).partition("#")

@@ -1,4 +1,4 @@
-"""The first job of a new site, by commands alone: load drugs, submit a file, read the e-mail, and get a history.
+"""The first job of a new site, by commands alone: load drugs, submit a file, read the email, and get a history.
 
 The rows in ``tests/house/fda`` are unchanged ones from the National Drug Code Directory of April 2019.
 Source: US Food and Drug Administration; public domain.
@@ -73,7 +73,7 @@ def get_first_history(pmp, mail_folder):
     (pmp.folder / "day.dat").write_text(FILE.format(day=f"{datetime.now(UTC) - timedelta(days=2):%Y%m%d}"))
     assert json.loads(pmp("submit", "day.dat", "--json"))["result"]["pharmacies"][0]["stored"] == 3
 
-    wait_until(lambda: any("day.dat" in text for text in _mails(mail_folder)), "the e-mail about the file is there")
+    wait_until(lambda: any("day.dat" in text for text in _mails(mail_folder)), "the email about the file is there")
     assert not any("Alder" in text for text in _mails(mail_folder))
 
     patient = ("--last", "Alder", "--first", "Robin", "--born", "1980-02-14")

@@ -19,7 +19,7 @@ from messages.ticket import (
 from store.help_desk import conduct, tickets
 
 SECRET = "Patient Jordan Sample, born 1980-01-01"
-"""What a person might write although nobody should; it leaves in no e-mail."""
+"""What a person might write although nobody should; it leaves in no email."""
 STAFF = "support@example.org"
 
 

@@ -1,4 +1,4 @@
-"""Parse thousands of e-mails quickly. Python parses a header again at each look, and most headers repeat."""
+"""Parse thousands of emails quickly. Python parses a header again at each look, and most headers repeat."""
 
 import email
 import email.policy
@@ -9,5 +9,5 @@ _POLICY = email.policy.default.clone(header_factory=lru_cache(maxsize=1000)(Head
 
 
 def parsed(content):
-    """Return an e-mail for reading."""
+    """Return an email for reading."""
     return email.message_from_bytes(content, policy=_POLICY)

@@ -86,7 +86,7 @@ class Counted:
         return [row[0] for row in self.rows("SELECT code FROM dead_letters ORDER BY no")]
 
     def staged(self, name: str) -> int:
-        """Return how many events with this name were written. An e-mail can have the same name."""
+        """Return how many events with this name were written. An email can have the same name."""
         return self.number("SELECT count(*) FROM outbox WHERE channel = 'event' AND name = ?", name)
 
 

@@ -28,7 +28,7 @@ PHARMACIES = ("Elm Street Pharmacy", "Harbor Pharmacy", "Maple Drugs", "Old Mill
 
 
 async def at_night(tx: Transaction, now: datetime, *, failures: int = 1_204) -> None:
-    """Fill an empty store. Reviews fail since half an hour, and the mail server refuses e-mails since 14 minutes."""
+    """Fill an empty store. Reviews fail since half an hour, and the mail server refuses emails since 14 minutes."""
     await _processes(tx, now)
     await _last_day(tx, now)
     await _failures(tx, now, failures)

@@ -154,7 +154,7 @@ def test_every_page_is_at_most_two_clicks_from_the_readme() -> None:
 
 
 def test_every_page_that_code_names_exists() -> None:
-    """Errors, e-mail templates, console pages, alarms, scripts and comments name a page by its path in the project."""
+    """Errors, email templates, console pages, alarms, scripts and comments name a page by its path in the project."""
     files = [path for path in committed() if path.suffix not in {".md", ".png"} and "releases" not in path.parts]
     named = {
         (path.name, page, anchor)
@@ -166,7 +166,7 @@ def test_every_page_that_code_names_exists() -> None:
 
 
 def test_every_alarm_and_help_link_has_an_entry_in_the_runbook() -> None:
-    """Alarms and on-call e-mails name a need. The console links to /help/NEED."""
+    """Alarms and on-call emails name a need. The console links to /help/NEED."""
     files = committed("workers/web/console", "deploy/prometheus/rules.yml", "deploy/grafana", "notifier/templates")
     text = "".join(path.read_text("utf-8") for path in files)
     named = set(re.findall(r'(?:/help/|\bneed=\\?")([a-z_]+)', text))

@@ -1,4 +1,4 @@
-"""Whatever handlers and sweeps tell becomes an e-mail: the notice is known, and the facts they give fit it."""
+"""Whatever handlers and sweeps tell becomes an email: the notice is known, and the facts they give fit it."""
 
 from __future__ import annotations
 
@@ -327,7 +327,7 @@ JOURNEYS: list[Callable[[Bench], Awaitable[None]]] = [
 
 @pytest.fixture
 async def previews(tmp_path: Path) -> AsyncIterator[list[tuple[str, Preview]]]:
-    """The e-mails that the journeys caused, by notice; the bench has rendered each of them."""
+    """The emails that the journeys caused, by notice; the bench has rendered each of them."""
     mails: list[Mail] = []
     for number, journey in enumerate(JOURNEYS):
         bench = await open_bench(tmp_path / f"{number}.db")

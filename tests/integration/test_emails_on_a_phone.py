@@ -1,4 +1,4 @@
-"""No e-mail needs sideways scrolling at 320 px (WCAG 1.4.10)."""
+"""No email needs sideways scrolling at 320 px (WCAG 1.4.10)."""
 
 from __future__ import annotations
 

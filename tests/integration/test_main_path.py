@@ -1,4 +1,4 @@
-"""The main path on a real broker: from a publisher's message to its effect, its answer and its e-mail."""
+"""The main path on a real broker: from a publisher's message to its effect, its answer and its email."""
 
 from __future__ import annotations
 
@@ -55,7 +55,7 @@ async def test_a_paused_queue_waits_in_the_broker(site: Site) -> None:
 
 
 async def test_every_sender_is_answered(site: Site) -> None:
-    """The sender learns that a message was accepted, refused or waits. The e-mails are sent."""
+    """The sender learns that a message was accepted, refused or waits. The emails are sent."""
     process = await site.start()
     async with Publisher(site.amqp_url, app_id="portal") as portal:
         ticket, message_id = example_ticket("t1"), new_message_id()
@@ -73,7 +73,7 @@ async def test_every_sender_is_answered(site: Site) -> None:
     assert (bad.status, bad.code, bad.message_id) == ("refused", "invalid", "bad")
     assert site.counted.states() == {"done": 2, "refused": 3}
     mails = "SELECT count(*) FROM outbox WHERE channel = 'mail' AND state = 'sent'"
-    await until(lambda: site.counted.number(mails) == 2, "both requesters got their e-mail")
+    await until(lambda: site.counted.number(mails) == 2, "both requesters got their email")
     assert len(list((site.folder / "mail").glob("*.eml"))) == 2
     assert await site.stop(process) == 0
 

@@ -1,4 +1,4 @@
-"""E-mail over a real SMTP connection: kept connections, TLS, login, the order of things."""
+"""Email over a real SMTP connection: kept connections, TLS, login, the order of things."""
 
 from __future__ import annotations
 
@@ -119,7 +119,7 @@ async def test_a_connection_that_died_between_two_mails_is_replaced(sink: MailSi
 
 
 async def test_an_international_address_needs_a_server_that_takes_it() -> None:
-    """The e-mail is sent if the server offers SMTPUTF8, and refused if not."""
+    """The email is sent if the server offers SMTPUTF8, and refused if not."""
     async with MailSink() as sink, SmtpTransport(settings(sink)) as transport:
         assert isinstance(await transport.send(example_mail("jörg@example.org"), nothing), Accepted)
         assert sink.mails[0].recipient == "jörg@example.org"
@@ -188,7 +188,7 @@ async def test_tls_that_is_not_there_is_never_replaced_by_plain(sink: MailSink, 
 
 
 async def test_a_certificate_nobody_vouches_for_is_refused(tmp_path: Path) -> None:
-    """A server without a valid certificate gets no e-mail."""
+    """A server without a valid certificate gets no email."""
     _, context = certificate(tmp_path)
     async with MailSink(tls_context=context) as sink:
         async with SmtpTransport(settings(sink, tls="starttls")) as transport:

@@ -1,4 +1,4 @@
-"""Make up people by messages, and read their e-mails. It works on the site in this process and on that of `pmp up`."""
+"""Make up people by messages, and read their emails. It works on the site in this process and on that of `pmp up`."""
 
 from __future__ import annotations
 
@@ -76,7 +76,7 @@ def _with_check_digit(start, digits, is_valid):
 
 @cache
 def _mail_in(file, _changed_at):
-    """Parse each e-mail once. The stories share one folder, and look into it many times a second."""
+    """Parse each email once. The stories share one folder, and look into it many times a second."""
     return _read(file)
 
 
@@ -97,30 +97,30 @@ class People:
         return await Sender(self.site, BrowserSecret.of()).send(kind, fields)
 
     async def deliver(self):
-        """Let the e-mails that are due arrive."""
+        """Let the emails that are due arrive."""
         await asyncio.sleep(0.05)
 
     async def mails(self, address):
-        """Return all e-mails that this address has so far."""
+        """Return all emails that this address has so far."""
         await self.deliver()
         mails = (_mail_in(file, file.stat().st_mtime_ns) for file in self.mail_folder.glob("*.eml"))
         own = [mail for mail in mails if address in mail.to]
         return sorted(own, key=lambda mail: (parsedate_to_datetime(mail.date), mail.id))
 
     async def mail(self, address, words=""):
-        """Wait for an unread e-mail with these words in its subject or notice's name. It has subject, text and notice."""
+        """Wait for an unread email with these words in its subject or notice's name. It has subject, text and notice."""
         for _ in range(self.tries):
             mails = await self.mails(address)
             for mail in mails:
                 if mail.id not in self._read and words.casefold() in f"{mail.subject} {mail.notice}".casefold():
                     self._read.add(mail.id)
                     return mail
-        raise AssertionError(f"no new e-mail with {words!r}, only {[mail.subject for mail in mails]}")
+        raise AssertionError(f"no new email with {words!r}, only {[mail.subject for mail in mails]}")
 
     tries = 600
 
     async def link(self, address, words=""):
-        """Wait for such an e-mail, and return its first link to the portal."""
+        """Wait for such an email, and return its first link to the portal."""
         mail = await self.mail(address, words)
         return re.search(re.escape(self.site.settings.url) + r"/[^\s>]*", mail.text)[0]
 
@@ -135,7 +135,7 @@ class People:
             supervisors=[supervisor.email] if supervisor else [],
         )  # fmt: skip
         if is_verified:
-            token = (await self.link(person.email, "Confirm your e-mail address")).partition("#")[2]
+            token = (await self.link(person.email, "Confirm your email address")).partition("#")[2]
             await self.does(RegistrationEmailVerified, registration_id=person.id, token=token)
         return person
 

@@ -10,7 +10,7 @@ from tests.portal.people import ADMIN, OFFICER
 
 async def opened(browser, person):
     await browser.open("/admin/accounts")
-    await browser.press("Search", {"Name, e-mail address or number": person.form["last_name"]})
+    await browser.press("Search", {"Name, email address or number": person.form["last_name"]})
     return await browser.follow(person.name)
 
 
@@ -86,13 +86,13 @@ async def test_a_new_address_needs_the_password_and_its_link_works_once(portal):
     doctor = await portal.person()
     browser = await portal.browser(doctor)
     await browser.open("/account/email")
-    await browser.press("Send the link", {"New e-mail address": "new@example.org", "Current password": "Wrong-2026!"})
+    await browser.press("Send the link", {"New email address": "new@example.org", "Current password": "Wrong-2026!"})
     assert browser.error_at("Current password")
     await browser.press("Send the link", {"Current password": doctor.password})
     link, other = await portal.link("new@example.org"), await portal.browser()
     for path in ("/sign-in", "/confirm-address/"):
         await other.open(link)
-        await other.press("Confirm this address", {"Link from the e-mail": link})
+        await other.press("Confirm this address", {"Link from the email": link})
         assert other.path.startswith(path)
     assert "already used" in other.errors[0]
     doctor.email = "new@example.org"

@@ -12,7 +12,7 @@ from tests.helpers.databases import rows
 from tests.portal.people import made_up
 from tests.portal.pharmacies import Pharmacy, pharmacy
 
-VET = {"Name": "Élan <b>Animal</b> Clinic", "Type": "Veterinarian", "E-mail address": "vet@example.org"}
+VET = {"Name": "Élan <b>Animal</b> Clinic", "Type": "Veterinarian", "Email address": "vet@example.org"}
 
 
 @pytest.fixture
@@ -47,9 +47,9 @@ async def test_a_veterinarian_is_added_reports_and_loses_access_when_removed(por
 
     nurse = await portal.browser()
     await (await nurse.open("/sign-in")).follow("Get a one-time link")
-    await nurse.press(nurse.main.all("button")[0].text, {"E-mail address": "nurse@example.org"})
+    await nurse.press(nurse.main.all("button")[0].text, {"Email address": "nurse@example.org"})
     link = await portal.link("nurse@example.org", "entry_link")
-    await (await nurse.open(link)).press(nurse.main.all("button")[0].text, {"Link from the e-mail": link})
+    await (await nurse.open(link)).press(nurse.main.all("button")[0].text, {"Link from the email": link})
     own = Pharmacy(dea, "", "", portal.clock().astimezone(portal.site.settings.zone))
     await (await nurse.open("/reports/new")).press("Send the report", {"Report file": own.file("1", own.record("1"))})
     assert nurse.title == "Your report is accepted"
@@ -64,7 +64,7 @@ async def test_a_veterinarian_is_added_reports_and_loses_access_when_removed(por
     await (await browser.open("/admin/pharmacies/new")).press("Add pharmacy", VET | {"DEA number": dea})
     assert browser.error_at("DEA number").startswith("Another pharmacy has this")
     for words, is_found in (("elan clinic", True), (dea.lower(), True), ("vet@", True), ("elan drugs", False)):
-        await (await browser.open("/admin/pharmacies")).press("Search", {"Name, e-mail": words})
+        await (await browser.open("/admin/pharmacies")).press("Search", {"Name, email": words})
         assert (VET["Name"] in browser.text) == is_found
 
 
@@ -156,9 +156,9 @@ async def test_refused_records_end_with_a_registration_and_the_sender_gets_a_con
     if is_real:
         assert (await submit(portal, own, own.record("1"))).status == "accepted"
 
-    await (await browser.follow("test")).press("Save contact", {"E-mail address": "files"})
-    assert browser.error_at("E-mail address").startswith("Enter an e-mail address")
-    await browser.press("Save contact", {"E-mail address": "files@example.org"})
+    await (await browser.follow("test")).press("Save contact", {"Email address": "files"})
+    assert browser.error_at("Email address").startswith("Enter an email address")
+    await browser.press("Save contact", {"Email address": "files@example.org"})
     assert "Nothing waits for you" in await today(browser)
 
 
@@ -179,7 +179,7 @@ async def test_a_change_of_contacts_is_shown_and_never_adds_the_administrator(po
     browser = await (await portal.browser(admin)).open(f"/admin/pharmacies/{own.dea}/change")
     await browser.press("Save changes", {"Further contacts": admin.email})
     assert "your own address" in browser.error_at("Further contacts")
-    await browser.press("Save changes", {"E-mail address": "new@example.org", "Further contacts": ""})
+    await browser.press("Save changes", {"Email address": "new@example.org", "Further contacts": ""})
     assert f"By {admin.email} Added: new@example.org Removed: {own.email}" in browser.text
     assert "was removed" in (await portal.mail(own.email, "submission.contacts_changed")).text
 
@@ -189,7 +189,7 @@ async def test_a_form_that_was_opened_earlier_does_not_bring_back_a_removed_cont
     path = f"/admin/pharmacies/{own.dea}/change"
     earlier_tab = await (await portal.browser(admin)).open(path)
     later_tab = await (await portal.browser(admin)).open(path)
-    click = later_tab.filled("Save changes", {"E-mail address": "new@example.org"})
+    click = later_tab.filled("Save changes", {"Email address": "new@example.org"})
     for _ in range(2):
         assert (await later_tab.send(click)).errors == []
     await earlier_tab.press("Save changes", {"Phone number": "860-555-0199"})

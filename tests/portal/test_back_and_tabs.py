@@ -24,7 +24,7 @@ async def tab(browser, address):
 
 
 async def sign_in(browser, person):
-    return await browser.press("Sign in", {"E-mail address": person.email, "Password": person.password})
+    return await browser.press("Sign in", {"Email address": person.email, "Password": person.password})
 
 
 async def sign_out(browser):
@@ -136,7 +136,7 @@ async def test_a_ticket_keeps_its_text_when_another_tab_signs_out(portal):
     await browser.press("Send", TICKET)
     assert "not sent" in (await browser.open(browser.response.url)).errors[0]
     assert portal.counted.tickets() == []
-    await browser.press("Send", {"E-mail address": "bo@example.org"})
+    await browser.press("Send", {"Email address": "bo@example.org"})
     assert portal.counted.rows("SELECT description FROM tickets") == [(TICKET["What happened?"],)]
     assert (await browser.open("/help")).value("Subject") == ""
 
@@ -175,7 +175,7 @@ async def test_new_terms_do_not_destroy_a_search(portal):
 
 async def test_a_later_step_of_a_registration_keeps_its_answers_but_no_password(portal):
     browser = await (await portal.browser()).open("/register/form?role=Admin")
-    labels = {"E-mail address": "lee@example.org", "First name": "Lee", "Last name": "Oak", "Phone": "860-555-0100"}
+    labels = {"Email address": "lee@example.org", "First name": "Lee", "Last name": "Oak", "Phone": "860-555-0100"}
     await browser.press("Continue", labels | {"Employer’s name": "The program"})
     assert (await browser.open(browser.response.url)).title == "Check your answers", browser.errors
     assert [node.get("value") for node in inputs(browser, "username")] == ["lee@example.org"]

@@ -97,16 +97,16 @@ async def test_a_user_without_password_and_mailbox_gets_back_in_with_two_adminis
     )
     first, second, user = await portal.browser(admins[0]), await portal.browser(admins[1]), await portal.browser()
     await first.open(f"/admin/accounts/{doctor.id}")
-    await first.follow("Change e-mail address")
-    await first.press("Change e-mail address", {"New e-mail address": admins[0].email, "Why": "Called back."})
-    assert first.error_at("New e-mail address")
-    await first.press("Change e-mail address", {"New e-mail address": "new@example.org"})
+    await first.follow("Change email address")
+    await first.press("Change email address", {"New email address": admins[0].email, "Why": "Called back."})
+    assert first.error_at("New email address")
+    await first.press("Change email address", {"New email address": "new@example.org"})
     await portal.mail(doctor.email, "account.email_change_started")
     assert "I have verified" not in (await second.open(f"/admin/changes/{doctor.id}")).text
     link = await portal.link("new@example.org")
     for expected in ("must still approve", "already used"):
         await user.open(link)
-        assert expected in (await user.press("Confirm this address", {"Link from the e-mail": link})).text
+        assert expected in (await user.press("Confirm this address", {"Link from the email": link})).text
     assert await nothing_waits(first)
     assert "Waiting for another administrator" in (await first.open("/admin/changes")).text
     assert f"Present address {doctor.email}" in (await first.follow(doctor.name)).text
@@ -117,7 +117,7 @@ async def test_a_user_without_password_and_mailbox_gets_back_in_with_two_adminis
     await second.press("Approve", {"I have verified": True})
     await portal.mail(doctor.email, "account.email_changed")
     await user.open(await portal.link("new@example.org", "account.change_decided"))
-    await user.press("Send the link", {"E-mail address": "new@example.org"})
+    await user.press("Send the link", {"Email address": "new@example.org"})
     await portal.mail("new@example.org", "account.password_reset")
     assert await nothing_waits(second)
 
@@ -151,14 +151,14 @@ async def test_a_user_stops_a_change_of_address(portal):
     doctor = await portal.person()
     own, staff = await portal.browser(doctor), await portal.browser(await portal.person(ADMIN))
     await staff.open(f"/admin/accounts/{doctor.id}/address")
-    await staff.press("Change e-mail address", {"New e-mail address": "new@example.org", "Why": "No reason."})
+    await staff.press("Change email address", {"New email address": "new@example.org", "Why": "No reason."})
     assert "No other administrator can approve" in (await staff.follow("Open the request")).text
     assert "contact address does not change" in staff.text
     await own.open("/account")
     await own.follow("See what it waits for")
     await own.press("Stop this change")
     await own.open(link := await portal.link("new@example.org"))
-    assert (await own.press("Confirm this address", {"Link from the e-mail": link})).errors
+    assert (await own.press("Confirm this address", {"Link from the email": link})).errors
 
 
 async def test_the_account_page_ends_the_rows_about_agencies_and_shared_numbers(portal):

@@ -104,7 +104,7 @@ async def test_a_request_of_another_sender_is_finished_here(portal, doctor):
     assert (await (await portal.browser(await portal.person())).open("/requests/ehr:1")).status == 404
     browser = await portal.browser()
     await browser.open("/requests/ehr:1")
-    await browser.press("Sign in", {"E-mail address": doctor.email, "Password": doctor.password})
+    await browser.press("Sign in", {"Email address": doctor.email, "Password": doctor.password})
     assert browser.title == "Which patient is it?"
     assert not re.search("oxycodone|alprazolam", browser.response.text, re.IGNORECASE)
     assert (await browser.press("Show the report")).errors == ["Choose the patient."]

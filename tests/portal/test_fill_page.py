@@ -344,7 +344,7 @@ async def test_a_practice_asks_to_be_registered_in_a_form_of_its_own(portal):
     await page.follow("Ask to be registered")
     answers = {
         "Name of the pharmacy": "Elm Animal Clinic", "Kind of dispenser": "Veterinarian", "DEA number": "AB1234567",
-        "Your name": "Ann Elm", "Phone number": "860 555 0100", "E-mail address": "ann@elm.example.org",
+        "Your name": "Ann Elm", "Phone number": "860 555 0100", "Email address": "ann@elm.example.org",
     }  # fmt: skip
     assert (await page.press("Ask to be registered", answers)).error_at("DEA number")
     assert "Your request is ticket" in (await page.press("Ask to be registered", {"DEA number": "ab 1234563"})).text
@@ -357,7 +357,7 @@ async def test_each_way_in_leads_to_reporting_without_an_account(portal):
     page = await portal.browser()
     for path in ("/", "/register", "/register/form?role=Veterinarian"):
         assert (await (await page.open(path)).follow("report what")).path == "/reports/how"
-    await (await page.open("/forgot-password")).press("Send the link", {"E-mail address": "ann@elm.example.org"})
+    await (await page.open("/forgot-password")).press("Send the link", {"Email address": "ann@elm.example.org"})
     assert (await page.follow("Get a one-time link")).path == "/enter"
 
 
@@ -490,7 +490,7 @@ async def test_a_request_to_be_registered_fills_in_the_administrators_form(porta
         "DEA number": dea,
         "Your name": "Ann Elm",
         "Phone number": "860-555-0100",
-        "E-mail address": "ann@elm.example.org",
+        "Email address": "ann@elm.example.org",
     }
     await requester.press("Ask to be registered", answers)
     office = await (await portal.browser(await portal.person(ADMIN))).open("/admin/tickets")

@@ -84,7 +84,7 @@ async def test_no_row_of_today_or_the_daily_e_mail_is_a_bare_id(portal):
 async def test_the_administrator_reads_what_the_e_mail_will_say(portal):
     doctor = await portal.person()
     staff = await page_of(portal, await portal.person(ADMIN), f"/admin/accounts/{doctor.id}/deactivate")
-    promised = re.search("Is no longer eligible The e-mail says: “(.*?)”", staff.text)[1]
+    promised = re.search("Is no longer eligible The email says: “(.*?)”", staff.text)[1]
     await staff.press("Deactivate account", {"Reason": "Is no longer eligible"})
     assert promised in (await portal.mail(doctor.email, "account.deactivated")).text
 
@@ -92,16 +92,16 @@ async def test_the_administrator_reads_what_the_e_mail_will_say(portal):
 async def test_a_registration_shows_all_its_errors_at_once(portal):
     browser = await page_of(portal, None, "/register")
     await browser.press("Continue", {"Your role": DELEGATE})
-    answers = {"E-mail address": "no address", "Last name": "Helper", "Phone number": "12", "Supervisor’s": "x"}
+    answers = {"Email address": "no address", "Last name": "Helper", "Phone number": "12", "Supervisor’s": "x"}
     await browser.press("Continue", answers | {"License number": "L-1", "Employer’s name": "Elm"})
-    labels = ("e-mail address", "first name", "date of birth", "phone number", "Supervisor’s e-mail address")
+    labels = ("email address", "first name", "date of birth", "phone number", "Supervisor’s email address")
     assert [label in error for label, error in zip(labels, browser.errors, strict=True)] == [True] * 5
     assert "only one name" in browser.error_at("First name")
-    assert browser.error_at("Supervisor’s") == browser.error_at("E-mail address")
+    assert browser.error_at("Supervisor’s") == browser.error_at("Email address")
 
 
 async def test_made_up_links_leave_nothing_waiting(portal):
-    browser, link = await portal.browser(), {"Link from the e-mail": "x" * 43}
+    browser, link = await portal.browser(), {"Link from the email": "x" * 43}
     new = {"New password": "Autumn-leaves-7!", "Confirm new password": "Autumn-leaves-7!"}
     for page, button, answers in (
         ("reset", "Set the password", link | new), ("confirm-address", "Confirm this address", link),
@@ -145,10 +145,10 @@ async def test_a_one_time_link_leads_to_the_page_that_was_wanted(portal):
     number = await ticket(portal, "low")
     browser = await page_of(portal, None, f"/tickets/{number}")
     await browser.follow("Get a one-time link")
-    await browser.press("Send the link", {"E-mail address": "pat@example.org"})
+    await browser.press("Send the link", {"Email address": "pat@example.org"})
     link = await portal.link("pat@example.org", "entry_link")
     await browser.open(link)
-    assert (await browser.press("Continue", {"Link from the e-mail": link})).path == f"/tickets/{number}"
+    assert (await browser.press("Continue", {"Link from the email": link})).path == f"/tickets/{number}"
 
 
 async def test_the_health_page_asks_the_workers_and_stores_nothing(portal):
@@ -181,7 +181,7 @@ async def test_only_who_proves_the_password_learns_that_the_account_is_closed(po
         ("x@example.org", "Wrong-2026!"),
         (doctor.email, doctor.password),
     ):
-        said += (await browser.press("Sign in", {"E-mail address": address, "Password": password})).errors
+        said += (await browser.press("Sign in", {"Email address": address, "Password": password})).errors
     assert said[0] == said[1] and "suspended or closed" in said[2]
     again = await portal.applicant(email=doctor.email)
     await browser.press("Sign in", {"Password": again.password})
@@ -197,8 +197,8 @@ async def test_without_a_list_of_cards_no_card_is_called_invalid(portal):
 async def test_a_user_who_forgot_the_address_tries_one_after_another(portal):
     doctor, browser = await portal.person(), await page_of(portal, None, "/sign-in")
     await browser.follow("Reset your password")
-    await browser.press("Send the link", {"E-mail address": "old@example.org"})
+    await browser.press("Send the link", {"Email address": "old@example.org"})
     await browser.follow("try another address")
-    await browser.press("Send the link", {"E-mail address": doctor.email})
+    await browser.press("Send the link", {"Email address": doctor.email})
     assert "/reset/" in await portal.link(doctor.email, "password_reset")
     assert await portal.mails("old@example.org") == []

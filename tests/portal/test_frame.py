@@ -62,7 +62,7 @@ async def test_errors_stand_at_their_fields_and_the_text_stays(portal):
     assert "<b>" not in browser.response.text
     assert "hush-hush" not in browser.response.text
     await browser.press("Send", {"Your name": "Bo", "Address": "bo.example.org", "Since": date(2026, 2, 28)})
-    assert browser.errors == [browser.error_at("Address")] == ["Enter an e-mail address like name@example.org"]
+    assert browser.errors == [browser.error_at("Address")] == ["Enter an email address like name@example.org"]
     await browser.press("Send", {"Address": "bo@example.org"})
     assert "We have your ticket." in browser.text
     assert "We have your ticket." not in (await browser.open("/example")).text
@@ -79,7 +79,7 @@ async def test_a_double_click_acts_once(portal):
 async def test_a_double_click_with_a_password_is_one_message_and_gives_one_new_cookie(portal):
     doctor = await portal.person()
     browser = await (await portal.browser()).open("/sign-in?next=/private")
-    click = browser.filled("Sign in", {"E-mail address": doctor.email, "Password": doctor.password})
+    click = browser.filled("Sign in", {"Email address": doctor.email, "Password": doctor.password})
     requests = [browser.client.build_request(**click) for _ in range(2)]
     first, second = [await browser.client.send(request, follow_redirects=False) for request in requests]
     assert first.headers["location"] == second.headers["location"] == "/private"
@@ -95,7 +95,7 @@ async def test_a_double_click_with_a_password_is_one_message_and_gives_one_new_c
 async def test_after_the_sign_in_only_a_local_page_follows(portal, wanted):
     doctor, browser = await portal.person(), await portal.browser()
     await browser.open(browser.client.base_url.copy_with(path="/sign-in", params={"next": wanted}))
-    click = browser.filled("Sign in", {"E-mail address": doctor.email, "Password": doctor.password})
+    click = browser.filled("Sign in", {"Email address": doctor.email, "Password": doctor.password})
     assert (await browser.client.request(**click, follow_redirects=False)).headers["location"] == "/"
 
 

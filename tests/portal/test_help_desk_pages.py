@@ -21,12 +21,12 @@ async def with_ticket(portal):
 async def test_a_visitor_keeps_the_text_and_a_double_click_opens_one_ticket(portal):
     visitor = await (await portal.browser()).open("/help")
     await visitor.press(
-        "Send to", PROBLEM | {"Your name": "Robin", "E-mail address": "robin", "Phone number": "call me"}
+        "Send to", PROBLEM | {"Your name": "Robin", "Email address": "robin", "Phone number": "call me"}
     )
-    assert visitor.error_at("E-mail address")
+    assert visitor.error_at("Email address")
     assert visitor.error_at("Phone number")
     assert visitor.value("What happened?") == PROBLEM["What happened?"]
-    click = visitor.filled("Send to", {"E-mail address": "robin@example.org", "Phone number": ""})
+    click = visitor.filled("Send to", {"Email address": "robin@example.org", "Phone number": ""})
     (number,) = {re.search(r"T\d{4}-\d+", (await visitor.send(click)).text)[0] for _ in range(2)}
     assert number in (await portal.mail("robin@example.org", "ticket.opened")).subject
 
@@ -107,13 +107,13 @@ async def test_a_search_for_no_ticket_says_so(portal, search):
 async def test_a_report_is_anonymous_hidden_from_its_subject_and_readable_after_the_outcome(portal):
     accused, colleague = await portal.person(ADMIN), await portal.person(ADMIN)
     reporter = await (await portal.browser(await portal.person())).open("/misuse")
-    report = {"What do you want": "Suspected misuse", "What happened?": MARKUP, "E-mail address of": accused.email}
+    report = {"What do you want": "Suspected misuse", "What happened?": MARKUP, "Email address of": accused.email}
     assert "Your reference is C" in (await reporter.press("Send report", report)).text
     link = await portal.link(ADMINISTRATOR, "conduct.reported")
     assert (await (await portal.browser(accused)).open(link)).status == 404
     admin = await (await portal.browser(colleague)).open(link)
     assert f"About {accused.name} Reported by No name given" in admin.text
-    await admin.press("Send referral", {"Name of the agency": "Board", "E-mail address of": "board@example.org"})
+    await admin.press("Send referral", {"Name of the agency": "Board", "Email address of": "board@example.org"})
     assert MARKUP not in (await portal.mail("board@example.org", "conduct.referred")).text
     await admin.press("Close case", {"What did you find?": "Unfounded"})
     assert admin.error_at("I understand")

@@ -1,4 +1,4 @@
-"""Every link in every e-mail opens the right page for its recipient: at once, and again when all is decided.
+"""Every link in every email opens the right page for its recipient: at once, and again when all is decided.
 
 The journeys are those of `tests/house/test_notices_fit.py`, which fails if a notice has none.
 """
@@ -56,7 +56,7 @@ EXPECTED = {
     "admin_requests": (PRIVATE, "requests"),
     "to_do": (EVERYONES_OWN, "to do"),
     "request": (PRIVATE, "denied"),
-    "verify": (PUBLIC, "e-mail address"),
+    "verify": (PUBLIC, "email address"),
     "reset": (PUBLIC, "password"),
     "confirm_address": (PUBLIC, "address"),
     "enter": (PUBLIC, "without a password"),

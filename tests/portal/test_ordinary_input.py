@@ -57,7 +57,7 @@ def test_every_field_for_an_address_takes_a_name_with_it():
 
 
 @pytest.mark.parametrize(("field", "error"), [
-    (Text("a", "DEA number"), "Enter the DEA number."), (Text("a", "E-mail address"), "Enter the e-mail address."),
+    (Text("a", "DEA number"), "Enter the DEA number."), (Text("a", "Email address"), "Enter the email address."),
     (Text("a", "What happened?"), "Answer the question “What happened?”"),
     (Choice("a", "Your decision", options={}), "Choose your decision."),
     (Password("a", "Confirm new password"), "Confirm the new password."),
@@ -67,7 +67,7 @@ def test_an_empty_field_gets_an_instruction(field, error):
 
 
 @pytest.mark.parametrize(("kind", "text", "beginning"), [
-    (Email, "dana", "Enter an e-mail address like"), (Dea, "AB1", "Enter a DEA number like"), (Npi, "1", "Enter an NPI like"),
+    (Email, "dana", "Enter an email address like"), (Dea, "AB1", "Enter a DEA number like"), (Npi, "1", "Enter an NPI like"),
     (Ncpdp, "1", "Enter an NCPDP number like"), (Phone, "call", "Enter a phone number like"),
     (PersonName, "d@x.org", "Enter the name without"), (ShortLine, "a\u202eb", "Type this again"),
     (ShortLine, "a" * 61, "The job title must have at most 60 characters."),

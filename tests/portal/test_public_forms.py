@@ -8,7 +8,7 @@ from tests.portal.people import ADMINISTRATOR, DELEGATE, OFFICER, PASSWORD, made
 
 NEW = "lee@example.org"
 DELEGATES_FORM = {
-    "E-mail address": NEW, "First name": "Lee", "Last name": "Helper", "Date of birth": date(1990, 1, 2),
+    "Email address": NEW, "First name": "Lee", "Last name": "Helper", "Date of birth": date(1990, 1, 2),
     "Phone number": "860-555-0100", "License number": "L-1", "Employer’s name": "Elm",
 }  # fmt: skip
 
@@ -25,18 +25,18 @@ async def register(portal, answers, role=DELEGATE):
 
 async def signed_in(portal):
     browser = await (await portal.browser()).open("/sign-in")
-    return await browser.press("Sign in", {"E-mail address": NEW, "Password": PASSWORD})
+    return await browser.press("Sign in", {"Email address": NEW, "Password": PASSWORD})
 
 
 async def confirm(portal):
-    link = await portal.link(NEW, "Confirm your e-mail address")
-    await (await (await portal.browser()).open(link)).press("Confirm my address", {"Link from the e-mail": link})
+    link = await portal.link(NEW, "Confirm your email address")
+    await (await (await portal.browser()).open(link)).press("Confirm my address", {"Link from the email": link})
 
 
 async def test_rule_127_a_partly_filled_form_reads_the_same_for_a_user_and_a_stranger(portal):
     doctor = await portal.person()
     for role, label, of in (
-        ("Dentist", "E-mail address", lambda person: person.email),
+        ("Dentist", "Email address", lambda person: person.email),
         ("Dentist", "NPI", lambda person: person.form["npi"]),
         ("Dentist", "DEA number", lambda person: person.form["dea_number"]),
         (DELEGATE, "Supervisor’s", lambda person: person.email),
@@ -59,9 +59,7 @@ async def test_rule_127_the_other_public_forms_read_the_same(portal):
     ):
         seen = set()
         for address in (doctor.email, "elm@example.org", NEW):
-            browser = await (await (await portal.browser()).open(path)).press(
-                button, {"E-mail address": address} | more
-            )
+            browser = await (await (await portal.browser()).open(path)).press(button, {"Email address": address} | more)
             seen.add((browser.status, browser.text.replace(address, "")))
         assert len(seen) == 1, path
 
@@ -69,7 +67,7 @@ async def test_rule_127_the_other_public_forms_read_the_same(portal):
 async def test_rule_127_only_the_owner_learns_that_an_address_is_in_use(portal):
     doctor = await portal.person()
     form = DELEGATES_FORM | {"Supervisor’s": doctor.email}
-    pages = [await register(portal, form | {"E-mail address": to}) for to in (NEW, doctor.email, doctor.email.upper())]
+    pages = [await register(portal, form | {"Email address": to}) for to in (NEW, doctor.email, doctor.email.upper())]
     assert {(page.path, page.text) for page in pages} == {("/register/sent", pages[0].text)}
     assert "/forgot-password" in (await portal.mail(doctor.email, "address_in_use")).text
     assert portal.counted.number("SELECT count(*) FROM outbox WHERE name = 'registration.address_in_use'") == 1
@@ -102,7 +100,7 @@ async def test_rule_127_an_agencys_list_is_not_shown_before_the_address_is_confi
         ApprovalAgencyListReceived, administrator=ADMINISTRATOR, agency="Troop A", official_name="Lee Chief",
         official_title="Chief", sent_on=portal.today, persons=[{"name": "Lee Helper", "email": NEW}],
     )  # fmt: skip
-    answers = {label: DELEGATES_FORM[label] for label in ("E-mail address", "First name", "Last name", "Phone number")}
+    answers = {label: DELEGATES_FORM[label] for label in ("Email address", "First name", "Last name", "Phone number")}
     await register(portal, answers | {"Agency": "Troop A", "Badge number": "7"}, f"Law Enforcement: {OFFICER}")
     own = await signed_in(portal)
     assert "n the list" not in own.text

@@ -17,7 +17,7 @@ from workers.portal import documents
 
 PDF = ("form.pdf", b"%PDF-1.7 a signed form")
 DETAILS = {
-    "E-mail address": "lee@example.org", "First name": "Lee", "Last name": "<b>Helper", "Date of birth": date(1990, 1, 2),
+    "Email address": "lee@example.org", "First name": "Lee", "Last name": "<b>Helper", "Date of birth": date(1990, 1, 2),
     "Phone number": "860-555-0100", "License number": "L-1", "Employer’s name": "Elm & Oak",
 }  # fmt: skip
 CHECKED = {"I have verified this person’s identity and eligibility": True}
@@ -40,9 +40,9 @@ async def test_a_delegate_registers_and_each_error_is_at_its_field(portal):
     )
     browser = await opened(portal, None, "/register")
     await browser.press("Continue", {"Your role": DELEGATE})
-    await browser.press("Continue", DETAILS | {"Supervisor’s e-mail address": "Dana Maple"})
-    assert "like name@example.org" in browser.error_at("Supervisor’s e-mail address")
-    await browser.press("Continue", {"Supervisor’s e-mail address": f"Dana Maple <{doctor.email}>"})
+    await browser.press("Continue", DETAILS | {"Supervisor’s email address": "Dana Maple"})
+    assert "like name@example.org" in browser.error_at("Supervisor’s email address")
+    await browser.press("Continue", {"Supervisor’s email address": f"Dana Maple <{doctor.email}>"})
     assert "<b>Helper" in browser.text and "Be kind." in browser.text
     await browser.press("Change your answers")
     assert (browser.value("Employer’s name"), browser.errors) == ("Elm & Oak", [])
@@ -63,16 +63,16 @@ async def test_an_expired_link_offers_a_new_one_and_a_used_one_leads_on(portal):
     person = await portal.applicant(is_verified=False)
     link = await portal.link(person.email, "Confirm")
     own = await opened(portal, person, f"/registrations/{person.id}/documents")
-    assert "Confirm your e-mail address first" in own.text
+    assert "Confirm your email address first" in own.text
     portal.clock.later(hours=49)
     browser = await opened(portal, None, link)
-    await browser.press("Confirm my address", {"Link from the e-mail": link})
-    assert "expired" in browser.error_at("Link from the e-mail")
+    await browser.press("Confirm my address", {"Link from the email": link})
+    assert "expired" in browser.error_at("Link from the email")
     await browser.press("Send me a new link")
     link = await portal.link(person.email, "email_verification")
     for said in "is confirmed", "already":
         await browser.open(link)
-        await browser.press("Confirm my address", {"Link from the e-mail": link})
+        await browser.press("Confirm my address", {"Link from the email": link})
         assert said in browser.text
 
 
@@ -129,7 +129,7 @@ async def test_a_refused_delegate_names_another_supervisor_and_withdraws(portal)
     await portal.does(ApprovalSupervisorDecided, registration_id=person.id, supervisor=first.email, decision="refuse")
     browser = await opened(portal, person, await portal.link(person.email, "supervisors_refused"))
     assert "Refused" in browser.text
-    await browser.press("Ask for approval", {"Supervisor’s e-mail address": second.email})
+    await browser.press("Ask for approval", {"Supervisor’s email address": second.email})
     await portal.mail(second.email, "supervisor_asked")
     await browser.follow("Withdraw your registration")
     await browser.press("Withdraw my registration")

@@ -13,7 +13,7 @@ NEW = "Lighthouse-Keeper7"
 
 async def signed_in(portal, person, password=None, at="/sign-in"):
     browser = await (await portal.browser()).open(at)
-    return await browser.press("Sign in", {"E-mail address": person.email, "Password": password or person.password})
+    return await browser.press("Sign in", {"Email address": person.email, "Password": password or person.password})
 
 
 async def publish(portal, version, text="Be careful.", days=0):
@@ -32,8 +32,8 @@ def codes_of(browser):
 async def test_each_refusal_says_what_to_do_and_keeps_the_address(portal):
     doctor, other = await portal.person(), await portal.person()
     said = [(await signed_in(portal, doctor, "Not-The-One1")) for _ in range(4)]
-    assert said[0].errors == ["The e-mail address or the password is wrong."]
-    assert said[0].value("E-mail address") == doctor.email
+    assert said[0].errors == ["The email address or the password is wrong."]
+    assert said[0].value("Email address") == doctor.email
     assert "Wait 10 minutes" in said[3].errors[0]
     await portal.does(AccountSuspended, account_id=other.id, administrator=ADMINISTRATOR, ground="other")
     assert "suspended" in (await signed_in(portal, other)).errors[0]
@@ -46,7 +46,7 @@ async def test_each_refusal_says_what_to_do_and_keeps_the_address(portal):
 async def test_an_applicant_resets_the_password_and_mistakes_keep_the_link(portal):
     applicant = await portal.applicant()
     browser = await (await portal.browser()).open("/forgot-password")
-    await browser.press("Send the link", {"E-mail address": applicant.email})
+    await browser.press("Send the link", {"Email address": applicant.email})
     link = await portal.link(applicant.email, "Set a new password")
     await browser.open(link)
     await browser.press("Set", {"Link from": link, "New password": NEW, "Confirm": NEW + "x"})
@@ -65,7 +65,7 @@ async def test_a_one_time_link_opens_tickets_and_nothing_else(portal):
         subject="Locked out", description="I cannot sign in.",
     )  # fmt: skip
     browser = await (await portal.browser()).open("/enter")
-    await browser.press("Send the link", {"E-mail address": doctor.email})
+    await browser.press("Send the link", {"Email address": doctor.email})
     link = await portal.link(doctor.email, "one-time link")
     await browser.open(link)
     await browser.open(link)

@@ -135,7 +135,7 @@ def _notices():
 
 
 def _facts(owner, facts):
-    """Yield the facts of a template. An e-mail that waits in the outbox has only those of its release."""
+    """Yield the facts of a template. An email that waits in the outbox has only those of its release."""
     yield owner
     for fact in facts:
         yield from _facts(f"{owner} {fact.name}", fact.fields)
@@ -197,7 +197,7 @@ def _stored_names():
 
 
 def _in_handlers() -> Iterator[str]:
-    """Yield the codes of refused and deferred messages, and what each outbox key of an e-mail is made of."""
+    """Yield the codes of refused and deferred messages, and what each outbox key of an email is made of."""
     errors: list[type[Permanent]] = [Permanent, *Permanent.__subclasses__()]
     yield from (f"code {error.code}" for error in errors)
     for path in sorted((ROOT / "handlers").rglob("*.py")):

@@ -1,4 +1,4 @@
-"""After an upgrade from 0.4.0 or 0.5.0, old fills are judged by today's rules and cause no flood of e-mails (rule 29)."""
+"""After an upgrade from 0.4.0 or 0.5.0, old fills are judged by today's rules and cause no flood of emails (rule 29)."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ RELEASED_STORES = pytest.mark.parametrize("name", ["format5", "format6"], ids=["
 
 
 async def _mailed_next_morning(site):
-    """Return the number of alerts in each e-mail."""
+    """Return the number of alerts in each email."""
     await site.project()
     site.clock.now += timedelta(days=1)
     today = site.clock.now.date()

@@ -1,4 +1,4 @@
-"""Facts that a release may have left in the outbox still become an e-mail that reads well."""
+"""Facts that a release may have left in the outbox still become an email that reads well."""
 
 from __future__ import annotations
 

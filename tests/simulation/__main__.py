@@ -26,7 +26,7 @@ async def simulate(
     *,
     days: Annotated[int, Parameter(help="How many days.", validator=validators.Number(gte=1, lte=62))] = 31,
     seed: Annotated[int, Parameter(help="Another number gives other people and events.")] = _SEED,
-    folder: Annotated[Path, Parameter(help="For the e-mails, the log and the database. It is emptied first.")] = Path(
+    folder: Annotated[Path, Parameter(help="For the emails, the log and the database. It is emptied first.")] = Path(
         ".local/simulation"
     ),
     postgres: Annotated[bool, Parameter(help="Use PostgreSQL instead of SQLite.", negative=())] = False,
@@ -35,7 +35,7 @@ async def simulate(
 ) -> int:
     """Play a month of a small state with a real RabbitMQ, and compare the result with a simple model of the rules.
 
-    The database, the e-mails, the log and the broker's files are also searched for patient data and secrets. The exit code is 1
+    The database, the emails, the log and the broker's files are also searched for patient data and secrets. The exit code is 1
     if anything differs.
 
     With --postgres the data is in a new PostgreSQL database, which is deleted at the end. The server is the one in

@@ -19,7 +19,7 @@ from tests.simulation.play import Played
 FULL_DAYS = 31
 """So long takes everything: a registration expires after 30 days of waiting (rule 12)."""
 NOT_IN_OUTBOX = {"administrators.test_message", *(one.listed_in for one in load_catalog())}
-"""Only `pmp mail test` sends the first. The others replace several e-mails when these are sent."""
+"""Only `pmp mail test` sends the first. The others replace several emails when these are sent."""
 
 NOT_IN_A_MONTH = {
     "administrators.need", "history.decided", "registration.waits_for_supervisor", "account.invited",
@@ -30,11 +30,11 @@ NOT_IN_A_MONTH = {
     "submission.sender_contact_removed",
 }  # fmt: skip
 """In the simulated month no system fails, no investigator asks for a history, no delegate names a supervisor late, nothing is
-imported, no quarterly e-mail is turned on, no contact changes, and nobody uses the portal."""
+imported, no quarterly email is turned on, no contact changes, and nobody uses the portal."""
 
 
 def mails_of(tables: Tables) -> list[Kept]:
-    """Return every e-mail, sent or not."""
+    """Return every email, sent or not."""
     return [row for row in tables["outbox"] if row["channel"] == "mail"]
 
 
@@ -72,12 +72,12 @@ def every_kind(tables: Tables) -> Check:
     names = {one.name for one in load_catalog()} - NOT_IN_OUTBOX - NOT_IN_A_MONTH
     missing = names - {row["name"] for row in mails_of(tables)}
     return Check(
-        "rule 14", "types of e-mails that were sent, but for those of rare events", len(names), tuple(sorted(missing))
+        "rule 14", "types of emails that were sent, but for those of rare events", len(names), tuple(sorted(missing))
     )
 
 
 def _left(tables: Tables, month: Month) -> Check:
-    """Check that all e-mails were sent, except to addresses that bounced before."""
+    """Check that all emails were sent, except to addresses that bounced before."""
     mails = mails_of(tables)
     against = [
         f"{_day(row['created_at'])} {row['name']} {row['destination']}: {row['state']} {row['reply']}"
@@ -85,11 +85,11 @@ def _left(tables: Tables, month: Month) -> Check:
         if row["state"] != "sent"
         and not (row["state"] == "refused" and row["destination"].lower() in month.ever_marked)
     ]
-    return Check("rule 14", "e-mails that were sent, but for addresses that bounced", len(mails), tuple(against))
+    return Check("rule 14", "emails that were sent, but for addresses that bounced", len(mails), tuple(against))
 
 
 def _digests(tables: Tables, month: Month) -> list[Check]:
-    """Compare the headings and the number of lines in the administrators' daily e-mail."""
+    """Compare the headings and the number of lines in the administrators' daily email."""
     found: dict[str, int] = {}
     for row in mails_of(tables):
         if row["name"] != "administrators.digest" or row["destination"] != ADMINISTRATORS[0]:

@@ -43,7 +43,7 @@ from workers.settings import Settings
 DRUGS = Path(cli.__file__).with_name("example_drugs.csv")
 _TRUE_ALERTS = {"nobody_consumes", "proof_failed", "drugs_stale", "retries_overdue", "failures", "mail_held"}
 """The simulation has no heartbeats, nightly proofs or new drugs, and its clock jumps past retries. Its story has dead letters
-and refused e-mails."""
+and refused emails."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -63,7 +63,7 @@ async def simulate(
     """Play the days, and compare the result with the model.
 
     Args:
-        settings: of any site. Database, e-mails, virtual host and broker users are the simulation's own.
+        settings: of any site. Database, emails, virtual host and broker users are the simulation's own.
         say: gets each line for people.
         log: the log of this process. It is searched at the end. All other files are in the same folder.
         days: how many.
@@ -77,7 +77,7 @@ async def simulate(
     say(
         f"This simulation plays {days} days of a small state in a few minutes: {len(script.lines):,} messages (seed {seed})."
     )
-    say(f"All people and patients are made up. The e-mails, the log and the database stay in {log.parent}.")
+    say(f"All people and patients are made up. The emails, the log and the database stay in {log.parent}.")
     async with AsyncExitStack() as stack:
         placed = await stack.enter_async_context(with_broker(settings, say))
         own = await stack.enter_async_context(own_vhost(month_settings(placed, log.parent)))

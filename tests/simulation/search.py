@@ -50,16 +50,16 @@ def search(places: Places, cast: Cast, sent: list[SentMessage], links: set[str])
     mails = 0
     for notice, text in _mails(places.mails):
         mails += 1
-        found[f"e-mail {notice}"] += names_patient(text)
-        numbers[f"e-mail {notice}"] += notice not in _REPORTS and bool(_NUMBER.search(text))
+        found[f"email {notice}"] += names_patient(text)
+        numbers[f"email {notice}"] += notice not in _REPORTS and bool(_NUMBER.search(text))
     log = places.log.read_text()
     for name, text in {"log": log, **places.read}.items():
         found[name] += names_patient(text)
         numbers[name] += bool(_NUMBER.search(text))
     seen = rows + mails + log.count("\n") + len(places.read)
     return (
-        Check("rule 27", "rows, e-mails, logs, pages without patients' names or birth dates", seen, _shown(found)),
-        Check("rule 47", "rows, e-mails, logs, pages without prescription numbers", seen, _shown(numbers)),
+        Check("rule 27", "rows, emails, logs, pages without patients' names or birth dates", seen, _shown(found)),
+        Check("rule 47", "rows, emails, logs, pages without prescription numbers", seen, _shown(numbers)),
         _secrets(places, sent, links),
     )
 
@@ -84,7 +84,7 @@ def _mails(folder: Path) -> Iterator[tuple[str, str]]:
 
 
 def _secrets(places: Places, sent: list[SentMessage], links: set[str]) -> Check:
-    """Find passwords anywhere, and link secrets outside the e-mail that brings them (rule 38)."""
+    """Find passwords anywhere, and link secrets outside the email that brings them (rule 38)."""
     passwords = {one.password.encode() for one in sent if len(one.password) >= _LONG_ENOUGH}
     secrets = passwords | {link.encode() for link in links}
     against, bytes_seen = Counter[str](), 0
@@ -121,7 +121,7 @@ def _contents(places: Places, passwords: set[bytes], secrets: set[bytes]) -> Ite
         yield "store file", file.read_bytes(), secrets
     yield "log", places.log.read_bytes(), secrets
     for file in places.mails.glob("*.eml"):
-        yield "e-mail", file.read_bytes(), passwords
+        yield "email", file.read_bytes(), passwords
     for file in places.broker.rglob("*") if places.broker is not None else ():
         if file.is_file():
             yield "broker's files", file.read_bytes(), secrets

@@ -1,4 +1,4 @@
-"""The portal and the pharmacies' gateways: they publish the messages of the story, and read the e-mails."""
+"""The portal and the pharmacies' gateways: they publish the messages of the story, and read the emails."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ _UNKNOWN_SECRET = "a-link-that-nobody-mailed-to-anybody-000000"
 
 @dataclass(slots=True)
 class Mailbox:
-    """The links in the e-mails that were sent: the newest of each registration or address."""
+    """The links in the emails that were sent: the newest of each registration or address."""
 
     folder: Path
     links: dict[str, tuple[str, str]] = field(default_factory=dict)
@@ -44,7 +44,7 @@ class Mailbox:
         return self.links.get(whose.lower(), ("unknown", _UNKNOWN_SECRET))
 
     def read(self) -> None:
-        """Read the e-mails that are new."""
+        """Read the emails that are new."""
         fresh = [file for file in self.folder.glob("*.eml") if file.name not in self._read]
         for file in sorted(fresh, key=lambda one: one.stat().st_mtime_ns):
             self._read.add(file.name)
@@ -86,7 +86,7 @@ class Senders:
         self.published += 1
 
     def _sealed(self, sent: SentMessage, message: Message, now: datetime) -> Message:
-        """Return the message with its sealed secrets (rule 38), and with the ids that only answers and e-mails tell."""
+        """Return the message with its sealed secrets (rule 38), and with the ids that only answers and emails tell."""
         change: dict[str, Any] = {}
         seal = partial(
             self.key.seal, sender=self.users[sent.sender], kind=message.kind, message_id=sent.message_id, sealed_at=now

@@ -13,8 +13,8 @@ from workers.local.private import Say
 
 OUTCOMES = ("done", "refused", "waiting", "dead")
 GROUPS = {
-    "notices ": "e-mails: the right ones, on the right day, to the right people",
-    "administrators' list": "the administrators' daily e-mail: headings and numbers of lines",
+    "notices ": "emails: the right ones, on the right day, to the right people",
+    "administrators' list": "the administrators' daily email: headings and numbers of lines",
     "recovered ": "rows that are the same after the recovery",
 }
 """Checks with these beginnings are shown as one line."""
@@ -66,7 +66,7 @@ def show(say: Say, result: Result) -> None:
     say("")
     say("What to try next")
     say('  make simulate ARGS="--seed 7 --days 10"    other people, and a shorter time')
-    say("  make simulate ARGS=--json                  every e-mail by day, and every check")
+    say("  make simulate ARGS=--json                  every email by day, and every check")
     say("  make up                                    the system itself, until you press Ctrl-C")
 
 
@@ -74,7 +74,7 @@ def _families(say: Say, result: Result) -> None:
     messages = Counter((row["kind"].partition(".")[0], row["state"]) for row in result.tables["inbox"])
     mails = Counter(row["name"].partition(".")[0] for row in mails_of(result.tables))
     say("")
-    say(f"{'Messages and e-mails by family':<32}" + "".join(f"{one:>10}" for one in (*OUTCOMES, "e-mails")))
+    say(f"{'Messages and emails by family':<32}" + "".join(f"{one:>10}" for one in (*OUTCOMES, "emails")))
     for family in sorted({family for family, _ in messages} | mails.keys()):
         numbers = (*(messages[family, one] for one in OUTCOMES), mails[family])
         say(f"  {family:<30}" + "".join(f"{number or '':>10}" for number in numbers))

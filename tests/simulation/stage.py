@@ -104,7 +104,7 @@ class Stage:
         await self.rest()
 
     async def rest(self) -> None:
-        """Send e-mails, events and answers."""
+        """Send emails, events and answers."""
         while await self.mail.run_once():
             pass
         while await self.publish.run_once():

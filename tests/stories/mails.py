@@ -1,4 +1,4 @@
-"""Read e-mails as a mail program shows them, and find their links."""
+"""Read emails as a mail program shows them, and find their links."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ _LINK = re.compile(re.escape(PORTAL) + r"/(?:verify|reset|confirm-address)/([A-Z
 
 @dataclass(frozen=True, slots=True)
 class ReadMail:
-    """One e-mail as its reader sees it. Its text is on one line. ``files`` has the attachments by name."""
+    """One email as its reader sees it. Its text is on one line. ``files`` has the attachments by name."""
 
     recipient: str
     subject: str

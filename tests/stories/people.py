@@ -65,9 +65,9 @@ async def submits(system: RunningSystem, person: Person, *, supervisors: Sequenc
 
 
 async def registers(system: RunningSystem, person: Person, *, supervisors: Sequence[str] = ()) -> None:
-    """Submit the registration form and open the link in the e-mail."""
+    """Submit the registration form and open the link in the email."""
     await submits(system, person, supervisors=supervisors)
-    registration_id, token = (await system.reads_one(person.email, "Confirm your e-mail address to register")).link
+    registration_id, token = (await system.reads_one(person.email, "Confirm your email address to register")).link
     await system.portal.does(RegistrationEmailVerified, registration_id=registration_id, token=Secret(token))
 
 
@@ -97,7 +97,7 @@ async def approves(system: RunningSystem, person: Person) -> Answer:
 
 
 async def joins(system: RunningSystem, person: Person) -> None:
-    """Open an account for the person, and read all e-mails about it."""
+    """Open an account for the person, and read all emails about it."""
     await registers(system, person)
     if standard_roles().named(person.role).documents:
         for document in DOCUMENTS:

@@ -82,7 +82,7 @@ class RunningSystem:
         return self.programme.policy.local_date(self.clock())
 
     async def comes(self, moment: datetime) -> None:
-        """Set the clock. Run everything that is due, and send its e-mails."""
+        """Set the clock. Run everything that is due, and send its emails."""
         assert moment >= self.clock.at, "time does not run backwards"
         await self.settled()  # what is on its way still goes by the hour at which it left
         self.clock.at = moment.astimezone(UTC)
@@ -133,7 +133,7 @@ class RunningSystem:
                 await self.projection.run_once()
 
     async def reads(self, *addresses: str) -> list[ReadMail]:
-        """Return the e-mails that came to these addresses since the last call."""
+        """Return the emails that came to these addresses since the last call."""
         await self.settled()
         found = []
         for address in addresses:
@@ -143,7 +143,7 @@ class RunningSystem:
         return found
 
     async def reads_one(self, address: str, subject: str) -> ReadMail:
-        """Return the only new e-mail. Its subject must contain this text."""
+        """Return the only new email. Its subject must contain this text."""
         mails = await self.reads(address)
         assert len(mails) == 1, [mail.subject for mail in mails]
         assert subject.casefold() in mails[0].subject.casefold(), mails[0].subject

@@ -1,7 +1,7 @@
 """A critical ticket in the night.
 
 At 2:15 AM on a Saturday, the search for patients fails, and a pharmacist opens a ticket. The person on call gets an
-e-mail at once. The response target is near, and then missed. For each there is one e-mail. The problem is solved
+email at once. The response target is near, and then missed. For each there is one email. The problem is solved
 before the morning. On Sunday the pharmacist replies that it is back. This opens the same ticket again, with new
 targets. It is solved and closed. After fourteen days, only a new ticket is possible (rules 27, 70–75).
 """
@@ -41,7 +41,7 @@ async def test_a_critical_ticket_in_the_night(settle: Settle) -> None:
 
 
 async def is_opened(system: RunningSystem) -> str:
-    """The requester gets a number and the next opening time. The person on call gets an e-mail (rules 70, 74)."""
+    """The requester gets a number and the next opening time. The person on call gets an email (rules 70, 74)."""
     opened = await system.portal.does(
         TicketOpened, ticket_id="T-1", category="critical", requester_name="Bo Pharmacist", requester_email=REQUESTER,
         requester_phone="860-555-0123",
@@ -58,7 +58,7 @@ async def is_opened(system: RunningSystem) -> str:
 
 
 async def the_response_is_late(system: RunningSystem, number: str) -> None:
-    """There is one e-mail after 24 of the 30 minutes, and one after 30 (rules 71, 74)."""
+    """There is one email after 24 of the 30 minutes, and one after 30 (rules 71, 74)."""
     shown: dict[int, list[str]] = {}
     for minute in range(1, 36):
         await system.minutes_pass(1)
@@ -74,7 +74,7 @@ async def the_response_is_late(system: RunningSystem, number: str) -> None:
 
 
 async def is_answered_and_resolved(system: RunningSystem, number: str) -> None:
-    """The e-mail says that there is an answer, but not its text. There is no warning after a solution in time (rules 27, 74)."""
+    """The email says that there is an answer, but not its text. There is no warning after a solution in time (rules 27, 74)."""
     answer = {"ticket_id": "T-1", "actor": STAFF, "answer": f"We see it too, for {UNSPEAKABLE} and for everyone."}
     await system.portal.does(TicketAnswered, **answer)
     await system.reads_one(REQUESTER, f"We answered your request – ticket {number}")
@@ -89,7 +89,7 @@ async def is_answered_and_resolved(system: RunningSystem, number: str) -> None:
 
 
 async def a_reply_reopens_it(system: RunningSystem, number: str) -> None:
-    """The number and the history stay. The targets are new, and the person on call gets an e-mail (rule 75)."""
+    """The number and the history stay. The targets are new, and the person on call gets an email (rule 75)."""
     await system.day_comes(SUNDAY, time(10))
     await system.portal.does(TicketReplyReceived, ticket_id="T-1", reply=f"Again, for {UNSPEAKABLE}.")
     await system.reads_one(REQUESTER, f"We are working on your request again – ticket {number}")
@@ -102,7 +102,7 @@ async def a_reply_reopens_it(system: RunningSystem, number: str) -> None:
         f"Ticket {number} needs a solution soon",
     ]
     await system.portal.does(TicketResolved, ticket_id="T-1", actor=STAFF, resolution="Another node had it, too.")
-    await system.minutes_pass(8)  # e-mails about steps leave at every full ten minutes
+    await system.minutes_pass(8)  # emails about steps leave at every full ten minutes
     await system.reads_one(REQUESTER, f"Your request is solved – ticket {number}")
     history = system.site.counted.rows("SELECT act FROM ticket_history ORDER BY no")
     assert [act for (act,) in history] == ["opened", "answered", "resolved", "reply_received", "resolved"]

@@ -2,7 +2,7 @@
 
 A gateway sent a message that nobody can read. It got an answer, so no operator is needed. A laboratory that the
 settings do not name sent two tickets. Ana is on call and has only the command line. She reads the status and both
-dead letters, without personal data. She follows one message, and finds the address that refuses e-mails. She replays
+dead letters, without personal data. She follows one message, and finds the address that refuses emails. She replays
 one dead letter, and it fails again. Then she discards both. The audit trail names her (rules 27, 60, 61).
 """
 
@@ -165,14 +165,14 @@ async def discards_both(system: RunningSystem) -> None:
 
 
 async def finds_the_address_that_refuses_mail(system: RunningSystem) -> None:
-    """The refused e-mail has the reason. The trace of its message has it, too."""
+    """The refused email has the reason. The trace of its message has it, too."""
     listed, shown = await asyncio.gather(
         pmp(system, "outbox", "list", "--state", "refused", "--json"), pmp(system, "trace", "gw-3")
     )
     (refused,) = listed.document
     assert (refused["name"], refused["state"]) == ("ticket.opened", "refused")
-    assert "earlier e-mails to this address came back" in refused["reply"]
-    assert "earlier e-mails to this address came back" in shown.out
+    assert "earlier emails to this address came back" in refused["reply"]
+    assert "earlier emails to this address came back" in shown.out
     assert not [mail for mail in system.sink.mails if mail.recipient == refused["destination"]]
 
 

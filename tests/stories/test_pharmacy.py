@@ -158,7 +158,7 @@ async def sends_a_file_with_faults(system: RunningSystem, listener: Listener) ->
 
 
 async def sends_it_again(system: RunningSystem) -> None:
-    """The same file gets the same report. Nothing is stored twice, and there is no second e-mail (check F11)."""
+    """The same file gets the same report. Nothing is stored twice, and there is no second email (check F11)."""
     body = file_of(system, "MONDAY-1", *FAULTY)
     first = await sends(system, body)
     await system.minutes_pass(5)
@@ -195,7 +195,7 @@ async def sends_corrections(system: RunningSystem, listener: Listener) -> None:
 
 
 async def falls_silent(system: RunningSystem) -> None:
-    """Tuesday's records were due on Wednesday. The owner gets an e-mail on Thursday and on Monday (rules 40, 42)."""
+    """Tuesday's records were due on Wednesday. The owner gets an email on Thursday and on Monday (rules 40, 42)."""
     for day, reminded in ((12, True), (13, False), (14, False), (15, False), (16, True), (17, False)):
         await system.day_comes(date(2026, 3, day))
         mails = await system.reads(OWNER)
@@ -208,7 +208,7 @@ async def falls_silent(system: RunningSystem) -> None:
 
 
 async def says_that_there_was_nothing(system: RunningSystem, listener: Listener) -> None:
-    """A zero report covers these days. The next missing day gets its own e-mail (rule 42)."""
+    """A zero report covers these days. The next missing day gets its own email (rule 42)."""
     written_at = system.clock().astimezone(system.programme.policy.zone)
     zero = write_zero_report(
         "4.2B", "ZERO-1", written_at, PHARMACY, begins_on=date(2026, 3, 10), ends_on=date(2026, 3, 16)

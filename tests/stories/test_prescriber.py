@@ -3,7 +3,7 @@
 Sam prescribes a controlled drug to two patients. The pharmacy reports three fills for each. From the second fill on,
 Sam must review the patient's record every 90 days. Sam gets a reminder on the two Mondays before and on the day, one
 for all patients. Lee, a delegate, reviews one patient for Sam. The other review is overdue, with a reminder each
-week. Then the pharmacy voids all but one of the fills, and the duty ends. The administrators' e-mail lists
+week. Then the pharmacy voids all but one of the fills, and the duty ends. The administrators' email lists
 prescriptions without a review (rules 27, 49, 51, 52, 54–56).
 """
 
@@ -84,7 +84,7 @@ async def reports(system: RunningSystem, transaction: str, *fills: Dispensing) -
 
 
 async def two_treatments_begin(system: RunningSystem) -> None:
-    """There are three fills for each patient. Missed reviews are in the administrators' e-mail (rules 51, 54)."""
+    """There are three fills for each patient. Missed reviews are in the administrators' email (rules 51, 54)."""
     for number in range(3):
         await system.day_comes(BEGAN_ON + timedelta(days=28 * number))
         await reports(system, f"FILE-{number}", fill(ROBIN, number), fill(JULES, number))
@@ -94,7 +94,7 @@ async def two_treatments_begin(system: RunningSystem) -> None:
 
 
 async def digests(system: RunningSystem) -> Sequence[str]:
-    """Return the reminders of reviews that Sam has got since the last look. If another reminder is due, one e-mail lists both."""
+    """Return the reminders of reviews that Sam has got since the last look. If another reminder is due, one email lists both."""
     found: list[str] = []
     for mail in await system.reads(SAM.email):
         is_own = "patient review" in mail.subject
@@ -108,7 +108,7 @@ async def reviews_in_the_portal(system: RunningSystem) -> set[str]:
 
 
 async def is_reminded_on_the_right_days(system: RunningSystem) -> None:
-    """There is one e-mail for both patients, on the two Mondays before and on the due date, a Sunday (rule 55)."""
+    """There is one email for both patients, on the two Mondays before and on the due date, a Sunday (rule 55)."""
     await digests(system)
     for days_left in (15, 14, 13, 8, 7, 6, 2, 1, 0):
         await system.day_comes(DUE_ON - timedelta(days=days_left))
@@ -142,7 +142,7 @@ async def a_delegate_reviews_one(system: RunningSystem) -> None:
 
 
 async def a_voided_record_ends_the_other(system: RunningSystem) -> None:
-    """The pharmacy voids three of four fills. 28 days are too short for a review, so Sam gets no e-mail (rules 49, 52)."""
+    """The pharmacy voids three of four fills. 28 days are too short for a review, so Sam gets no email (rules 49, 52)."""
     voids = [replace(fill(JULES, number, status="02")) for number in (1, 2, 3)]
     await reports(system, "VOIDS", *voids)
     for days in (15, 22):

@@ -1,6 +1,6 @@
 """A dentist's access, from the form to the second reinstatement.
 
-Dana Dentist registers, opens the link in the e-mail, and sends two documents. One lacks the notary's seal and is sent
+Dana Dentist registers, opens the link in the email, and sends two documents. One lacks the notary's seal and is sent
 again. An administrator asks a question, gets an answer, and approves. Dana signs in. After ninety days the password
 expires, with nine warnings before. Dana tries wrong passwords until the account is locked, and sets a new password.
 Somebody asks for the same with an unknown address. Later Dana does not answer an investigation, and is suspended
@@ -57,12 +57,12 @@ async def test_a_dentists_access(settle: Settle) -> None:
 async def registers_and_verifies(system: RunningSystem) -> None:
     """The first link is too old. The second one works once (rule 13)."""
     await submits(system, DANA)
-    received = await system.reads_one(DANA.email, "Confirm your e-mail address to register")
+    received = await system.reads_one(DANA.email, "Confirm your email address to register")
     assert "Notarized identity-verification form: not yet received" in received.text
     await system.day_comes(date(2026, 3, 5))
     assert await follows(system, received.link) == "link_expired"
     await system.portal.does(RegistrationVerificationRequested, registration_id=DANA.name)
-    second = await system.reads_one(DANA.email, "confirm your e-mail address")
+    second = await system.reads_one(DANA.email, "confirm your email address")
     assert await follows(system, received.link) == "link_unknown"
     assert await follows(system, second.link) is None
     assert await follows(system, second.link) == "already_verified"
@@ -75,7 +75,7 @@ async def follows(system: RunningSystem, link: tuple[str, str]) -> str | None:
 
 
 async def shows_documents(system: RunningSystem) -> None:
-    """The e-mail says what a document lacks. An approval needs both documents (rules 4, 14)."""
+    """The email says what a document lacks. An approval needs both documents (rules 4, 14)."""
     wanted = await system.reads_one(DANA.email, "Send your documents before")
     assert "Copy of a government-issued photo ID: not yet received" in wanted.text
     for document in ("identity_form", "photo_id"):
@@ -97,7 +97,7 @@ async def shows_documents(system: RunningSystem) -> None:
 
 
 async def is_asked_and_approved(system: RunningSystem) -> None:
-    """The registration waits for the answer (rule 6). The e-mail about the approval repeats the form (rule 14)."""
+    """The registration waits for the answer (rule 6). The email about the approval repeats the form (rule 14)."""
     question = "Which of your two practices is the main one?"
     await system.portal.does(
         ApprovalAdministratorDecided, registration_id=DANA.name, decision="want_information",
@@ -132,7 +132,7 @@ async def reminder_at_login(system: RunningSystem) -> tuple[JsonValue, JsonValue
 
 
 async def lets_the_password_expire(system: RunningSystem) -> None:
-    """There are nine warnings on nine days, and one e-mail at the end. Signing in causes no second warning (rules 33–35)."""
+    """There are nine warnings on nine days, and one email at the end. Signing in causes no second warning (rules 33–35)."""
     await system.day_comes(EXPIRES_ON - timedelta(days=10))
     assert await system.reads(DANA.email) == []
     for days_left in range(9, 0, -1):
@@ -178,7 +178,7 @@ async def chooses_a_new_one(system: RunningSystem) -> None:
 
 
 async def is_suspended_until_a_date(system: RunningSystem) -> None:
-    """The e-mail has the reason and the date. Dana can sign in again on that day (rule 20)."""
+    """The email has the reason and the date. Dana can sign in again on that day (rule 20)."""
     until = system.today + timedelta(days=7)
     await system.portal.does(
         AccountSuspended, account_id=DANA.name, administrator=ADMINISTRATOR, ground="not_cooperating",

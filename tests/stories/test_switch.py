@@ -1,6 +1,6 @@
 """A state switches, with the spreadsheets of the guide.
 
-Kim has treated Robin for months, without a review. Nothing of that becomes an e-mail, a late mark or a missed review. One import
+Kim has treated Robin for months, without a review. Nothing of that becomes an email, a late mark or a missed review. One import
 is killed and started again. Kim's delegate Lee is invited, sets a password and sees the old fills. Max stays suspended.
 """
 

@@ -102,13 +102,13 @@ async def asks_without_and_with_a_case(system: RunningSystem) -> None:
 
 
 async def morning_digest(system: RunningSystem) -> ReadMail:
-    """Return the administrators' e-mail of the next day."""
+    """Return the administrators' email of the next day."""
     await system.day_comes(system.today + timedelta(days=1))
     return await system.reads_one(ADMINISTRATOR, " you – ")
 
 
 async def is_dropped_from_the_list(system: RunningSystem) -> None:
-    """The access does not end by itself. The e-mail lists Jo until an administrator decides (rules 8, 20)."""
+    """The access does not end by itself. The email lists Jo until an administrator decides (rules 8, 20)."""
     assert "not on the list" not in (await morning_digest(system)).text
     await the_agency_lists(system, MAX)
     for _ in range(2):

@@ -2,7 +2,7 @@
 
 Lee works for two physicians and names both in the registration. Sam approves, and Kim refuses. One approval is
 enough, so an administrator approves Lee. Lee can act for Sam, but not for Kim. Then Sam is suspended, and Lee cannot
-act until Sam is back. After 180 days Sam must confirm the list of delegates. Sam does it after a second e-mail (rules
+act until Sam is back. After 180 days Sam must confirm the list of delegates. Sam does it after a second email (rules
 7, 23, 56).
 """
 
@@ -93,7 +93,7 @@ async def reviews(system: RunningSystem, reviewer: Person, *, for_whom: Person |
 
 
 async def may_not_act_while_the_supervisor_is_suspended(system: RunningSystem) -> None:
-    """Lee gets an e-mail without the reason. When Sam is back, Lee needs no new approval (rule 23)."""
+    """Lee gets an email without the reason. When Sam is back, Lee needs no new approval (rule 23)."""
     reason = "A matter that is nobody else's."
     await system.portal.does(
         AccountSuspended, account_id=SAM.name, administrator=ADMINISTRATOR, ground="agreement_breach", reason=reason

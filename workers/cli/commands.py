@@ -10,7 +10,7 @@ COMMANDS: Mapping[str, tuple[str, str]] = MappingProxyType(
         "up": ("services.processes:up", "Start everything on this machine, also a private RabbitMQ if none is set."),
         "run": ("services.processes:run", "Run worker, relay, scheduler and web in one process."),
         "worker": ("services.processes:worker", "Handle messages."),
-        "relay": ("services.processes:relay", "Send e-mails, events and answers. Retry waiting messages."),
+        "relay": ("services.processes:relay", "Send emails, events and answers. Retry waiting messages."),
         "scheduler": ("services.processes:scheduler", "Start each sweep at its time."),
         "web": ("services.processes:web", "Serve the HTTP API, FHIR, the console and metrics."),
         "portal": ("services.portal:portal", "Serve the portal for applicants, users and administrators."),
@@ -49,9 +49,9 @@ COMMANDS: Mapping[str, tuple[str, str]] = MappingProxyType(
         "dead-letters": ("operators.dead_letters:app", "List messages that failed for good. Replay or discard them."),
         "outbox": (
             "operators.outbox:app",
-            "List e-mails, events and answers that were not sent. Send them again or discard them.",
+            "List emails, events and answers that were not sent. Send them again or discard them.",
         ),
-        "mail": ("operators.mail:app", "Read the e-mails in the mail folder. Preview every notice."),
+        "mail": ("operators.mail:app", "Read the emails in the mail folder. Preview every notice."),
         "submissions": ("program_staff.submissions:app", "List the files that pharmacies sent, and see their reports."),
         "history": ("program_staff.history:app", "Show prescription histories, as users of the program see them."),
         "lists": (

@@ -334,7 +334,7 @@ def describe_site_addresses(
     return [
         f"RabbitMQ:     {mask_url(site.amqp_url.get_secret_value())}",
         *([f"For clients:  {file} has address, user, {keys}"] if file else []),
-        f"E-mails:      {mail}",
+        f"Emails:      {mail}",
         f"Store:        {mask_url(site.store.get_secret_value())}",
         f"Sealing key:  {' '.join(public_key)} (public; for portals)",
         f"Commands:     {_command()} status, in another terminal",

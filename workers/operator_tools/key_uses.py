@@ -48,7 +48,7 @@ _DATA_LABELS: Final = {
     REPORTS: "stored reports",
     "dead_letters": "dead letters",
     "waiting_messages": "waiting messages",
-    "links": "links in unsent e-mails",
+    "links": "links in unsent emails",
     FACTORS: "second factors",
     TRAIL: "audit trail",
 }

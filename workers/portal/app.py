@@ -46,9 +46,9 @@ _ERROR_TEXTS: Final = {
     400: ("We could not read your form", "Go back, open the page again, and send the form once more."),
     403: (
         "You cannot open this page",
-        "It is for other users. If it came in an e-mail, sign in with the address that got it.",
+        "It is for other users. If it came in an email, sign in with the address that got it.",
     ),
-    404: ("Page not found", "Check the address. If it came in an e-mail, copy the whole link."),
+    404: ("Page not found", "Check the address. If it came in an email, copy the whole link."),
     413: ("Your form is too long", "Go back, shorten the text, and send it again."),
     429: (
         "Wait a minute",

@@ -138,12 +138,12 @@ class LinkSecret(Field):
     """The secret after ``#`` in a link of an email. The script fills it in. Without scripts, the user pastes the link."""
 
     widget = "link"
-    label: str = "Link from the e-mail"
+    label: str = "Link from the email"
 
     @property
     def if_missing(self) -> str:
         """Return the error for a missing link."""
-        return "Copy the whole link from the e-mail, and paste it here."
+        return "Copy the whole link from the email, and paste it here."
 
     def read(self, posted: FormData) -> Any:
         """Return the secret alone."""

@@ -19,13 +19,13 @@ _REJECTION_BY_CODE: Final = {
     "not_authorised": "You cannot do this here. Contact the program office.",
     "too_many_requests": "You have tried this too often. Wait a while, then try again.",
 }
-_EMAIL_ADVICE: Final = "Enter an e-mail address like name@example.org"
+_EMAIL_ADVICE: Final = "Enter an email address like name@example.org"
 _ADVICE_BY_ERROR_TEXT: Final = {
-    "is not an e-mail address": _EMAIL_ADVICE,
+    "is not an email address": _EMAIL_ADVICE,
     "is not a valid DEA number": "Enter a DEA number like AB1234563. Check each letter and digit.",
     "is not a valid NPI": "Enter an NPI like 1234567893. Check each of its ten digits.",
     "is not a valid NCPDP number": "Enter an NCPDP number like 1234563. Check each of its seven digits.",
-    "is not a person's name": "Enter the name without a web or e-mail address.",
+    "is not a person's name": "Enter the name without a web or email address.",
     "contains control characters": "Type this again instead of pasting it. The pasted text has hidden characters.",
     PHONE_ADVICE: "Enter a phone number like 860-555-0123 or 860-555-0123 ext. 12",
 }
@@ -87,7 +87,7 @@ def describe_field_error(label: str, code: str, text: str) -> str:
     for prefix, advice in _ADVICE_BY_ERROR_TEXT.items():
         if text.startswith(prefix):
             return advice
-    if code == "too_short" and "e-mail address" in label.casefold():
+    if code == "too_short" and "email address" in label.casefold():
         return _EMAIL_ADVICE
     subject = "your answer" if label.endswith("?") else _to_noun_phrase(label)
     if code in ("wrong_type", "not_allowed") or text.startswith("must match"):  # Their texts are for programmers.

@@ -226,7 +226,7 @@ class MailSender:
                 reason = "not sent: its link has expired"
                 self.handovers.settle(SendingOutcome(notice.no, "discarded", notice.attempts, now, reason))
             elif now > self._compute_deadline(notice) and not notice.is_released and not is_reminder(notice):
-                reason = "not sent: it is too late for this e-mail"
+                reason = "not sent: it is too late for this email"
                 self.handovers.settle(SendingOutcome(notice.no, "refused", notice.attempts, now, reason))
             else:
                 still_valid.append(notice)

@@ -38,7 +38,7 @@ def _address_warnings(settings: Settings) -> Iterator[str]:
     }
     for name, values in addresses.items():
         if any(value.endswith(_EXAMPLE_DOMAINS) for value in values):
-            yield f"{name} is still an example, and e-mails contain it."
+            yield f"{name} is still an example, and emails contain it."
 
 
 def _inbox_warnings(settings: Settings) -> Iterator[str]:

@@ -286,7 +286,7 @@ async def test_two_links_are_requested_at_the_same_moment(bench: Bench, races: R
 
 
 async def test_rule_37_two_logins_fail_at_the_same_moment(bench: Bench, races: Races) -> None:
-    """The address is locked once, and its owner gets one e-mail."""
+    """The address is locked once, and its owner gets one email."""
     for _ in range(3):
         await fail(bench)
     outcomes = await races.run(_attempt("Wrong-Horse"), _attempt("Worse-Horse"))

@@ -1,4 +1,4 @@
-"""Limits for e-mails to one recipient, on both stores. No e-mail is lost."""
+"""Limits for emails to one recipient, on both stores. No email is lost."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ def at(minutes: float) -> datetime:
 
 
 async def stage(store: Store, number: int, to: str = BO, *, name: str = "ticket.opened") -> None:
-    """Store so many e-mails to one recipient. They are due since NOW."""
+    """Store so many emails to one recipient. They are due since NOW."""
     staged = [OutgoingMessage("mail", name, to, {}) for _ in range(number)]
     await store.write(lambda tx: outbox.stage_all(tx, staged, NOW))
 
@@ -30,7 +30,7 @@ async def stage(store: Store, number: int, to: str = BO, *, name: str = "ticket.
 async def lease(
     store: Store, minutes: float, rules: RecipientRules = THREE, by: str = "one", most: int = 400
 ) -> list[LeasedMessage]:
-    """Return the e-mails that a relay may send now."""
+    """Return the emails that a relay may send now."""
     now = at(minutes)
     return await store.write(
         lambda tx: lease_mails(tx, rules, now=now, leased_until=now + timedelta(minutes=2), leased_by=by, limit=most)
@@ -46,7 +46,7 @@ async def send(store: Store, minutes: float, rules: RecipientRules = THREE) -> l
 
 
 async def rows(store: Store) -> list[tuple[str, str, str]]:
-    """Return state, due time and reply of each e-mail, oldest first."""
+    """Return state, due time and reply of each email, oldest first."""
     found = await store.read(lambda tx: outbox.list_messages(tx, channel="mail", limit=1000))
     return [(row["state"], row["due_at"][11:16], row["reply"] or "") for row in reversed(found)]
 
@@ -65,7 +65,7 @@ async def test_many_reports_delay_no_other_notice(store: Store) -> None:
 
 
 async def test_mails_over_the_hourly_limit_are_delayed(store: Store) -> None:
-    """They are sent after an hour, in their order. E-mails to others are sent at once."""
+    """They are sent after an hour, in their order. Emails to others are sent at once."""
     await stage(store, 8)
     await stage(store, 1, ANA)
     assert await send(store, 0) == [BO, BO, BO, ANA]
@@ -113,7 +113,7 @@ async def test_many_mails_to_one_recipient_do_not_delay_the_others(store: Store)
 
 
 async def test_a_marked_address_gets_no_mail(store: Store) -> None:
-    """Its e-mails are refused with the reason, also later ones."""
+    """Its emails are refused with the reason, also later ones."""
     await stage(store, 2, "Bo@Example.org")
     await stage(store, 1, ANA)
     assert await mark(store)
@@ -123,7 +123,7 @@ async def test_a_marked_address_gets_no_mail(store: Store) -> None:
 
 
 async def test_a_restored_address_gets_mail_again(store: Store) -> None:
-    """Refused e-mails stay refused. An older bounce does not mark the address again."""
+    """Refused emails stay refused. An older bounce does not mark the address again."""
     await mark(store)
     await stage(store, 1)
     assert await send(store, 1) == []

@@ -145,7 +145,7 @@ async def test_the_result_of_a_handed_over_mail_may_be_unknown(store: Store) -> 
 
 @pytest.mark.parametrize(("state", "leased_again"), [("due", 1), ("held", 0)])
 async def test_an_unknown_result_is_decided_once(store: Store, state: outbox.State, leased_again: int) -> None:
-    """The e-mail is sent again with the same key, or held for an operator."""
+    """The email is sent again with the same key, or held for an operator."""
     await _stage(store, _mail())
     (leased,) = await _lease(store)
     await _hand_over(store, leased.no)

@@ -17,7 +17,7 @@ discard = partial(outbox.discard, row_number=1, operator=Operator("grace"), reas
 
 
 async def staged_as(store: Store, state: State) -> None:
-    """Store an e-mail and bring it into this state as a relay does."""
+    """Store an email and bring it into this state as a relay does."""
 
     async def unit(tx: Transaction) -> None:
         await outbox.stage_all(tx, [OutgoingMessage("mail", "ticket.opened", "a@example.org", {}, key="k")], NOW)

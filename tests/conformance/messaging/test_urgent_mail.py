@@ -1,4 +1,4 @@
-"""Urgent e-mails are leased first, and alerts that are no longer true are not leased."""
+"""Urgent emails are leased first, and alerts that are no longer true are not leased."""
 
 from datetime import timedelta
 

@@ -32,7 +32,7 @@ async def needs_of(store: Store, at: datetime = NOW) -> list[OperatorAlert]:
 
 
 async def everything_runs(tx: Transaction, at: datetime = NOW) -> None:
-    """All processes and sweeps, and e-mails that leave."""
+    """All processes and sweeps, and emails that leave."""
     await runs_well(tx, at)
     await flow.write_heartbeat(tx, process(at), {("mail", "sent"): 1})
 
@@ -56,7 +56,7 @@ async def retry(tx: Transaction, number: int) -> None:
 
 
 async def mail(tx: Transaction, state: str, number: int = 1) -> None:
-    """So many e-mails were tried once."""
+    """So many emails were tried once."""
     await outbox.stage_all(tx, [OutgoingMessage("mail", "a.b", f"{one}@example.org", {}) for one in range(number)], NOW)
     leased = await outbox.lease(tx, "mail", now=NOW, leased_until=LATER, leased_by="r", limit=number)
     tried = [SendingOutcome(one.no, state, 1, LATER, "451 4.3.0 wait, bo@example.org") for one in leased]  # type: ignore[arg-type]
@@ -100,7 +100,7 @@ CASES: dict[str, tuple[Change, datetime, list[str]]] = {
         lambda tx: mail(tx, "due", 5), LATER, ["nobody_consumes", "mail_stands_still", "sweep_missed"],
     ),
     "one address that must wait": (lambda tx: mail(tx, "due"), LATER, ["nobody_consumes", "sweep_missed"]),
-    "a held e-mail": (lambda tx: mail(tx, "held"), NOW, ["mail_held"]),
+    "a held email": (lambda tx: mail(tx, "held"), NOW, ["mail_held"]),
     "no relay": (wait, NOW + timedelta(minutes=6), ["nobody_consumes", "retries_overdue"]),
     "a failing part": (
         lambda tx: failures.record(tx, "sweep x", "KeyError at a.py:1:f", NOW - timedelta(minutes=6)), NOW, ["part_fails"],
@@ -138,7 +138,7 @@ async def test_the_mail_servers_reply_is_shown_without_its_address(store: Store)
     await store.write(lambda tx: flow.write_heartbeat(tx, process(LATER), {}))
     need, _ = await needs_of(store, LATER)
     assert (need.text, need.detail) == (
-        "E-mails are not sent: 5 due, the oldest for 12 min",
+        "Emails are not sent: 5 due, the oldest for 12 min",
         "The mail server answers 451.",
     )
 

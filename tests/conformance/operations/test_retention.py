@@ -82,7 +82,7 @@ async def _store_dead_letter(
 
 
 def mail(key: str) -> OutgoingMessage:
-    """Return an e-mail."""
+    """Return an email."""
     return OutgoingMessage("mail", "ticket.opened", "bo@example.org", {"number": key}, key=key)
 
 
@@ -140,7 +140,7 @@ async def test_a_file_from_the_backlog_takes_no_younger_message_with_it(store: S
 
 
 async def test_unfinished_messages_stay(store: Store) -> None:
-    """Messages that wait, that have a dead letter, or whose e-mail or answer was not sent."""
+    """Messages that wait, that have a dead letter, or whose email or answer was not sent."""
     await store_message(store, "m1", ago(500), "waiting")
     for name, state in (("m2", "dead"), ("m3", "discarded"), ("m4", "done")):
         seq = await store_message(store, name, ago(500), state)  # type: ignore[arg-type]
@@ -166,7 +166,7 @@ async def test_refused_messages_stay_for_a_month(store: Store) -> None:
 
 
 async def test_sent_messages_are_deleted(store: Store) -> None:
-    """Of an e-mail, its key and the fact that it was sent stay. So it is never sent again."""
+    """Of an email, its key and the fact that it was sent stay. So it is never sent again."""
     await store_message(store, "m1", ago(91), "done", mail("k1"), EVENT)
     await store_message(store, "m2", ago(91), "refused", ANSWER)
     await store_message(store, "m3", ago(89), "done", mail("k3"), EVENT)
@@ -175,7 +175,7 @@ async def test_sent_messages_are_deleted(store: Store) -> None:
     assert await inbox_ids(store) == {"m1", "m2", "m3"}
     assert await store.write(lambda tx: outbox.stage_all(tx, [mail("k1"), mail("k3")], NOW)) == 0
     (story,) = await store.read(lambda tx: message_history.trace(tx, "m1"))
-    assert [event.what for event in story.events] == ["received", "done", "e-mail"]
+    assert [event.what for event in story.events] == ["received", "done", "email"]
 
 
 async def test_rule_62_the_effects_of_old_messages_stay(store: Store) -> None:

@@ -117,7 +117,7 @@ async def test_rule_60_an_emptied_trail_is_found(store: Store, store_url: str, d
 
 
 async def test_rule_60_a_short_head_finds_what_a_whole_one_does(store: Store, store_url: str) -> None:
-    """E-mails contain the short form."""
+    """Emails contain the short form."""
     await appended(store, 1, 2)
     (head,) = await store.read(audit.heads)
     short = ChainHead(0, 2, audit.format_heads([head]).rpartition(":")[2])

@@ -1,4 +1,4 @@
-"""A sweep writes in several transactions. Whatever happens between them, each e-mail and event is stored once."""
+"""A sweep writes in several transactions. Whatever happens between them, each email and event is stored once."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ from workers.scheduler.scheduler import Scheduler
 USERS = 40
 SENT = {
     "account.password_expiring": 32,  # 4 have no password, and 4 are suspended for their credential
-    "account.reinstated": 8,  # an e-mail and an event each
+    "account.reinstated": 8,  # an email and an event each
     "account.suspended": 4,
     "credential.expiring": 36,
     "credential.lapsed": 4,

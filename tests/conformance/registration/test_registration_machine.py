@@ -211,7 +211,7 @@ async def test_every_step_waits_for_its_registration(store: Store) -> None:
 
 @pytest.mark.parametrize("seed", range(4))
 async def test_messages_can_arrive_in_any_order(store: Store, seed: int) -> None:
-    """Refused messages are sent again. In the end the registration is approved, and no e-mail was sent twice."""
+    """Refused messages are sent again. In the end the registration is approved, and no email was sent twice."""
     bench = bench_on(store)
     await _supervisors(bench)
     name, email = "REG-1", "robin@example.org"

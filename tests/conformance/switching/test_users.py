@@ -185,7 +185,7 @@ async def test_a_pharmacy_comes_in_without_its_bad_cells_and_keeps_what_is_known
     bad = PHARMACY | {"npi": "1234567890", "contact_phone": "N/A", "contact_email": "main street@example.org"}
     assert set(await switch.imports(DISPENSERS, bad)) == {(0, "npi"), (0, "contact_phone"), (0, "contact_email")}
     assert await switch.rows(stored) == [("AB1234563", "", "", "")]
-    assert "gets no e-mail" in (await switch.imports(DISPENSERS, PHARMACY | {"contact_email": ""}))[0, "contact_email"]
+    assert "gets no email" in (await switch.imports(DISPENSERS, PHARMACY | {"contact_email": ""}))[0, "contact_email"]
     two = PHARMACY | {"npi": "1234567893.0", "contact_email": "rx@example.org; owner@example.org"}
     assert set(await switch.imports(DISPENSERS, two)) == {(0, "contact_email")}
     assert set(await switch.imports(DISPENSERS, two | {"dea": "N/A", "contact_email": ""})) == {(0, "dea")}

@@ -11,7 +11,7 @@ async def test_a_doctor_stays_signed_in_until_an_administrator_suspends_her(site
     process, other_url = await site.another_portal()
     hers = await site.browser()
     await hers.goto(f"{other_url}/account")
-    await fill(hers, {"E-mail address": doctor.email, "Password": doctor.password})
+    await fill(hers, {"Email address": doctor.email, "Password": doctor.password})
     await press(hers, "Sign in")
     await expect(hers.get_by_role("heading", name="My account")).to_be_visible()
     process.kill()
@@ -29,7 +29,7 @@ async def test_a_doctor_stays_signed_in_until_an_administrator_suspends_her(site
     await open_from_menu(staff, "Terms of use")
     await check(staff)
     await press(staff, "Accounts")
-    await fill(staff, {"Name, e-mail address or number": doctor.form["last_name"]})
+    await fill(staff, {"Name, email address or number": doctor.form["last_name"]})
     await press(staff, "Search")
     await check(staff)
     await press(staff, doctor.name)
@@ -40,6 +40,6 @@ async def test_a_doctor_stays_signed_in_until_an_administrator_suspends_her(site
     await expect(staff.get_by_text("An administrator suspended this account")).to_be_visible()
     await check(staff)
 
-    await press(hers, "Change your e-mail address")
+    await press(hers, "Change your email address")
     await expect(hers.get_by_role("heading", name="Sign in", exact=True)).to_be_visible()
     assert "The password was shared." in (await site.mail(doctor.email, "account.suspended")).text

@@ -13,7 +13,7 @@ FORM, PHOTO = ("form.pdf", b"%PDF-1.7 a signed form"), ("id.png", b"\x89PNG\r\n\
 
 
 async def sign_in(page, person):
-    await fill(page, {"E-mail address": person.email, "Password": person.password})
+    await fill(page, {"Email address": person.email, "Password": person.password})
     await press(page, "Sign in")
 
 
@@ -24,7 +24,7 @@ async def test_a_dentist_registers_with_a_wrong_dea_number(site):
     await fill(page, {"Your role": "Dentist"})
     await press(page, "Continue")
     await fill(page, {
-        "E-mail address": dana.email, "First name": "Dana", "Last name": dana.form["last_name"],
+        "Email address": dana.email, "First name": "Dana", "Last name": dana.form["last_name"],
         "Date of birth": date(1980, 1, 31), "Phone number": "860-555-0100", "License number": "DEN.4711",
         "DEA number": "AB1234564", "NPI": dana.form["npi"], "CSP number": dana.form["csp_number"],
         "Employer’s name": "Elm Dental", "Employer’s address": "1 Elm Street, Hartford",
@@ -39,8 +39,8 @@ async def test_a_dentist_registers_with_a_wrong_dea_number(site):
     await fill(page, {"Password": PASSWORD, "Password again": PASSWORD})
     await page.get_by_role("checkbox").check()
     await page.get_by_role("button", name="Submit registration").dblclick()
-    await expect(page.get_by_role("heading", name="Check your e-mail")).to_be_visible()
-    await page.goto(await site.link(dana.email, "Confirm your e-mail address"))
+    await expect(page.get_by_role("heading", name="Check your email")).to_be_visible()
+    await page.goto(await site.link(dana.email, "Confirm your email address"))
     await check(page)
     await press(page, "Confirm my address")
     await sign_in(page, dana)
@@ -52,7 +52,7 @@ async def test_a_dentist_registers_with_a_wrong_dea_number(site):
 async def test_an_applicant_resets_her_password_and_uploads_the_form(site):
     dana, page = await site.applicant("Dentist"), await site.browser()
     await page.goto("/forgot-password")
-    await fill(page, {"E-mail address": dana.email})
+    await fill(page, {"Email address": dana.email})
     await page.get_by_role("main").get_by_role("button").click()
     await page.goto(await site.link(dana.email, "password_reset"))
     dana.password = "Another-Summer-7!"
@@ -83,7 +83,7 @@ async def test_an_administrator_asks_for_corrections_and_approves(site):
     await press(own, "Upload")
 
     await page.goto("/admin/registrations")
-    await page.get_by_label("Name, e-mail address or number").fill(dana.form["last_name"])
+    await page.get_by_label("Name, email address or number").fill(dana.form["last_name"])
     await press(page, "Search")
     await check(page)
     await press(page, dana.name)

@@ -37,7 +37,7 @@ async def test_back_reload_and_other_tabs_lose_nothing_and_leave_nothing(site):
     await press(other, "Sign out")
     await expect(report.get_by_role("heading", level=1)).to_have_text("Sign in")
     await press(page, "Post the alert")
-    await fill(page, {"E-mail address": doctor.email, "Password": doctor.password})
+    await fill(page, {"Email address": doctor.email, "Password": doctor.password})
     await page.get_by_role("button", name="Show password").click()
     await expect(page.get_by_label("Password")).to_have_attribute("type", "text")
     await page.clock.install()

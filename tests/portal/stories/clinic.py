@@ -14,7 +14,7 @@ from tests.portal.people import DELEGATE
 async def signed_in_at(site, link, person):
     page = await site.browser()
     await page.goto(link)
-    await fill(page, {"E-mail address": person.email, "Password": person.password})
+    await fill(page, {"Email address": person.email, "Password": person.password})
     await press(page, "Sign in")
     return page
 

@@ -29,7 +29,7 @@ async def test_10_a_locked_out_user_gets_an_answer(site):
     await fill(
         page, {"Subject": subject, "What happened?": "It says that I am locked out.", "How serious is it?": "High"}
     )
-    await fill(page, {"Your name": user.name, "E-mail address": user.email})
+    await fill(page, {"Your name": user.name, "Email address": user.email})
     await press(page, "Send to the help desk")
     await check(page)
 
@@ -53,11 +53,11 @@ async def test_10_a_locked_out_user_gets_an_answer(site):
 
     await page.goto(await site.link(user.email, "ticket.opened"))
     await press(page, "Get a one-time link")
-    await fill(page, {"E-mail address": user.email})
+    await fill(page, {"Email address": user.email})
     await press(page, "Send")
     await page.goto(await site.link(user.email, "entry_link"))
     await press(page, "Continue")
-    await expect(page.locator("main")).to_contain_text("That ends the lock.")  # the page that the e-mail named
+    await expect(page.locator("main")).to_contain_text("That ends the lock.")  # the page that the email named
     await press(page, "My tickets")
     await check(page)
     await press(page, subject)

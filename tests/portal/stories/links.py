@@ -1,4 +1,4 @@
-"""Links in e-mails, and a form while RabbitMQ is away. `test_links_in_emails.py` tries the links of all notices."""
+"""Links in emails, and a form while RabbitMQ is away. `test_links_in_emails.py` tries the links of all notices."""
 
 from urllib.parse import urlsplit
 
@@ -21,7 +21,7 @@ async def test_story_11_a_link_leads_through_sign_in_to_its_page_and_is_closed_t
 
     page = await site.browser()
     await page.goto(link)
-    await fill(page, {"E-mail address": user.email, "Password": user.password})
+    await fill(page, {"Email address": user.email, "Password": user.password})
     await press(page, "Sign in")
     await expect(page.locator("main")).to_contain_text("Print it sideways.")
 

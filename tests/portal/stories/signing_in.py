@@ -13,13 +13,13 @@ NEW, NEWER = "Lighthouse-Keeper7", "Harbor-Pilot-29"
 
 
 async def sign_in(page, person, password):
-    await fill(page, {"E-mail address": person.email, "Password": password})
+    await fill(page, {"Email address": person.email, "Password": password})
     await press(page, "Sign in")
 
 
 async def ask_for_reset(page, address):
     await page.goto("/forgot-password")
-    await fill(page, {"E-mail address": address})
+    await fill(page, {"Email address": address})
     await press(page, "Send the link")
     return (await page.inner_text("main")).replace(address, "")
 
@@ -50,7 +50,7 @@ async def test_4_a_user_resets_and_changes_the_password_and_accepts_new_terms(si
 
     link, plain = await site.link(doctor.email, "Set a new password"), await site.browser(java_script_enabled=False)
     await plain.goto(link)
-    await set_password(plain, NEW, **{"Link from the e-mail": link})
+    await set_password(plain, NEW, **{"Link from the email": link})
     await shows(plain, "Your password is changed")
     await page.goto(link)
     await check(page)

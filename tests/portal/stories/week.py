@@ -30,7 +30,7 @@ async def test_an_administrators_week_ends_with_nothing_that_needs_them(own_site
         await show_as(page, *((NARROW, "dark") if site.today.weekday() % 2 else (WIDE, "light")))
         await site.catch_up()
         await page.goto("/sign-in")
-        await fill(page, {"E-mail address": admin.email, "Password": admin.password})
+        await fill(page, {"Email address": admin.email, "Password": admin.password})
         await press(page, "Sign in")
         await expect(page.get_by_role("heading", level=1)).to_have_text("Today")
 
@@ -96,7 +96,7 @@ async def _pharmacies(site, page, come_in, late, careless):
 
     await come_in()
     await press(page, "Pharmacy with the number")
-    await fill(page, {"Name": new.name, "Type": "Pharmacy", "E-mail address": new.email})
+    await fill(page, {"Name": new.name, "Type": "Pharmacy", "Email address": new.email})
     await check_as_shown(page)
     await press(page, "Add pharmacy")
     assert (await _send(site, new, new.record("1"))).status == "accepted"
@@ -116,7 +116,7 @@ async def _pharmacies(site, page, come_in, late, careless):
     await press(page, "Close errors")
 
     await _from_today(page, "test")
-    await fill(page, {"E-mail address": "files@example.org"})
+    await fill(page, {"Email address": "files@example.org"})
     await press(page, "Save contact")
 
 
@@ -159,7 +159,7 @@ async def _misuse(site, page, come_in, doctor):
     """Thursday: somebody says that the doctor snoops."""
     await page.goto("/misuse")
     report = {"What do you want": "Suspected misuse", "What happened?": "She looks up neighbors."}
-    await fill(page, report | {"E-mail address of the person": doctor.email})
+    await fill(page, report | {"Email address of the person": doctor.email})
     await check_as_shown(page)
     await press(page, "Send report")
 
@@ -210,7 +210,7 @@ async def _calls(site, page, come_in):
 
 
 async def _days_pass(site, days):
-    await site.deliver()  # e-mails that wait too long would be a task
+    await site.deliver()  # emails that wait too long would be a task
     site.clock.later(days=days)
 
 

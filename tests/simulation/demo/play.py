@@ -44,7 +44,7 @@ async def run_demo(say: Say, settings: Settings, *, size: Day | None = None, fol
 
     Args:
         say: gets each line for people.
-        settings: of any site. The database, the e-mails and the broker's virtual host are the demo's own.
+        settings: of any site. The database, the emails and the broker's virtual host are the demo's own.
         size: how much happens.
         folder: where the demo keeps its files. It is emptied first.
     """
@@ -99,7 +99,7 @@ class _Demo:
             async with asyncio.TaskGroup() as tasks:
                 tasks.create_task(self._say(all_sent))
                 tasks.create_task(self._accident(self.senders.published + len(all_sent) // 5))
-        self.say("5. All messages are handled, and all e-mails are sent.")
+        self.say("5. All messages are handled, and all emails are sent.")
 
     async def _say(self, all_sent: Sequence[SentMessage]) -> None:
         """Publish messages and wait until they are handled. The model hears them too."""
@@ -119,7 +119,7 @@ class _Demo:
         await self.processes.start("one")
 
     async def _until(self, taken: int, waiting: int | None = None) -> None:
-        """Wait until so many messages are taken; with ``waiting``, also until only so many wait and all e-mails left.
+        """Wait until so many messages are taken; with ``waiting``, also until only so many wait and all emails left.
 
         After the deadline it returns: the checks at the end name what is missing.
         """
@@ -146,7 +146,7 @@ async def _result(site: Settings, store: Store, demo: _Demo) -> Result:
         *(one for one in judge(tables, demo.played) if one.rule != NOT_PLAYED),
         await conservation(store, len(demo.played.sent), site.keys_of_audit()),
         Check(
-            "rule 14", "e-mails in the folder, each once", sent, () if sent == len(mails) else (f"{len(mails)} found",)
+            "rule 14", "emails in the folder, each once", sent, () if sent == len(mails) else (f"{len(mails)} found",)
         ),
     ]
     return Result(demo.played, tables, mails, checks)

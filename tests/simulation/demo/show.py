@@ -51,7 +51,7 @@ def show(say: Say, result: Result, history: AskedHistory, folder: Path) -> None:
     say("What to try next")
     say("  make simulate       a whole month, compared with the rules day by day")
     say("  make up             the system itself: it runs until you press Ctrl-C")
-    say(f"  {f'ls {folder}':<19} the e-mails, the logs and the database of this demo")
+    say(f"  {f'ls {folder}':<19} the emails, the logs and the database of this demo")
     say("  .venv/bin/pmp console   opens the operators' page while `make up` runs; see also `pmp --help`")
 
 
@@ -76,7 +76,7 @@ def _records(say: Say, result: Result) -> None:
 
 def _mails(say: Say, result: Result) -> None:
     say("")
-    say(f"{len(result.mails)} e-mails were sent. One of them begins like this:")
+    say(f"{len(result.mails)} emails were sent. One of them begins like this:")
     mail = next((one for one in result.mails if one.notice == SHOWN_MAIL), None)
     if mail is not None:
         text = [line for line in mail.text[max(mail.text.find("Dear"), 0) :].splitlines() if line.strip()][:SHOWN_LINES]

@@ -138,7 +138,7 @@ class Day:
             await self._asks(f"in one minute, {number}", doctor, "UNDONE", "2 fills")
 
     async def _withdrawals(self, doctor: Person, revoked: Person, admin: Person, delegate: Person) -> None:
-        """Take away a password, an account and a delegate's link. Each step depends on a link in an e-mail."""
+        """Take away a password, an account and a delegate's link. Each step depends on a link in an email."""
         script, day, accounts = self.script, self._day, Accounts(self.script, self.cast)
         accounts.ask_reset(doctor.email, day, "14:00")
         accounts.reset(doctor, day, "14:05")

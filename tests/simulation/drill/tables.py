@@ -21,7 +21,7 @@ MAY_DIFFER: Mapping[str, str] = {
     "audit_heads": "It names the end of the audit trail, which grows. `pmp prove` checks it.",
 }
 MAY_GROW = ("audit", "operator_acts")
-"""They keep all their rows, and also record that the recovery paused and resumed the e-mails."""
+"""They keep all their rows, and also record that the recovery paused and resumed the emails."""
 _OWN_ACTS = 2
 _SHOWN = 3
 

@@ -98,7 +98,7 @@ class Alerts:
         return today, risk
 
     def digests(self, at: datetime) -> None:
-        """Send each prescriber one e-mail for crossings of earlier days, once and up to a week late (rule 29)."""
+        """Send each prescriber one email for crossings of earlier days, once and up to a week late (rule 29)."""
         today = local_day(at)
         for account in self.book.accounts.values():
             days = [

@@ -103,7 +103,7 @@ class Book:
             self.expect(at, notice, one)
 
     def administrators(self):
-        """Return who gets the administrators' e-mails: the named addresses and the active Admin accounts."""
+        """Return who gets the administrators' emails: the named addresses and the active Admin accounts."""
         admins = [one.email for one in self.accounts.values() if one.role == "Admin" and one.state == "active"]
         return [*ADMINISTRATORS, *admins]
 

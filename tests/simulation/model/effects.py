@@ -32,7 +32,7 @@ Effect = Callable[[SentMessage, Any], str]
 
 @dataclass(slots=True)
 class Bounces:
-    """Addresses with permanent bounces. They get urgent e-mails only."""
+    """Addresses with permanent bounces. They get urgent emails only."""
 
     marked: set[str] = field(default_factory=set)
     ever: set[str] = field(default_factory=set)

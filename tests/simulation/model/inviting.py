@@ -36,7 +36,7 @@ class Inviting:
         ]
 
     def invite(self, at: datetime) -> None:
-        """Invite them by e-mail, again after 30 days (rule 5)."""
+        """Invite them by email, again after 30 days (rule 5)."""
         today = local_day(at)
         for number in self.without_account(today):
             last = self.invited_on.get(number)

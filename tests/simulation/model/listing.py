@@ -1,4 +1,4 @@
-"""The headings of the administrators' daily e-mail, with the number of lines under each (rule 11)."""
+"""The headings of the administrators' daily email, with the number of lines under each (rule 11)."""
 
 from __future__ import annotations
 

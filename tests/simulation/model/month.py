@@ -38,7 +38,7 @@ class Month:
     """Messages that came before what they build on, in the order they came."""
     ran: set[tuple[str, date]] = field(default_factory=set)
     listed: dict[str, int] = field(default_factory=dict)
-    """Day and heading of the administrators' e-mail → how many lines stand under it."""
+    """Day and heading of the administrators' email → how many lines stand under it."""
     parts: Parts = field(init=False)
     effects: Mapping[type[Message], Effect] = field(init=False)
 
@@ -120,7 +120,7 @@ class Month:
         self.parts.reviewing.digests(at, self.parts.reporting.current_records())
 
     def _digest(self, at: datetime) -> None:
-        """Send the daily e-mail to each administrator. The first day already has a dead letter (rule 11)."""
+        """Send the daily email to each administrator. The first day already has a dead letter (rule 11)."""
         today = local_day(at)
         self.listed |= {f"{today} {heading}": number for heading, number in listed(self.parts, today).items()}
         if "dead" in self.outcomes.values():

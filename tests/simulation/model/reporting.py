@@ -344,7 +344,7 @@ class Reporting:
     def remind(self, at: datetime) -> None:
         """Rule 47, rule 61: errors not corrected, every day for seven days, of those its sender may mend.
 
-        One e-mail an address.
+        One email an address.
         """
         today = local_day(at)
         waiting = {

@@ -77,9 +77,9 @@ class Bench:
     mails: list[OutgoingMessage] = field(default_factory=list)
     events: list[OutgoingMessage] = field(default_factory=list)
     written: list[Mail] = field(default_factory=list)
-    """Every e-mail rendered so far."""
+    """Every email rendered so far."""
     links: dict[str, str] = field(default_factory=dict)
-    """The secret of the last link that an e-mail held, by the link's path."""
+    """The secret of the last link that an email held, by the link's path."""
     seq: int = 0
     _secrets: dict[str, str] = field(default_factory=dict)
     """What was sealed, by its box."""
@@ -142,7 +142,7 @@ class Bench:
         return handler.prepare(message, PrepareContext(envelope, self.programme, self.now, self.now, snapshot))
 
     async def sweep(self, on: date, name: str = "password_expiry") -> list[OutgoingMessage]:
-        """Run a sweep for a date, or now if it runs every few minutes. Return its new e-mails and events."""
+        """Run a sweep for a date, or now if it runs every few minutes. Return its new emails and events."""
         sweep = sweeps()[name]
         assert not isinstance(sweep, ChoreSweep)
 
@@ -176,7 +176,7 @@ class Bench:
 
     @property
     def sent(self) -> list[tuple[str, str]]:
-        """Return the notice and recipient of each e-mail of the last step."""
+        """Return the notice and recipient of each email of the last step."""
         return [(one.name, one.destination) for one in self.mails]
 
     async def count(self, table: str) -> int:

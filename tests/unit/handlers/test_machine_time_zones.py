@@ -36,7 +36,7 @@ Life = tuple[list[tuple[date, str, object]], list[Mail]]
 
 
 async def _life(bench: Bench, set_at: datetime, expiration: date) -> Life:
-    """Run the sweep and two logins each day, at first each tenth day. Return the outbox rows of each day, and all e-mails."""
+    """Run the sweep and two logins each day, at first each tenth day. Return the outbox rows of each day, and all emails."""
     bench.now = set_at
     await bench.open_account()
     opened = len(bench.written)  # These contain links, which always differ.
@@ -61,7 +61,7 @@ async def _life(bench: Bench, set_at: datetime, expiration: date) -> Life:
 async def test_rule_33_emails_and_their_days_are_equal_in_every_zone(
     tmp_path: Path, machine_zone: pytest.MonkeyPatch, set_at: datetime, expiration: date
 ) -> None:
-    """Nine warnings and one last e-mail are equal in three zones."""
+    """Nine warnings and one last email are equal in three zones."""
     lives = []
     for zone in ZONES:
         machine_zone.setenv("TZ", zone)

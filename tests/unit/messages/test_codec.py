@@ -191,7 +191,7 @@ def test_an_error_gives_the_position_of_an_unknown_field() -> None:
 @pytest.mark.parametrize(
     ("change", "sentence"),
     [
-        ({"requester_email": "SECRET"}, "is not an e-mail address"),
+        ({"requester_email": "SECRET"}, "is not an email address"),
         ({"subject": "SE\nCRET"}, "contains control characters"),
         ({"extra": "SECRET"}, f"is not a field of this kind; it is number {len(TICKET) + 1} in its object"),
         (

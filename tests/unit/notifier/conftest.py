@@ -1,4 +1,4 @@
-"""The sender of all e-mails in these tests."""
+"""The sender of all emails in these tests."""
 
 from __future__ import annotations
 

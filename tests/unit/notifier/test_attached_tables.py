@@ -1,4 +1,4 @@
-"""CSV files that are attached to e-mails (rule 47)."""
+"""CSV files that are attached to emails (rule 47)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Every text of every e-mail is easy to read, in light and in dark mode."""
+"""Every text of every email is easy to read, in light and in dark mode."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Styles are put into the elements once for each structure. Each e-mail still has its own texts and links."""
+"""Styles are put into the elements once for each structure. Each email still has its own texts and links."""
 
 from __future__ import annotations
 

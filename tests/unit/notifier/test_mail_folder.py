@@ -1,4 +1,4 @@
-"""E-mails in a folder instead of a mail server."""
+"""Emails in a folder instead of a mail server."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ async def test_a_mail_sent_twice_is_one_file(tmp_path: Path, renderer: Renderer)
 
 
 async def test_only_the_owner_can_read_the_folder(tmp_path: Path, renderer: Renderer) -> None:
-    """E-mails contain names and links. The umask does not matter."""
+    """Emails contain names and links. The umask does not matter."""
     former = os.umask(0)
     try:
         async with FolderTransport(tmp_path / "mails") as transport:

@@ -1,4 +1,4 @@
-"""The result of an e-mail depends only on the step and on the code of the server's answer."""
+"""The result of an email depends only on the step and on the code of the server's answer."""
 
 from __future__ import annotations
 
@@ -35,14 +35,14 @@ from notifier.transport import Accepted, Refused, SendResult, ServerMisconfigure
     ],
 )
 def test_a_code_at_a_stage_is_one_outcome(stage: Stage, code: int, outcome: SendResult) -> None:
-    """A refusal concerns this e-mail only after the server knows the recipient."""
+    """A refusal concerns this email only after the server knows the recipient."""
     assert result_of_reply(stage, code, "ok") == outcome
 
 
 @pytest.mark.parametrize("stage", list(Stage))
 @pytest.mark.parametrize("code", [454, 530, 534, 535, 538])
 def test_a_failed_login_is_a_wrong_setting_at_any_step(stage: Stage, code: int) -> None:
-    """Sending pauses. No e-mail is given up."""
+    """Sending pauses. No email is given up."""
     assert isinstance(result_of_reply(stage, code, "x"), ServerMisconfigured)
 
 

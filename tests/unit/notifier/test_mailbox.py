@@ -1,4 +1,4 @@
-"""The check of e-mail addresses."""
+"""The check of email addresses."""
 
 from __future__ import annotations
 

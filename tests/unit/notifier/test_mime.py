@@ -1,4 +1,4 @@
-"""The content of an e-mail, compared with how the standard library reads it."""
+"""The content of an email, compared with how the standard library reads it."""
 
 from __future__ import annotations
 

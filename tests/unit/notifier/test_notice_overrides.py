@@ -89,7 +89,7 @@ def test_all_mistakes_are_reported_together(sender: Sender, tmp_path: Path) -> N
     with pytest.raises(Misconfigured) as caught:
         Renderer(sender, tmp_path).check()
     first, *rest = str(caught.value).splitlines()
-    assert first == "These e-mail templates are wrong:"
+    assert first == "These email templates are wrong:"
     assert [line.strip().partition(",")[0] for line in rest] == [
         str(tmp_path / "layout.txt"), str(tmp_path / "account/locked/subject.txt"),
         str(tmp_path / "ticket/closed/subject.txt"),

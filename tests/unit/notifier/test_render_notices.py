@@ -1,4 +1,4 @@
-"""Every notice becomes a valid, safe and readable e-mail."""
+"""Every notice becomes a valid, safe and readable email."""
 
 from __future__ import annotations
 
@@ -73,7 +73,7 @@ def name_notice(name: str, **facts: object) -> Notice:
 
 @pytest.mark.parametrize("name", NAMES)
 def test_a_notice_renders_its_sample(renderer: Renderer, sender: Sender, name: str) -> None:
-    """Text and HTML name the contact. E-mails about prescription data also have the disclaimer (rules 27, 50)."""
+    """Text and HTML name the contact. Emails about prescription data also have the disclaimer (rules 27, 50)."""
     mail = renderer.preview(name)
     message = parsed(mail)
     assert 0 < len(mail.subject) <= 70
@@ -198,7 +198,7 @@ def test_every_attempt_gives_the_same_bytes(renderer: Renderer, sender: Sender) 
 
 
 def test_another_occasion_recipient_or_notice_has_another_message_id(renderer: Renderer) -> None:
-    """Mail servers drop a second e-mail with the same Message-ID."""
+    """Mail servers drop a second email with the same Message-ID."""
     notice = name_notice("Robin Example")
     others = (replace(notice, key="k2"), replace(notice, recipient="sam@example.org"))
     ids = {renderer.render(each).message_id for each in (notice, *others)}
@@ -310,7 +310,7 @@ def test_a_link_leads_to_the_portal_only(renderer: Renderer) -> None:
 
 
 def test_an_international_mailbox_is_written_as_it_is(renderer: Renderer) -> None:
-    """With SMTPUTF8. Everything else in the e-mail is ASCII."""
+    """With SMTPUTF8. Everything else in the email is ASCII."""
     mail = renderer.render(replace(name_notice("R"), recipient="jörg@example.org"))
     assert mail.recipient == "jörg@example.org"
     assert "To: <jörg@example.org>\r\n" in mail.content.decode()

@@ -23,7 +23,7 @@ PASSWORD, LINK = "Made-up-word-1!", "a-links-secret-of-its-own-0123456789"
 
 @dataclass
 class Left:
-    """What a month left behind: one row, one e-mail, one log line, one file of the broker's."""
+    """What a month left behind: one row, one email, one log line, one file of the broker's."""
 
     folder: Path
 
@@ -77,27 +77,27 @@ def test_rule_27_a_patient_in_an_e_mail_a_log_a_listing_or_the_trail_is_found(le
     with (left.folder / "simulation.log").open("a") as log:
         log.write(f'{{"event": "{one.born_on:%Y%m%d}"}}\n')
     assert left.against(listing=one.last_name) == {
-        "rule 27": ("e-mail review.due_digest: 1", "listing of dead letters: 1", "log: 1", "table audit: 1")
+        "rule 27": ("email review.due_digest: 1", "listing of dead letters: 1", "log: 1", "table audit: 1")
     }
 
 
 def test_rule_47_only_reports_and_their_reminders_name_prescriptions(left: Left) -> None:
-    """Other e-mails must not."""
+    """Other emails must not."""
     left.mail("submission.status_report", "RXQ0000001: R09")
     left.mail("submission.error_reminder", "RXQ0000001: R09")
     assert left.against() == {}
     left.mail("submission.overdue", "RXQ0000001: R09")
-    assert left.against() == {"rule 47": ("e-mail submission.overdue: 1",)}
+    assert left.against() == {"rule 47": ("email submission.overdue: 1",)}
 
 
 def test_rule_38_a_secret_is_found_wherever_it_is(left: Left) -> None:
-    """A password anywhere, a link's secret anywhere but in the e-mail that brings it."""
+    """A password anywhere, a link's secret anywhere but in the email that brings it."""
     left.mail("account.password_reset", f"https://pmp.example.org/reset/1#{LINK}")
     assert left.against() == {}
     left.mail("account.locked", PASSWORD)
     left.row("outbox", LINK)
     (left.folder / "broker" / "segment").write_bytes(b"\x00" + PASSWORD.encode())
-    assert left.against() == {"rule 38": ("broker's files: 1", "e-mail: 1", "store file: 1")}
+    assert left.against() == {"rule 38": ("broker's files: 1", "email: 1", "store file: 1")}
 
 
 @pytest.mark.parametrize("shift", range(8))

@@ -1,4 +1,4 @@
-"""Test the hourly limit for e-mails to one person with many random e-mails."""
+"""Test the hourly limit for emails to one person with many random emails."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ PEOPLE = ["bo@example.org", "ana@example.org", "robin@example.org"]
 
 @pytest.mark.parametrize("seed", range(3))
 async def test_many_emails_are_delayed_and_none_is_lost(tmp_path: Path, seed: int) -> None:
-    """Three people get many e-mails in six hours. A relay runs every five minutes."""
+    """Three people get many emails in six hours. A relay runs every five minutes."""
     chance, sent = random.Random(seed), []
     store = await sqlite_with_tables(tmp_path / "pmp.db")
     try:

@@ -1,4 +1,4 @@
-"""Portal, report, console, API guide and e-mails get their colors and type from one theme."""
+"""Portal, report, console, API guide and emails get their colors and type from one theme."""
 
 import re
 from pathlib import Path

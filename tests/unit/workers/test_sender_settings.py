@@ -40,6 +40,6 @@ def test_by_default_answers_reach_the_contact() -> None:
 
 @pytest.mark.parametrize("wrong", [{"mail_language": "e n"}, {"mail_reply_to": "nobody"}, {"disclaimer": "two\nlines"}])
 def test_a_sender_that_cannot_be_is_refused_at_start(wrong: dict[str, str]) -> None:
-    """Not at the first e-mail."""
+    """Not at the first email."""
     with pytest.raises(Misconfigured):
         build_renderer(load_settings(**wrong))

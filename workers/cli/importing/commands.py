@@ -128,13 +128,13 @@ async def invite(
     *,
     per_day: Annotated[
         int,
-        Parameter(help="The most e-mails a day. 0 stops.", validator=validators.Number(gte=0, lte=INVITATIONS_MAX)),
+        Parameter(help="The most emails a day. 0 stops.", validator=validators.Number(gte=0, lte=INVITATIONS_MAX)),
     ],
     why: ReasonOption = "Invite the imported users.",
     timeout_seconds: TimeoutOption = 300.0,
     json: AsJson = False,
 ) -> None:
-    """E-mail each imported, active user once how to set a password. The first e-mails leave now, the others on the next days."""
+    """Email each imported, active user once how to set a password. The first emails leave now, the others on the next days."""
     settings = load_site_settings()
     start_message = build_start_message("invitations", why, settings)
     async with Publisher(require_broker_url(settings), app_id=APP_ID) as publisher:

@@ -38,7 +38,7 @@ app = App(name="admin", help="Approve the first administrator's registration.")
 
 @app.command
 async def approve(
-    address: Annotated[str, Parameter(help="The e-mail address of someone who registered as Admin and confirmed it.")],
+    address: Annotated[str, Parameter(help="The email address of someone who registered as Admin and confirmed it.")],
     /,
     *,
     why: ReasonOption,
@@ -65,7 +65,7 @@ async def approve(
             reason = f"{why} (pmp admin approve, by {settings.operator})"
             await _send_all(publisher, _build_approval_messages(registration, settings, approver, reason))
     except ValidationError:
-        raise WrongUse("ADDRESS and --as need e-mail addresses, and --why a short reason.") from None
+        raise WrongUse("ADDRESS and --as need email addresses, and --why a short reason.") from None
     except NotAnswered as refused:  # The workers did not accept one of the messages.
         if json:
             print_json(refused.answer.model_dump(mode="json", exclude_none=True))
@@ -113,7 +113,7 @@ async def _find_registration(
                     f"This registration is for the role {item.role}. An administrator decides it in the portal."
                 )
             if item.verified_at is None:
-                raise Permanent("The address is not confirmed yet. Open the link in the e-mail first.")
+                raise Permanent("The address is not confirmed yet. Open the link in the email first.")
             return item
     raise Permanent("This address has no open registration. Register with the role Admin first.")
 

@@ -42,7 +42,7 @@ publishers_app.command(remove)
 async def doctor(*, json: AsJson = False) -> int:
     """Check whether RabbitMQ is set up correctly. Say what is wrong, the worst first.
 
-    Exit code 1: something must be corrected. Exit code 78: one of this site's e-mail templates is wrong.
+    Exit code 1: something must be corrected. Exit code 78: one of this site's email templates is wrong.
     """
     settings = load_site_settings()
     build_renderer(settings).check()  # This raises an error if an email template is invalid.

@@ -169,7 +169,7 @@ async def retire(key_id: Annotated[str, Parameter(help="An older sealing key.")]
 
     Wait until portals have used the newer key for 7 days: this command does not see RabbitMQ's queues and journal.
 
-    Exit code 1: dead letters, waiting messages, unsent e-mails or second factors still need the key.
+    Exit code 1: dead letters, waiting messages, unsent emails or second factors still need the key.
     """
     site = load_site_settings()
     sealing_keys = _reveal_keys(site.sealing_keys)
@@ -187,7 +187,7 @@ async def retire(key_id: Annotated[str, Parameter(help="An older sealing key.")]
         return EXIT_FAILURE
     if needed_by - {key_uses.REPORTS}:
         print_notice(
-            f"The key {key_id} is still needed by {use.needs}. Finish or discard the messages and e-mails first."
+            f"The key {key_id} is still needed by {use.needs}. Finish or discard the messages and emails first."
         )
         if key_uses.FACTORS in needed_by:
             print_notice("The nightly sweep `factor_seeds` moves second factors to the newest key.")

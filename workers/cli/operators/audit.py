@@ -40,7 +40,7 @@ async def verify(
     *,
     expect: Annotated[
         tuple[str, ...],
-        Parameter(negative="", help="Heads from an e-mail to the administrators, or from `pmp audit heads`."),
+        Parameter(negative="", help="Heads from an email to the administrators, or from `pmp audit heads`."),
     ] = (),
     json: AsJson = False,
 ) -> int:
@@ -59,7 +59,7 @@ async def verify(
         print_notice("The entries up to the last one of a key in PMP_LOST_KEYS cannot be verified.")
     if not expected_heads:
         print_notice(
-            "Entries removed at the end are found only with --expect and the heads from an e-mail to the administrators."
+            "Entries removed at the end are found only with --expect and the heads from an email to the administrators."
         )
 
     async def verify_trail(tx: Transaction) -> Verified:
@@ -99,7 +99,7 @@ async def show(
     *,
     record: Annotated[str, Parameter(help="The id of a registration, account, ticket, dispenser or patient.")] = "",
     actor: Annotated[
-        str, Parameter(help="A broker user, operator:NAME, sweep:NAME, or a person's e-mail address.")
+        str, Parameter(help="A broker user, operator:NAME, sweep:NAME, or a person's email address.")
     ] = "",
     since: Annotated[
         str,

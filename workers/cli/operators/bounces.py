@@ -22,7 +22,7 @@ from workers.command_support.terminal import print_notice
 _COUNT_LABELS = {
     "published": "Bounces published",
     "without_failure": "Reports without a failure",
-    "not_reports": "Other e-mails",
+    "not_reports": "Other emails",
     "unreadable": "Not readable",
 }
 
@@ -31,7 +31,7 @@ async def bounce(
     source: Annotated[
         Path | None,
         Parameter(
-            help="An e-mail, an mbox, or a folder or Maildir of them. Without it, or with -, standard input.",
+            help="An email, an mbox, or a folder or Maildir of them. Without it, or with -, standard input.",
             allow_leading_hyphen=True,
         ),
     ] = None,
@@ -42,7 +42,7 @@ async def bounce(
 ) -> int:
     """Read delivery reports (RFC 3464), and publish mail.bounced for each address that failed.
 
-    A report counts once, however often it is read. Reports of delays and other e-mails change nothing.
+    A report counts once, however often it is read. Reports of delays and other emails change nothing.
 
     Exit code 1: a report cannot be read. The others were published. Exit code 69: RabbitMQ is away, or the mbox stays locked.
     """
@@ -68,7 +68,7 @@ async def bounce(
 def _list_files(source: Path | None) -> list[Path | None]:
     """Return the files to read. None is standard input."""
     if source is None and sys.stdin.isatty():
-        raise WrongUse("Name a file or a folder, or pipe an e-mail into this command.")
+        raise WrongUse("Name a file or a folder, or pipe an email into this command.")
     if source is None or str(source) == "-":
         return [None]
     with translate_os_errors(source):
@@ -84,7 +84,7 @@ async def _process_file(file: Path | None, publisher: Publisher, *, delete: bool
         opened = nullcontext(Mailbox(sys.stdin.buffer)) if file is None else open_mailbox(file, to_change=delete)
         with opened as mailbox:
             for number, mail in enumerate(mailbox.mails(), 1):
-                location = f"{name}, e-mail {number}" if mailbox.is_mbox else name
+                location = f"{name}, email {number}" if mailbox.is_mbox else name
                 # A report's delivery status comes before any attachment, so only the email's beginning is read.
                 mail_counts = await _publish_bounces(mail.beginning, location, publisher)
                 counts += mail_counts

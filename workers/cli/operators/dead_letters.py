@@ -194,7 +194,7 @@ async def rehearse_(
             {"done": outcome.done, "mails": outcome.mails} | {name: dict(by_code) for name, by_code in counts.items()}
         )
     else:
-        print_line(f"Would succeed: {outcome.done}, with {outcome.mails} e-mails. Nothing was changed.")
+        print_line(f"Would succeed: {outcome.done}, with {outcome.mails} emails. Nothing was changed.")
         for verb, codes in (("be refused", outcome.refused), ("wait", outcome.waiting), ("fail again", outcome.failed)):
             for code, count in codes.most_common():
                 print_line(f"Would {verb}: {count} ({code}).")

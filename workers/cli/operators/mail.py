@@ -35,7 +35,7 @@ from workers.command_support.files import open_for_writing
 from workers.command_support.terminal import print_notice
 from workers.factory import build_renderer, build_transport, now
 
-app = App(name="mail", help="Read the e-mails in the mail folder. Preview every notice.")
+app = App(name="mail", help="Read the emails in the mail folder. Preview every notice.")
 app.command(bounce)
 app.command(stopped)
 app.command(restore)
@@ -43,7 +43,7 @@ app.command(restore)
 
 @app.command(name="list")
 def list_(*, json: AsJson = False) -> None:
-    """List the e-mails in the mail folder, oldest first."""
+    """List the emails in the mail folder, oldest first."""
     settings = load_site_settings()
     mails = [
         {
@@ -56,9 +56,9 @@ def list_(*, json: AsJson = False) -> None:
         for mail in read_folder(settings.mail_folder)
     ]
     if settings.transport != "folder":
-        print_notice("E-mails go to a mail server (PMP_TRANSPORT=smtp): see `pmp outbox list --all --channel mail`.")
+        print_notice("Emails go to a mail server (PMP_TRANSPORT=smtp): see `pmp outbox list --all --channel mail`.")
     print_list(
-        "E-mails",
+        "Emails",
         mails,
         {
             "id": lambda mail: mail["id"][:12],
@@ -74,7 +74,7 @@ def list_(*, json: AsJson = False) -> None:
 
 @app.command(name="show")
 def show(mail_id: Annotated[str, Parameter(help="The id, or its beginning.")], /, *, json: AsJson = False) -> None:
-    """Show one e-mail as text."""
+    """Show one email as text."""
     folder = load_site_settings().mail_folder
     if not folder.is_dir():
         raise Misconfigured("The mail folder does not exist. Check PMP_MAIL_FOLDER.")
@@ -82,9 +82,9 @@ def show(mail_id: Annotated[str, Parameter(help="The id, or its beginning.")], /
     exact_matches = [mail for mail in prefix_matches if mail.id == mail_id]
     matches = exact_matches or prefix_matches
     if not matches:
-        raise Permanent("There is no such e-mail.")
+        raise Permanent("There is no such email.")
     if len(matches) > 1:
-        raise Permanent("Several e-mails have an id that begins like this.")
+        raise Permanent("Several emails have an id that begins like this.")
     mail = matches[0]
     if json:
         print_json(mail)
@@ -94,7 +94,7 @@ def show(mail_id: Annotated[str, Parameter(help="The id, or its beginning.")], /
 
 @app.command
 async def test(address: Annotated[str, Parameter(help="The address to send to.")], /, *, json: AsJson = False) -> None:
-    """Send a test e-mail through the outbox, as all others are sent. `pmp outbox list --all` shows the result.
+    """Send a test email through the outbox, as all others are sent. `pmp outbox list --all` shows the result.
 
     Exit code 78: the mail server refuses the login. Then nothing is sent.
     """
@@ -119,14 +119,14 @@ async def test(address: Annotated[str, Parameter(help="The address to send to.")
     if json:
         print_json({"notice": email.name, "to": email.destination, "staged_at": sent_at})
         return
-    print_line("The test e-mail is in the outbox. A running relay sends it within seconds.")
+    print_line("The test email is in the outbox. A running relay sends it within seconds.")
 
 
 @app.command
 def templates(*, json: AsJson = False) -> None:
     """List every notice: to whom it is sent, by which rule, and when.
 
-    "if unclear" says what happens if nobody knows whether the e-mail arrived: it is sent again, or held for an operator.
+    "if unclear" says what happens if nobody knows whether the email arrived: it is sent again, or held for an operator.
 
     Exit code 78: one of this site's own templates is wrong.
     """

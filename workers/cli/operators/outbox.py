@@ -38,7 +38,7 @@ from workers.operator_tools.operator_actions import (
     retry_emails_now,
 )
 
-app = App(name="outbox", help="List e-mails, events and answers that were not sent. Send them again or discard them.")
+app = App(name="outbox", help="List emails, events and answers that were not sent. Send them again or discard them.")
 
 Numbers = Annotated[int, Parameter(help="Numbers from `pmp outbox list`.", validator=POSITIVE)]
 Channel = Annotated[Literal["any", "mail", "event", "answer"], Parameter(help="Only on this channel.")]
@@ -46,7 +46,7 @@ Name = Annotated[str, Parameter(help="Only with this name, such as ticket.opened
 _STATE = Parameter(help="Only in this state.")
 _FIELDS = "no channel name destination state attempts created_at due_at settled_at reply seq".split()
 _NEXT_STEPS = {
-    "Held e-mails may have arrived. Ask the recipient before you send one again.": frozenset({"held"}),
+    "Held emails may have arrived. Ask the recipient before you send one again.": frozenset({"held"}),
     "Send again: `pmp outbox release NO --why …`. Never send: `pmp outbox discard NO --why …`.": SEND_AGAIN.states,
 }
 
@@ -65,7 +65,7 @@ async def outbox_list(
     most: LimitOption = 100,
     json: AsJson = False,
 ) -> None:
-    """List e-mails, events and answers that were not sent, oldest first, with the reason."""
+    """List emails, events and answers that were not sent, oldest first, with the reason."""
     includes_finished = everything or state != "any"
 
     async def read_rows(tx: Transaction) -> Sequence[Row]:
@@ -165,7 +165,7 @@ async def discard(
 
 @app.command
 async def retry(*, why: ReasonOption, json: AsJson = False) -> None:
-    """Try now to send the e-mails that wait for their next attempt. A running relay begins within 30 seconds."""
+    """Try now to send the emails that wait for their next attempt. A running relay begins within 30 seconds."""
     settings = load_site_settings()
     operator_decision = build_decision(settings, why)
     async with open_existing_store(settings) as store:
@@ -174,7 +174,7 @@ async def retry(*, why: ReasonOption, json: AsJson = False) -> None:
         print_json({"due_now": count})
     else:
         print_line(
-            f"{format_count(count, 'e-mail')} will be tried now." if count else "No e-mail waits for a later attempt."
+            f"{format_count(count, 'email')} will be tried now." if count else "No email waits for a later attempt."
         )
 
 

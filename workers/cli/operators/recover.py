@@ -85,7 +85,7 @@ async def recover(
     """Restore what happened after the backup. Run this before you start anything else.
 
     RabbitMQ has kept the changed rows in the journal (`pmp topology declare --journal`). Where they are missing, the
-    messages are processed again. E-mails that may have been sent before the loss are held until you decide.
+    messages are processed again. Emails that may have been sent before the loss are held until you decide.
 
     Exit code 1: something could not be restored. It is listed, and the operators get an alert.
     """
@@ -164,7 +164,7 @@ def _print_recovery(recovery: _Recovery) -> None:
         print_line(f"{messages} in the journal. {recovery.missing_messages:,} were missing in the database.")
         print_line(f"{records} restored. Messages that still wait in their queues: {recovery.queued_messages:,}.")
     print_line(
-        f"Held e-mails: {recovery.held_emails:,}. They may have been sent before the loss. "
+        f"Held emails: {recovery.held_emails:,}. They may have been sent before the loss. "
         "See `pmp outbox list --state held`."
     )
     if not recovery.findings:
@@ -197,7 +197,7 @@ async def _reprocess_messages(settings: Settings, processor: Processor, begins_a
     while await deferred_processor.run_once():  # what they waited for has arrived
         pass
     await _store_findings(store, await replay.findings())
-    # No worker has read the queues since the backup. A sweep that waited for that would send its e-mails a second time.
+    # No worker has read the queues since the backup. A sweep that waited for that would send its emails a second time.
     await Scheduler(store, processor.programme, now, settings.machine).run_due(waits_for_reports=False)
     held_count = await store.write(outbox.hold_mails)
     was_paused_by_operator = any(pause.part == "mail" and pause.why != _PAUSE_REASON for pause in earlier_pauses)

@@ -36,7 +36,7 @@ from workers.settings import Settings
 
 _STATE_LABELS = {"dead": "failed", "claimed": "being sent", "handed_over": "being sent"}
 """Clearer words for some states."""
-_CHANNEL_LABELS = {"mail": "e-mail", "event": "event", "answer": "answer"}
+_CHANNEL_LABELS = {"mail": "email", "event": "event", "answer": "answer"}
 
 
 async def status(

@@ -46,7 +46,7 @@ _Until = Annotated[str, Parameter(help="Only if it bounced before this time.")]
 async def stopped(
     *, domain: _Domain = "", status: _Status = "", since: _Since = "", until: _Until = "", json: AsJson = False
 ) -> None:
-    """List the addresses that get only urgent e-mails because of bounces, newest first."""
+    """List the addresses that get only urgent emails because of bounces, newest first."""
     settings = load_site_settings()
     async with open_existing_store(settings) as store:
         matches = await _find_addresses(
@@ -68,7 +68,7 @@ async def restore(
     why: ReasonOption,
     json: AsJson = False,
 ) -> int:
-    """Send e-mails to stopped addresses again. Those that were refused meanwhile stay in `pmp outbox list`.
+    """Send emails to stopped addresses again. Those that were refused meanwhile stay in `pmp outbox list`.
 
     Exit code 1: one of the addresses is not stopped. The others were restored.
     """

@@ -51,7 +51,7 @@ from workers.patient_report.side_by_side import compare_persons
 app = App(name="patients", help="List patients who may be one person. Compare them, merge them, or undo a merge.")
 
 No = Annotated[int, Parameter(help="The number from `pmp patients list`.", validator=POSITIVE)]
-Administrator = Annotated[str, Parameter(name="--as", help="Your e-mail address as an administrator.")]
+Administrator = Annotated[str, Parameter(name="--as", help="Your email address as an administrator.")]
 
 _FIELDS: Final = "no patient_id other_id evidence state found_at decided_at decided_by".split()
 _TIMEOUT_SECONDS: Final = 30.0
@@ -210,7 +210,7 @@ async def _send_decision(
     try:
         message = model.model_validate({**fields, "administrator": administrator, "reason": reason})
     except ValueError:
-        raise WrongUse("--why needs a reason, and --as an e-mail address. Nothing was changed.") from None
+        raise WrongUse("--why needs a reason, and --as an email address. Nothing was changed.") from None
     async with Publisher(require_broker_url(load_site_settings()), app_id=APP_ID) as publisher:
         answer = await publisher.ask(message, timeout_seconds=_TIMEOUT_SECONDS)
     if answer.status != "accepted":

@@ -25,7 +25,7 @@ async def simulate(
     *,
     days: Annotated[int, Parameter(help="How many days.", validator=validators.Number(gte=1, lte=62))] = 31,
     seed: Annotated[int, Parameter(help="Another number gives other people and events.")] = 20_251_028,
-    folder: Annotated[Path, Parameter(help="For the e-mails, the log and the database. It is emptied first.")] = Path(
+    folder: Annotated[Path, Parameter(help="For the emails, the log and the database. It is emptied first.")] = Path(
         ".local/simulation"
     ),
     postgres: Annotated[bool, Parameter(help="Use PostgreSQL instead of SQLite.", negative=())] = False,

@@ -89,7 +89,7 @@ def worker() -> None:
 
 
 def relay() -> None:
-    """Send e-mails, events and answers, and retry waiting messages. SIGTERM stops it."""
+    """Send emails, events and answers, and retry waiting messages. SIGTERM stops it."""
     _start_roles("relay")
 
 
@@ -180,7 +180,7 @@ async def sweep(
 ) -> None:
     """Run one sweep now, for a date that was missed. A sweep runs only once for each date.
 
-    --dry-run counts the e-mails that it would send, also for future dates.
+    --dry-run counts the emails that it would send, also for future dates.
     """
     settings = load_site_settings()
     job = sweeps().get(name)

@@ -131,7 +131,7 @@ async def _rehearse(context: ConsoleContext, letter_number: int) -> str:
     """Describe the outcome of a dry run of one dead letter. Its transaction is rolled back."""
     rehearsal = await context.site.rehearse([letter_number])
     if rehearsal.done:
-        mails = f", and {safe_text.pluralize(rehearsal.mails, 'e-mail')} would be sent" if rehearsal.mails else ""
+        mails = f", and {safe_text.pluralize(rehearsal.mails, 'email')} would be sent" if rehearsal.mails else ""
         return f"Rehearsed: it would succeed{mails}. Nothing was changed."
     for outcome, codes in (
         ("be refused", rehearsal.refused),

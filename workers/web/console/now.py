@@ -31,7 +31,7 @@ _ALERT_BUTTONS: Mapping[str, tuple[str, str]] = {
     "nobody_consumes": ("See the queues", "/broker"),
     "many_failures": ("See the cause", "/failures"),
     "failures": ("Decide", "/failures"),
-    "mail_stands_still": ("See e-mail", "/outgoing"),
+    "mail_stands_still": ("See email", "/outgoing"),
     "events_stand_still": ("See what waits", "/outgoing"),
     "mail_held": ("Decide", "/outgoing"),
     "backlog_late": ("See what waits", "/messages?state=received"),

@@ -26,7 +26,7 @@ from workers.web.console.safe_text import SafeText
 _LISTED_MAX: Final = 100
 _DUE_MAX: Final = 10
 CHANNELS: Final[tuple[Channel, ...]] = ("mail", "event", "answer")
-_NOUNS = {"mail": "e-mail", "event": "event", "answer": "answer"}
+_NOUNS = {"mail": "email", "event": "event", "answer": "answer"}
 _STALLED_ALERTS: Final = ("mail_stands_still", "events_stand_still")
 
 
@@ -112,5 +112,5 @@ async def _retry_emails_now(context: ConsoleContext) -> Response:
         return context.refuse("/outgoing")
     count = await retry_emails_now(context.site.store, decision)
     if not count:
-        return context.redirect("/outgoing", "No e-mail waits for a later attempt.")
-    return context.redirect("/outgoing", f"{safe_text.pluralize(count, 'e-mail')} will be tried now.")
+        return context.redirect("/outgoing", "No email waits for a later attempt.")
+    return context.redirect("/outgoing", f"{safe_text.pluralize(count, 'email')} will be tried now.")

@@ -154,7 +154,7 @@ async def test_rule_37_the_programme_can_change_the_numbers(bench_of: OpenBench)
 
 
 async def test_rule_36_an_unknown_address_gets_the_same_answers(bench: Bench) -> None:
-    """It gets no e-mail."""
+    """It gets no email."""
     await bench.open_account()
     for address in (STRANGER, ROBIN):
         answer = [await log_in(bench, "Wrong-Horse", address=address) for _ in range(5)]
@@ -215,7 +215,7 @@ async def test_rule_34_a_portal_that_checks_passwords_gets_the_same_answers(benc
 
 
 async def test_rule_26_the_next_login_reports_new_terms(bench: Bench) -> None:
-    """The portal sees them until the user accepts them. The user gets one e-mail."""
+    """The portal sees them until the user accepts them. The user gets one email."""
     await bench.open_account()
     published = AccountTermsPublished(version="2026-07", effective_on=date(2026, 7, 1), administrator="a@example.org")
     assert isinstance(await bench.send(published), Done)

@@ -1,4 +1,4 @@
-"""Changes that users report, and new e-mail addresses (rule 22)."""
+"""Changes that users report, and new email addresses (rule 22)."""
 
 from __future__ import annotations
 

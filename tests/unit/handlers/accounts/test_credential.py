@@ -43,7 +43,7 @@ def _roster(*holders: CspHolder, as_of: datetime = NOW) -> CredentialRosterRecei
 
 @pytest.mark.parametrize("status", ["lapsed", "suspended", "surrendered", "revoked"])
 async def test_rule_21_an_account_is_suspended_until_its_credential_is_renewed(bench: Bench, status: str) -> None:
-    """Each e-mail is sent once, even if a message arrives twice."""
+    """Each email is sent once, even if a message arrives twice."""
     await open_as(bench, "REG-1", "Dentist", email=ROBIN, numbers={"csp": "CSP.0012345"})
     assert await bench.send(csp("csp 0012345", status=status)) == Done({"accounts_changed": 1})
     assert bench.sent == [("credential.lapsed", ROBIN)]

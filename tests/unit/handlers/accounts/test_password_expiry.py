@@ -1,4 +1,4 @@
-"""Warnings before a password expires, and the e-mail after it (rules 32, 33, 35)."""
+"""Warnings before a password expires, and the email after it (rules 32, 33, 35)."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ LIVES = [
 
 
 async def sent_by_day(bench: Bench, first: date, last: date) -> dict[date, list[tuple[str, object]]]:
-    """Run the sweep for each day. Return the e-mails of each day that has any."""
+    """Run the sweep for each day. Return the emails of each day that has any."""
     emails: dict[date, list[tuple[str, object]]] = {}
     day = first
     while day <= last:

@@ -53,7 +53,7 @@ def _code(outcome: Outcome) -> str:
 
 
 async def test_rule_7_supervisors_are_asked_after_the_address_is_verified(bench: Bench) -> None:
-    """Each gets one e-mail."""
+    """Each gets one email."""
     await _register(bench, SAM, ALEX, SAM.upper())
     assert [name for name, _ in bench.sent] == ["registration.received"]
     await bench.send(bench.email_verified())

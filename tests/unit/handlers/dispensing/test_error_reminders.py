@@ -26,7 +26,7 @@ TODAY = date(2026, 6, 15)
 
 
 async def reminded(bench: Bench, days: int = 1) -> list[int]:
-    """Return how many open errors the e-mail of each day names."""
+    """Return how many open errors the email of each day names."""
     found = []
     for number in range(1, days + 1):
         for one in await bench.sweep(TODAY + timedelta(days=number), "error_reminders"):
@@ -75,7 +75,7 @@ async def test_rule_47_a_reminder_says_what_is_wrong_and_until_when(bench: Bench
 
 
 async def test_rule_47_one_morning_brings_one_reminder_of_all_files(bench: Bench) -> None:
-    """Ten files with errors cause one e-mail, not ten."""
+    """Ten files with errors cause one email, not ten."""
     for number in range(3):
         await hand_in(bench, file(f"T{number}", dispensing(f"{number}", DSP09="none")))
     (reminder,) = await bench.sweep(TODAY + timedelta(days=1), "error_reminders")

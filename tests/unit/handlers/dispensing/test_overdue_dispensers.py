@@ -21,7 +21,7 @@ MONDAY = date(2026, 6, 15)
 
 
 async def reminder_days(bench: Bench, *days: date) -> list[tuple[str, int]]:
-    """Return the days with e-mails, and the number of business days overdue in each."""
+    """Return the days with emails, and the number of business days overdue in each."""
     found = []
     for day in days:
         for one in await bench.sweep(day, "overdue_dispensers"):
@@ -63,7 +63,7 @@ async def test_rule_42_there_are_three_reminders_and_then_the_administrators_lis
 
 
 async def test_rule_42_the_administrators_digest_lists_who_stayed_overdue(bench: Bench) -> None:
-    """After the last e-mail, with the phone number."""
+    """After the last email, with the phone number."""
     await register(bench, contact_phone="860-555-0123")
     assert await bench.sweep(date(2026, 6, 25), "administrators_digest") == []
     await bench.sweep(date(2026, 6, 26), "administrators_digest")

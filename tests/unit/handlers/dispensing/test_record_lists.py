@@ -61,7 +61,7 @@ async def test_rule_47_each_record_has_its_outcome_in_the_report(bench: Bench) -
 
 
 async def test_check_f11_a_list_sent_again_changes_nothing(bench: Bench) -> None:
-    """The report is the same, without a second e-mail. Another list with its number fails."""
+    """The report is the same, without a second email. Another list with its number fails."""
     first = await hand_in_list(bench, "L1", json_record("1"))
     assert await hand_in_list(bench, "L1", json_record("1")) == first
     assert bench.sent == []

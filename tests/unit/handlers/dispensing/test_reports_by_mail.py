@@ -1,4 +1,4 @@
-"""The e-mail about a submission: its counts add up, and long lists are attached (rules 46, 47)."""
+"""The email about a submission: its counts add up, and long lists are attached (rules 46, 47)."""
 
 from __future__ import annotations
 
@@ -24,14 +24,14 @@ DAY = date(2026, 6, 14)
 
 
 async def emails_about(bench: Bench, body: bytes, file_name: str = "example.dat") -> list[Preview]:
-    """Return the e-mails that a file caused, as readers see them."""
+    """Return the emails that a file caused, as readers see them."""
     before = len(bench.written)
     await bench.send(DispensationFileSubmitted(body=body), sender="gateway", file_name=file_name)
     return [build_preview(mail) for mail in bench.written[before:]]
 
 
 async def text_of(bench: Bench, body: bytes) -> tuple[str, str]:
-    """Return subject and text of the only e-mail. The HTML must have the same words."""
+    """Return subject and text of the only email. The HTML must have the same words."""
     (preview,) = await emails_about(bench, body)
     return preview.subject, " ".join(preview.text.split())
 
@@ -137,7 +137,7 @@ async def test_check_f14_a_test_file_is_never_said_to_be_stored(bench: Bench) ->
 
 
 async def test_rule_49_a_void_of_a_whole_transaction_says_how_many_were_withdrawn(bench: Bench) -> None:
-    """Sent again, it causes no e-mail."""
+    """Sent again, it causes no email."""
     await emails_about(bench, file("T1", dispensing("1"), dispensing("2")))
     await emails_about(bench, file("T2", dispensing("3")))
     await emails_about(bench, file("T3", dispensing("2", "02"), dispensing("3", "02")))
@@ -153,7 +153,7 @@ async def test_rule_49_a_void_of_a_whole_transaction_says_how_many_were_withdraw
 
 
 async def test_rule_49_a_void_of_an_unknown_transaction_counts_no_record(bench: Bench) -> None:
-    """The e-mail says what happens if the transaction still arrives."""
+    """The email says what happens if the transaction still arrives."""
     subject, text = await text_of(bench, write_void("4.2B", "T9", CREATED))
     assert subject == "Nothing withdrawn – file T9 is unknown"
     assert "We have no file T9 from you. If an older file with this number still comes" in text

@@ -1,4 +1,4 @@
-"""The e-mail alone says everything that happened to a file."""
+"""The email alone says everything that happened to a file."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from tests.unit.handlers.bench import Bench
 
 
 def last(bench: Bench) -> Preview:
-    """Return the last e-mail as its reader sees it."""
+    """Return the last email as its reader sees it."""
     return build_preview(bench.written[-1])
 
 

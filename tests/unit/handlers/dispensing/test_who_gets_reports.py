@@ -25,7 +25,7 @@ async def test_rule_47_a_pharmacy_gets_the_report_of_a_sender_without_an_address
 
 
 async def test_rule_47_each_pharmacy_reads_of_its_own_records_only(bench: Bench) -> None:
-    """One file of two pharmacies causes two e-mails."""
+    """One file of two pharmacies causes two emails."""
     await register(bench, submitters=("new",))
     await register(bench, dea="AS1234563", npi=None, ncpdp=None, contact_email=OTHERS, submitters=("new",))
     both = [(PHARMACY, [dispensing("700111", **BAD)]), (OTHER, [dispensing("700222", **BAD), dispensing("700333")])]

@@ -13,7 +13,7 @@ OTHER = PHARMACY | {"PHA01": "1245319599", "PHA02": "0700012", "PHA03": "AS12345
 
 
 async def test_rule_49_the_report_counts_what_was_voided(bench: Bench) -> None:
-    """In the answer and in the e-mail."""
+    """In the answer and in the email."""
     await hand_in(bench, file("T1", dispensing("1"), dispensing("2")))
     report = await hand_in(bench, write_void("4.2B", "T1", CREATED))
     assert (report["verdict"], report["voided"], report["voids_not_found"], report["faults"]) == ("void", 2, 0, [])
@@ -31,7 +31,7 @@ async def test_check_r29_an_unknown_transaction_causes_a_warning(bench: Bench) -
 
 
 async def test_rule_49_a_void_sent_again_gets_the_same_report(bench: Bench) -> None:
-    """Without a second e-mail. If its transaction was unknown, the void is tried again (rule 48)."""
+    """Without a second email. If its transaction was unknown, the void is tried again (rule 48)."""
     assert (await hand_in(bench, write_void("4.2B", "T1", CREATED)))["voids_not_found"] == 1
     await hand_in(bench, write_void("4.2B", "T2", CREATED))
     await hand_in(bench, file("T2", dispensing("1")))

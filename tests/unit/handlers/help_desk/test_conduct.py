@@ -1,4 +1,4 @@
-"""Misconduct cases: the administrators get an e-mail at once, and no e-mail contains the report."""
+"""Misconduct cases: the administrators get an email at once, and no email contains the report."""
 
 from __future__ import annotations
 
@@ -81,7 +81,7 @@ async def test_rule_25_cases_without_an_outcome_are_listed_by_age(bench: Bench) 
 
 
 async def test_rule_24_a_handler_raises_a_case_once_a_day(bench: Bench) -> None:
-    """The administrators get one e-mail for many refused queries of a day. The day is that of the programme's time zone."""
+    """The administrators get one email for many refused queries of a day. The day is that of the programme's time zone."""
     envelope = Envelope("m1", "account.password_set", "portal", b"{}")
 
     async def attempt() -> list[str]:

@@ -1,4 +1,4 @@
-"""Tickets with many random steps. History, targets and e-mails must agree."""
+"""Tickets with many random steps. History, targets and emails must agree."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ async def _ticket(bench: Bench) -> Ticket:
 
 @pytest.mark.parametrize("seed", range(4))
 async def test_rule_75_any_sequence_of_steps_is_consistent(bench: Bench, seed: int) -> None:
-    """Each step is stored once. Targets run only while the ticket is open. Each missed one causes one e-mail."""
+    """Each step is stored once. Targets run only while the ticket is open. Each missed one causes one email."""
     chance = random.Random(seed)
     await bench.send(opened())
     acts: list[Act] = [*ticket_acts()]

@@ -1,4 +1,4 @@
-"""New tickets: they get a number, and no e-mail contains their text (rules 27, 70, 74)."""
+"""New tickets: they get a number, and no email contains their text (rules 27, 70, 74)."""
 
 from __future__ import annotations
 
@@ -69,7 +69,7 @@ async def test_rule_74_a_receipt_outside_hours_names_the_next_opening(
 
 
 async def test_a_ticket_is_opened_once(bench: Bench) -> None:
-    """A second message about it is refused and causes no e-mail."""
+    """A second message about it is refused and causes no email."""
     await bench.send(_ticket())
     outcome = await bench.send(_ticket())
     assert isinstance(outcome, Refuse)

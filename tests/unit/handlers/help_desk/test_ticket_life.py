@@ -1,4 +1,4 @@
-"""Steps of tickets: the requester gets an e-mail about each, without its text (rule 74)."""
+"""Steps of tickets: the requester gets an email about each, without its text (rule 74)."""
 
 from __future__ import annotations
 
@@ -87,7 +87,7 @@ async def test_rule_73_an_escalation_names_target_reason_and_actor(bench: Bench)
 
 
 async def test_rule_75_the_last_day_counts_by_the_programme_s_calendar(bench: Bench) -> None:
-    """A ticket solved at 23:30 can be reopened until midnight, 14 days later. The e-mail names that day."""
+    """A ticket solved at 23:30 can be reopened until midnight, 14 days later. The email names that day."""
     bench.now = datetime(2026, 6, 16, 3, 30, tzinfo=UTC)
     await bench.send(opened())
     await _do(bench, "resolved")
@@ -153,14 +153,14 @@ async def test_rule_74_without_a_person_on_call_the_administrators_get_critical_
 
 
 async def test_rule_71_the_administrators_read_until_when_to_answer(bench: Bench) -> None:
-    """In the e-mail about a new high ticket."""
+    """In the email about a new high ticket."""
     await bench.send(opened())
     facts = next(dict(mail.facts) for mail in bench.mails if mail.name == "ticket.opened_administrators")
     assert (facts["category"], facts["respond_by_text"]) == ("High", "Monday, June 15, 2026, 1:00 PM EDT")
 
 
 async def test_rule_74_steps_within_ten_minutes_are_due_together(bench: Bench) -> None:
-    """So they become one e-mail. The receipt is sent at once."""
+    """So they become one email. The receipt is sent at once."""
     bench.now = datetime(2026, 6, 15, 15, 3, tzinfo=UTC)
     await bench.send(opened())
     assert {mail.due_at for mail in bench.mails} == {None}

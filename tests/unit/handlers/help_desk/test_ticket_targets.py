@@ -1,4 +1,4 @@
-"""Targets that are near or missed cause one e-mail each (rules 71, 74)."""
+"""Targets that are near or missed cause one email each (rules 71, 74)."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ WARNING, MISSED = "ticket.target_warning", "ticket.target_missed"
 async def _emails_until(
     bench: Bench, *, until: datetime, every: timedelta = timedelta(minutes=1)
 ) -> list[tuple[str, str, str]]:
-    """Run the sweep until a moment. Return minute, notice and target of each e-mail to one administrator."""
+    """Run the sweep until a moment. Return minute, notice and target of each email to one administrator."""
     emails = []
     while bench.now < until:
         bench.now += every
@@ -39,7 +39,7 @@ async def _send(bench: Bench, *sent: Message) -> None:
 
 
 async def test_rule_74_near_and_missed_targets_cause_one_mail_each(bench: Bench) -> None:
-    """A high ticket has 2 hours: a warning after 96 minutes, a second e-mail after 120."""
+    """A high ticket has 2 hours: a warning after 96 minutes, a second email after 120."""
     await bench.send(opened())
     assert await _emails_until(bench, until=MONDAY_11 + timedelta(hours=5)) == [
         ("+96", WARNING, "response"),
@@ -66,7 +66,7 @@ async def test_rule_74_every_administrator_gets_the_mail(bench: Bench) -> None:
 
 
 async def test_rule_71_an_answer_ends_the_response_target_and_a_solution_both(bench: Bench) -> None:
-    """There is no e-mail about them."""
+    """There is no email about them."""
     await bench.send(opened())
     await bench.send(opened("T-2"))
     bench.now += timedelta(minutes=90)
@@ -79,7 +79,7 @@ async def test_rule_71_an_answer_ends_the_response_target_and_a_solution_both(be
 
 
 async def test_rule_74_after_downtime_there_is_no_late_warning(bench: Bench) -> None:
-    """Only an e-mail that the target was missed."""
+    """Only an email that the target was missed."""
     await bench.send(opened(category="critical"))
     bench.now += timedelta(hours=9)
     emails = await bench.sweep(date(2026, 6, 15), "ticket_targets")
@@ -114,7 +114,7 @@ async def test_rule_71_another_category_begins_its_own_targets(bench: Bench) -> 
 
 
 async def test_rule_71_another_category_before_an_answer_has_a_response_target(bench: Bench) -> None:
-    """It begins with the change. Each missed one causes an e-mail."""
+    """It begins with the change. Each missed one causes an email."""
     await bench.send(opened(category="high"))
     first = await _emails_until(bench, until=MONDAY_11 + timedelta(minutes=125))
     await _send(bench, recategorised("critical"))

@@ -28,7 +28,7 @@ async def rows(office: Office, today: date = TOMORROW) -> tuple[str, ...]:
 
 
 def digest(office: Office, tx: Transaction, today: date = TOMORROW) -> DigestContext:
-    """Return the context of the administrators' e-mail of a day."""
+    """Return the context of the administrators' email of a day."""
     return DigestContext(tx=tx, programme=office.programme, now=office.programme.policy.day_begins(today))
 
 
@@ -56,7 +56,7 @@ async def test_rule_115_unusual_use_is_listed_by_user_and_pattern(bench: Bench) 
 
 
 async def test_rule_115_no_role_of_administrators_is_listed(bench: Bench, tmp_path: Path) -> None:
-    """A site can add such roles. A role that has left the table does not stop the e-mail."""
+    """A site can add such roles. A role that has left the table does not stop the email."""
     (tmp_path / "roles.toml").write_text('[role]\n"Program Auditor" = "admin"\n')
     office = Office(bench.store)
     standard = office.programme

@@ -1,4 +1,4 @@
-"""The administrators' daily e-mail (rule 11)."""
+"""The administrators' daily email (rule 11)."""
 
 from __future__ import annotations
 
@@ -42,7 +42,7 @@ async def test_rule_11_each_administrator_gets_one_a_day(bench: Bench) -> None:
 
 
 async def test_rule_60_it_contains_the_heads_of_the_audit_trail(bench: Bench) -> None:
-    """`pmp audit verify --expect` accepts the line. On Mondays there is always an e-mail because of it."""
+    """`pmp audit verify --expect` accepts the line. On Mondays there is always an email because of it."""
     await bench.change("UPDATE audit_heads SET place = 285, hash = 'ce6b12ab34cd56efce6b' WHERE chain = 0")
     heads = audit.format_heads(await bench.store.read(audit.heads))
     assert await bench.sweep(TODAY, "administrators_digest") == []
@@ -80,7 +80,7 @@ async def test_mails_that_were_not_sent_are_listed(bench: Bench, state: str, set
 
 
 async def test_rule_42_r47_missing_reports_and_uncorrected_records_are_listed(bench: Bench) -> None:
-    """After the last e-mail to the pharmacy, and after a week."""
+    """After the last email to the pharmacy, and after a week."""
     await register(bench)
     await hand_in(bench, file("T1", dispensing("1", DSP09="none")))
     await bench.sweep(date(2026, 6, 30), "administrators_digest")
@@ -109,8 +109,8 @@ async def test_a_heading_counts_things_not_rows(bench: Bench) -> None:
     await bench.sweep(TODAY, "administrators_digest")
     assert bench.digest == {
         "Messages that failed (3)": ["3 of ticket.opened: invalid, the oldest 2 days ago"],
-        "E-mails that were not sent (3)": ["2 held, the oldest 1 day ago", "1 refused, the oldest 1 day ago"],
-        "Addresses that reject e-mail (3)": ["pharmacies, applicants or former users: 3"],
+        "Emails that were not sent (3)": ["2 held, the oldest 1 day ago", "1 refused, the oldest 1 day ago"],
+        "Addresses that reject email (3)": ["pharmacies, applicants or former users: 3"],
     }
 
 

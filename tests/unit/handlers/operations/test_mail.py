@@ -1,4 +1,4 @@
-"""Addresses that reject e-mail."""
+"""Addresses that reject email."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ async def _is_marked(bench: Bench) -> bool:
 
 
 async def test_a_permanent_bounce_marks_the_address(bench: Bench) -> None:
-    """No e-mail about it is sent. The address is in the administrators' list."""
+    """No email about it is sent. The address is in the administrators' list."""
     assert await bench.send(_bounced()) == DONE
     assert await _is_marked(bench)
     assert (bench.sent, bench.events) == ([], [])

@@ -112,7 +112,7 @@ async def clinic(bench: Bench) -> Bench:
 
 
 async def test_rule_28_an_alert_is_kept_with_its_author_and_nobody_is_told(clinic: Bench) -> None:
-    """No e-mail and no event leaves, to law enforcement least of all; the same alert is posted once."""
+    """No email and no event leaves, to law enforcement least of all; the same alert is posted once."""
     assert isinstance(await clinic.send(alert()), Done)
     assert (clinic.mails, clinic.events) == ([], [])
     assert code(await clinic.send(alert())) == "alert_exists"

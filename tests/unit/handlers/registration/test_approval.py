@@ -51,7 +51,7 @@ async def test_rule_14_the_approval_email_has_a_copy_of_the_form(bench: Bench) -
     await bench.open_account(dea_number="AB1234563")
     assert bench.sent == [("registration.approved", "robin@example.org")]
     assert bench.mails[0].facts["particulars"] == [
-        ["Name", "Robin Example"], ["Role", "Pharmacist"], ["E-mail", "robin@example.org"], ["Phone", "860-555-0123"],
+        ["Name", "Robin Example"], ["Role", "Pharmacist"], ["Email", "robin@example.org"], ["Phone", "860-555-0123"],
         ["Employer", "Example Practice"], ["Employer's address", "1 Example Street, Hartford, CT"],
         ["DEA number", "AB1234563"], ["License number", "PCT.0012345"],
     ]  # fmt: skip
@@ -144,7 +144,7 @@ async def test_rule_4_each_document_must_be_accepted(bench: Bench) -> None:
 
 
 async def test_rule_14_the_applicant_replaces_a_deficient_document(bench: Bench) -> None:
-    """The e-mail says what is wrong. The thirty days begin again."""
+    """The email says what is wrong. The thirty days begin again."""
     await bench.register()
     await bench.complete()
     bench.now += timedelta(days=10)

@@ -38,7 +38,7 @@ async def test_rule_12_two_reminders_then_the_registration_expires(bench: Bench)
     assert await bench.sweep(bench.today + timedelta(days=30), NAME)
     assert bench.sent == [("registration.expired", "robin@example.org")]
     assert bench.mails[0].facts["why"] == (
-        "This did not reach us within 30 days: Confirmation of the e-mail address; Notarized identity-verification form: "
+        "This did not reach us within 30 days: Confirmation of the email address; Notarized identity-verification form: "
         "not yet received; Copy of a government-issued photo ID: not yet received."
     )
     assert [(event.name, dict(event.facts)) for event in bench.events] == [

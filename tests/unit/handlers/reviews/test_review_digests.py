@@ -1,4 +1,4 @@
-"""Reminders and lists: one e-mail a day each, naming nobody (rules 27, 28, 29, 51, 55)."""
+"""Reminders and lists: one email a day each, naming nobody (rules 27, 28, 29, 51, 55)."""
 
 from __future__ import annotations
 
@@ -57,7 +57,7 @@ async def clinic(bench: Bench) -> Bench:
 
 
 async def notices(bench: Bench, first: date, last: date, name: str = "review_due") -> dict[date, list[Any]]:
-    """What each day's sweep wrote; days without e-mail are left out."""
+    """What each day's sweep wrote; days without email are left out."""
     found: dict[date, list[Any]] = {}
     day = first
     while day <= last:
@@ -111,7 +111,7 @@ async def test_rule_55_a_turn_missed_while_nothing_ran_is_made_up_for_once(
 
 
 async def test_rule_55_one_digest_however_many_patients_and_numbers(clinic: Bench) -> None:
-    """Records know the prescriber by DEA number or by NPI alone: still one e-mail, counting everything that stands."""
+    """Records know the prescriber by DEA number or by NPI alone: still one email, counting everything that stands."""
     await treat(clinic, "ROBIN")
     await treat(clinic, "KIM", prescriber={"npi": NPI})
     await treat(clinic, "SAM", first_on=FIRST + 3 * DAY)
@@ -223,7 +223,7 @@ async def cross(bench: Bench, name: str, on: date, now: datetime) -> None:
 
 
 async def test_rule_29_an_alert_is_told_once_on_the_day_after(watchful: Bench) -> None:
-    """One e-mail however many patients; it is not repeated, and a new crossing is told anew."""
+    """One email however many patients; it is not repeated, and a new crossing is told anew."""
     today = NOW.date()
     await cross(watchful, "ROBIN", today - 2 * DAY, NOW)
     await cross(watchful, "KIM", today - DAY, NOW)
@@ -245,7 +245,7 @@ async def test_rule_29_a_day_without_a_sweep_is_told_on_the_next(watchful: Bench
 
 
 async def test_rule_29_after_days_without_a_sweep_all_of_them_are_counted(watchful: Bench) -> None:
-    """One e-mail tells of what was noticed on each day since the last sweep."""
+    """One email tells of what was noticed on each day since the last sweep."""
     today = NOW.date()
     await watchful.change(f"INSERT INTO sweep_runs VALUES ('clinical_alerts', '{today}', '{today}', 'one', 0)")
     await cross(watchful, "ROBIN", today, NOW)

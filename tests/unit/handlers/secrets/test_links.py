@@ -1,4 +1,4 @@
-"""Links that prove who owns a mailbox. Only the e-mail contains the secret (rules 36, 38)."""
+"""Links that prove who owns a mailbox. Only the email contains the secret (rules 36, 38)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What an operator decides: dead letters spaced, e-mails released or discarded; always with a reason that is kept."""
+"""What an operator decides: dead letters spaced, emails released or discarded; always with a reason that is kept."""
 
 from __future__ import annotations
 
@@ -68,7 +68,7 @@ def test_retry_ends_the_pause_between_attempts(store: Path, pmp: Pmp) -> None:
         store,
         "UPDATE outbox SET state = 'due', reply = '451 Later', due_at = '2999-01-01T00:00:00.000000Z' WHERE no = 1",
     )
-    assert pmp("outbox", "retry", "--why", "it works again")[:2] == (0, "1 e-mail will be tried now.\n")
+    assert pmp("outbox", "retry", "--why", "it works again")[:2] == (0, "1 email will be tried now.\n")
     assert json.loads(pmp("outbox", "retry", "--why", "once more", "--json")[1]) == {"due_now": 0}
     assert rows(store, "SELECT act, why FROM operator_acts ORDER BY no")[-1] == ("outbox hurried", "it works again")
 

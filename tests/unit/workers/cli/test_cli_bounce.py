@@ -98,7 +98,7 @@ def test_an_mbox_keeps_what_was_not_understood(pmp, published, mbox):
     mbox.write_bytes(mbox_of(ADA, large, damaged, BO, REPLY))
     code, _, errors = pmp("mail", "bounce", str(mbox), "--delete")
     assert (code, addresses(published)) == (1, ["ada", "bo"])
-    assert "e-mail 3: The report has no Status" in errors
+    assert "email 3: The report has no Status" in errors
     assert mbox.read_bytes() == mbox_of(large, damaged, REPLY)
 
 

@@ -72,7 +72,7 @@ def test_outbox_list(store: Path, pmp: Pmp) -> None:
 
 
 def test_mail_folder(site: Path, pmp: Pmp) -> None:
-    """E-mails are listed without their text and shown by the beginning of their id."""
+    """Emails are listed without their text and shown by the beginning of their id."""
     assert pmp("mail", "list", "--json")[:2] == (0, "[]\n")
     assert pmp("mail", "show", "x")[0] == 78
     folder = site.parent / "mail"

@@ -144,7 +144,7 @@ def test_trace_tells_a_dead_letters_story(store: Path, pmp: Pmp) -> None:
 
 
 def test_trace_tells_what_left(store: Path, pmp: Pmp) -> None:
-    """An e-mail stands there with the mail server's answer; a refusal with its reason."""
+    """An email stands there with the mail server's answer; a refusal with its reason."""
     assert "ticket.opened to a@example.org: sent (250 taken as 77)" in pmp("trace", "good")[1]
     assert "The address is taken. (address_taken) subject: is missing; category: is missing" in pmp("trace", "no")[1]
     assert "The account is not there yet." in pmp("trace", "later")[1]

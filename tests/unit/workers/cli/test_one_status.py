@@ -1,4 +1,4 @@
-"""A submission has one status, and every channel tells it: the answer, the e-mail and three commands."""
+"""A submission has one status, and every channel tells it: the answer, the email and three commands."""
 
 from __future__ import annotations
 
@@ -119,7 +119,7 @@ def test_every_channel_tells_the_same_status(
 
 
 def told_by_mail(name: str, subject: str, text: str) -> tuple[str, str]:
-    """What the reader of the e-mail takes from it: status and code."""
+    """What the reader of the email takes from it: status and code."""
     if name == "submission.zero_report":
         return "accepted", ""
     if name == "submission.failed":

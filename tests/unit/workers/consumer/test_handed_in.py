@@ -115,7 +115,7 @@ async def test_rule_04_what_was_in_the_future_when_it_was_handed_in_stays_so(
 
 
 async def test_rule_47_the_report_names_the_time_of_the_hand_in(bench: Bench) -> None:
-    """In the e-mail and in the list of submissions (rule 50)."""
+    """In the email and in the list of submissions (rule 50)."""
     hold_unknown(bench)
     await bench.process(dispenser("AS1234563"), as_file(EVE))
     bench.clock.later(days=3)

@@ -1,4 +1,4 @@
-"""Each result of sending an e-mail is stored correctly. Two relays never send the same e-mail."""
+"""Each result of sending an email is stored correctly. Two relays never send the same email."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ FACTS = {
 
 @dataclass
 class Carrier:
-    """A mail server. ``endings`` are its next results; without one, it accepts the e-mail."""
+    """A mail server. ``endings`` are its next results; without one, it accepts the email."""
 
     results: list[SendResult] = field(default_factory=list)
     carried: list[str] = field(default_factory=list)
@@ -122,7 +122,7 @@ async def test_each_result_is_stored(
 
 
 async def test_a_wrong_login_pauses_sending(bench: Bench) -> None:
-    """The e-mail is due again, and has lost no attempt."""
+    """The email is due again, and has lost no attempt."""
     await bench.stage()
     bench.carrier.results = [ServerMisconfigured("535")]
     with pytest.raises(MailerMisconfigured):
@@ -131,7 +131,7 @@ async def test_a_wrong_login_pauses_sending(bench: Bench) -> None:
 
 
 async def test_a_failing_template_stops_only_its_own_mail(bench: Bench, tmp_path: Path) -> None:
-    """The e-mail is refused with file and line. An operator can release it."""
+    """The email is refused with file and line. An operator can release it."""
     subject = tmp_path / "ticket" / "opened" / "subject.txt"
     subject.parent.mkdir(parents=True)
     subject.write_text("Ticket {{ 1 // (number|last|int - 1) }}")
@@ -168,7 +168,7 @@ async def test_a_mail_is_given_up_if_the_server_is_away_until_its_deadline(bench
 
 
 async def test_a_late_mail_is_sent_only_if_an_operator_releases_it(bench: Bench) -> None:
-    """No sender ran until the deadline. The e-mail is refused without an attempt."""
+    """No sender ran until the deadline. The email is refused without an attempt."""
     await bench.stage()
     bench.now += timedelta(days=15)
     await bench.sender().run_once()
@@ -226,7 +226,7 @@ async def test_two_relays_at_once_send_each_mail_once(bench: Bench) -> None:
 
 
 async def test_nothing_is_sent_while_the_store_is_away(bench: Bench) -> None:
-    """After the lease the e-mail is sent once."""
+    """After the lease the email is sent once."""
     await bench.stage(2)
     with pytest.raises(StoreAway):
         await bench.sender(store=FaultyStore(bench.store, [None, None, Fault(StoreAway("away"))])).run_once()
@@ -276,7 +276,7 @@ async def test_a_mail_with_wrong_facts_is_refused(bench: Bench, notice: str) -> 
 
 
 async def test_several_reminders_to_one_person_become_one_mail(bench: Bench) -> None:
-    """The reminders of others and urgent e-mails stay apart. Each row has its own result."""
+    """The reminders of others and urgent emails stay apart. Each row has its own result."""
     sam, jo = "sam@example.org", "jo@example.org"
     password: dict[str, JsonValue] = {"name": "Sam", "expires_on": "2026-12-01", "days_left": 7}
     staged = [

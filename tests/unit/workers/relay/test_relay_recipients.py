@@ -1,4 +1,4 @@
-"""E-mails over a limit are refused or delayed. Urgent ones are always sent."""
+"""Emails over a limit are refused or delayed. Urgent ones are always sent."""
 
 from __future__ import annotations
 
@@ -57,11 +57,11 @@ async def test_the_outbox_says_why_a_marked_address_gets_no_mail(tmp_path: Path)
         await store.close()
     assert carrier.carried == [BO]  # the urgent one
     rows = Counted(store.path).rows("SELECT state, reply FROM outbox ORDER BY no")
-    assert rows == [("refused", "not sent: earlier e-mails to this address came back"), ("sent", "250 queued")]
+    assert rows == [("refused", "not sent: earlier emails to this address came back"), ("sent", "250 queued")]
 
 
 async def test_a_refused_mail_does_not_mark_the_address(tmp_path: Path) -> None:
-    """The next e-mail is tried."""
+    """The next email is tried."""
     carrier = Carrier([Refused(550, "no such mailbox")] * 2)
     store, relay = await _relay(tmp_path / "pmp.db", carrier)
     try:

@@ -1,4 +1,4 @@
-"""Slow or missing mail servers: each e-mail is sent by one relay, and its result is stored soon."""
+"""Slow or missing mail servers: each email is sent by one relay, and its result is stored soon."""
 
 from __future__ import annotations
 
@@ -70,7 +70,7 @@ async def store(tmp_path: Path) -> AsyncIterator[SqliteStore]:
 
 
 async def stage(store: SqliteStore, number: int) -> None:
-    """Store so many e-mails."""
+    """Store so many emails."""
     staged = [OutgoingMessage("mail", "ticket.opened", f"p{n}@example.org", FACTS, key=f"k{n}") for n in range(number)]
     await store.write(lambda tx: outbox.stage_all(tx, staged, Clock.at))
 
@@ -126,7 +126,7 @@ async def test_a_silent_mail_server_does_not_cause_a_second_copy(store: SqliteSt
 
 
 async def test_results_are_stored_at_once(store: SqliteStore, clock: Clock) -> None:
-    """If the process is killed, only e-mails without an answer may be sent twice."""
+    """If the process is killed, only emails without an answer may be sent twice."""
     await stage(store, 50)
 
     gate = asyncio.Event()
@@ -148,7 +148,7 @@ async def test_results_are_stored_at_once(store: SqliteStore, clock: Clock) -> N
 async def test_after_some_seconds_the_rest_is_due_again(
     store: SqliteStore, clock: Clock, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """So urgent e-mails do not wait behind hundreds."""
+    """So urgent emails do not wait behind hundreds."""
     monkeypatch.setattr(mail, "_BATCH_SECONDS", 0.0)
     monkeypatch.setattr(mail, "_IN_WORK_MAX", 1)
     await stage(store, 3)
@@ -177,7 +177,7 @@ async def test_a_wrong_login_is_not_tried_for_each_mail(store: SqliteStore, cloc
 
 
 async def test_a_result_is_stored_when_the_store_is_back(store: SqliteStore, clock: Clock) -> None:
-    """The e-mail is sent once."""
+    """The email is sent once."""
     await stage(store, 1)
     carrier = Carrier()
     faulty = FaultyStore(store, [None, None, None, Fault(StoreAway("away")), Fault(StoreAway("away"))])
@@ -194,7 +194,7 @@ async def test_a_result_is_stored_when_the_store_is_back(store: SqliteStore, clo
 
 
 async def test_a_stopped_relay_stores_its_results(store: SqliteStore, clock: Clock) -> None:
-    """E-mails that were not begun are due again. Those without an answer are unknown."""
+    """Emails that were not begun are due again. Those without an answer are unknown."""
     await stage(store, 10)
     slow = Slow(gate=asyncio.Event())
     running = asyncio.create_task(relay(store, slow, clock).run_once())

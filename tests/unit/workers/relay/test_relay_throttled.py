@@ -1,4 +1,4 @@
-"""A mail server that throttles or refuses the whole site costs no e-mail, and what is urgent leaves first."""
+"""A mail server that throttles or refuses the whole site costs no email, and what is urgent leaves first."""
 
 import asyncio
 from datetime import timedelta

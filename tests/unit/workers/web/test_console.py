@@ -280,8 +280,8 @@ async def test_an_operator_tries_waiting_emails_now(desk):
     await desk.sign_in()
     assert "Try now" in (await desk.browser.get("/outgoing")).text
     assert "Give a reason" in await desk.said("/outgoing", {"do": "now"})
-    assert "e-mails will be tried now" in await desk.said("/outgoing", {"do": "now", "why": "It works again."})
-    assert "No e-mail waits" in await desk.said("/outgoing", {"do": "now", "why": "Once more."})
+    assert "emails will be tried now" in await desk.said("/outgoing", {"do": "now", "why": "It works again."})
+    assert "No email waits" in await desk.said("/outgoing", {"do": "now", "why": "Once more."})
 
 
 async def test_an_operator_decides_about_one_kind_of_email_at_once(desk: Desk) -> None:

@@ -47,8 +47,8 @@ _DEACTIVATION_GROUNDS: Final = {
     "not_eligible": "Is no longer eligible",
     "other": "Another reason",
 }
-_GROUND_HINTS: Final = {ground: f"The e-mail says: “{text}”" for ground, text in REASON_TEXTS.items()}
-_REASON: Final = Text("reason", "Explanation", hint="The user reads this in the e-mail.", rows=4, is_optional=True)
+_GROUND_HINTS: Final = {ground: f"The email says: “{text}”" for ground, text in REASON_TEXTS.items()}
+_REASON: Final = Text("reason", "Explanation", hint="The user reads this in the email.", rows=4, is_optional=True)
 _NAME_FIELDS: Final = (Text("first_name", "First name"), Text("last_name", "Last name"), CORRECTION_REASON)
 _UNTIL: Final = Date(
     "until",
@@ -110,14 +110,14 @@ _ACTIONS: Final = {
     ),
     "address": _Action(
         AccountEmailChangeStarted,
-        "Change e-mail address",
+        "Change email address",
         "This is for users who cannot sign in. First make sure who is asking. The address changes when the user has "
         "opened the link that we send to it, and a second administrator has approved. We tell the present address now.",
         "We sent a link to the new address. When the user has opened it, another administrator must approve.",
         (
             Text(
                 "new_email",
-                "New e-mail address",
+                "New email address",
                 type="email",
                 errors={
                     "address_in_use": "Another account or registration uses this address.",
@@ -131,7 +131,7 @@ _ACTIONS: Final = {
         ApprovalTrainingCompleted,
         "Record training",
         "The training in person gives the user full access. It cannot be taken back.",
-        "The training is recorded. The user gets an e-mail.",
+        "The training is recorded. The user gets an email.",
         (
             Date(
                 "trained_on", "Day of the training", hint="", errors={"in_the_future": "Enter today or an earlier day."}
@@ -142,15 +142,15 @@ _ACTIONS: Final = {
         AccountReinstated,
         "Reinstate account",
         "The user can sign in again, unless a required license or registration has expired.",
-        "The account is reinstated. The user gets an e-mail.",
+        "The account is reinstated. The user gets an email.",
         (_REASON,),
-        errors={"address_in_use": "Another account or registration now uses this account’s e-mail address."},
+        errors={"address_in_use": "Another account or registration now uses this account’s email address."},
     ),
     "suspend": _Action(
         AccountSuspended,
         "Suspend account",
         "The user is signed out at once and cannot sign in. Delegates can no longer search in this user’s name.",
-        "The account is suspended. The user gets an e-mail.",
+        "The account is suspended. The user gets an email.",
         (Choice("ground", "Reason", options=_VIOLATION_GROUNDS, hints=_GROUND_HINTS), _REASON, _UNTIL),
         is_dangerous=True,
     ),
@@ -158,7 +158,7 @@ _ACTIONS: Final = {
         AccountDeactivated,
         "Deactivate account",
         "Close an account that is no longer needed. The user is signed out at once. The account’s records are kept.",
-        "The account is deactivated. The user gets an e-mail.",
+        "The account is deactivated. The user gets an email.",
         (Choice("ground", "Reason", options=_DEACTIVATION_GROUNDS, hints=_GROUND_HINTS), _REASON),
         is_dangerous=True,
     ),
@@ -166,7 +166,7 @@ _ACTIONS: Final = {
         AccountRevoked,
         "Revoke access",
         "Close the account because of a violation. The user is signed out at once. The account’s records are kept.",
-        "Access is revoked. The user gets an e-mail.",
+        "Access is revoked. The user gets an email.",
         (Choice("ground", "Reason", options=_VIOLATION_GROUNDS, hints=_GROUND_HINTS), _REASON),
         is_dangerous=True,
     ),
@@ -175,7 +175,7 @@ _ACTIONS: Final = {
         "Remove second factor",
         "First make sure who is asking: call the phone number in the account. "
         "Afterward, the password alone is enough to set up a new authenticator app.",
-        "The second factor is removed. The user gets an e-mail.",
+        "The second factor is removed. The user gets an email.",
         (Text("reason", "How you checked who asked", hint="This stays in the account’s history.", rows=3),),
         is_dangerous=True,
     ),
@@ -216,7 +216,7 @@ async def find_accounts(context: RequestContext) -> Response:
         context,
         Text(
             "search",
-            "Name, e-mail address or number",
+            "Name, email address or number",
             hint="Part of a name is enough. A DEA, NPI, CSP or license number must be whole.",
             is_optional=True,
         ),

@@ -71,7 +71,7 @@ def _parse_person_line(line_number: int, line: str) -> ListedPerson:
 def _build_person(line_number: int, name: str, address: str) -> ListedPerson:
     name = " ".join(name.split())
     mistake = Mistake(
-        f"Line {line_number} needs a name and then one e-mail address, as in: Kim Lee, kim.lee@example.org"
+        f"Line {line_number} needs a name and then one email address, as in: Kim Lee, kim.lee@example.org"
     )
     if not name or "@" in name:  # A second person on the line would be lost.
         raise mistake
@@ -117,7 +117,7 @@ async def _record_list(context: RequestContext, current_agency: ListedAgency | N
             "People on the list",
             rows=10,
             is_optional=current_agency is not None,
-            hint="One person a line: the name, then the e-mail address. You can paste from a spreadsheet, also with its header.",
+            hint="One person a line: the name, then the email address. You can paste from a spreadsheet, also with its header.",
         ),
         Group(
             "Who sent the list",

@@ -39,7 +39,7 @@ _NEEDS_SECOND: Final = (
 CORRECTION_REASON: Final = Text(
     "reason",
     "Reason",
-    hint="The user reads this in the e-mail, and it stays in the account’s history.",
+    hint="The user reads this in the email, and it stays in the account’s history.",
     rows=3,
     errors={"missing": "Say why you correct the account."},
 )
@@ -101,9 +101,9 @@ def _build_decision_actions(context: RequestContext, request: ListedChange) -> l
         approved_notice = "The numbers are corrected."
         rejected_notice = "Rejected."
     else:
-        hint = "The user reads this in the e-mail."
-        approved_notice = "Approved. The user gets an e-mail."
-        rejected_notice = "Rejected. The user gets your reason by e-mail."
+        hint = "The user reads this in the email."
+        approved_notice = "Approved. The user gets an email."
+        rejected_notice = "Rejected. The user gets your reason by email."
     reason = Text("reason", "Reason", hint=hint, rows=3, errors={"missing": "Say why you reject the change."})
     reject = Form(context, reason, name=f"reject-{request.change_id}", button="Reject change", is_dangerous=True)
     ids = {"account_id": request.account_id, "change_id": request.change_id}

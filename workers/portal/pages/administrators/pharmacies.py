@@ -108,17 +108,17 @@ _DETAIL_FIELDS: Final[Sequence[Field | Group]] = (
         "Contacts",
         Text(
             "contact_email",
-            "E-mail address",
+            "Email address",
             type="email",
-            hint="Each contact gets the e-mails about reports, and can sign in to report.",
+            hint="Each contact gets the emails about reports, and can sign in to report.",
             errors=dict.fromkeys(
-                ("missing", "not_valid", "too_short"), "Enter an e-mail address, like name@example.org."
+                ("missing", "not_valid", "too_short"), "Enter an email address, like name@example.org."
             ),
         ),
         _AddressesField(
             "further_contacts",
             "Further contacts",
-            hint="One e-mail address on each line. Anyone you remove loses access at once.",
+            hint="One email address on each line. Anyone you remove loses access at once.",
             rows=3,
             is_optional=True,
         ),
@@ -141,7 +141,7 @@ def _validate_details(form: Form) -> dict[str, Any]:
 @page("/admin/pharmacies", "administer")
 async def find_pharmacies(context: RequestContext) -> Response:
     """Search the register, or show who is late or has open errors."""
-    search = Text("search", "Name, e-mail address or number", hint="Part of a name is enough.", is_optional=True)
+    search = Text("search", "Name, email address or number", hint="Part of a name is enough.", is_optional=True)
     form = Form(context, search, button="Search", name="search")
     state = context.request.query_params.get("state")
     state = state if state in _STATES and not form.values.get("search") else "all"
@@ -179,7 +179,7 @@ async def add_pharmacy(context: RequestContext) -> Response:
     form = Form(context, *_DETAIL_FIELDS, *([senders_field] if options else []), button="Add pharmacy", initial=initial)
     submitters = [portal_login, *(form.values.get("submitters") or ())]
     if answer := await form.send(DispenserRegistered, **_validate_details(form), submitters=submitters, is_new=True):
-        notice = "It is registered. Each contact gets an e-mail on how to report."
+        notice = "It is registered. Each contact gets an email on how to report."
         return context.redirect(f"/admin/pharmacies/{(answer.result or {})['dispenser']}", notice)
     return context.render(
         "dispensers/new.html",
@@ -244,7 +244,7 @@ async def change_pharmacy(context: RequestContext) -> Response:
         number = form.values["dea"] or form.values["npi"] or form.values["ncpdp"]
         changed = await context.read_one("dispensers", ListedDispenser, number)
         return _redirect_to_pharmacy(
-            context, changed, "The changes are saved. A new contact gets an e-mail on how to report."
+            context, changed, "The changes are saved. A new contact gets an email on how to report."
         )
     advice = "If you change the contacts, we email all previous contacts. Who may send its reports stays as it is."
     return _render_action_form(context, pharmacy, form, "Change details", advice)

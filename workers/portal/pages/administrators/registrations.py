@@ -41,7 +41,7 @@ FormAction = tuple[Form, type[Message], dict[str, Any], str]
 async def find_registrations(context: RequestContext) -> Response:
     """List the registrations that wait, or search all of them."""
     form = Form(
-        context, Text("search", "Name, e-mail address or number", is_optional=True), name="search", button="Search"
+        context, Text("search", "Name, email address or number", is_optional=True), name="search", button="Search"
     )
     search = " ".join((form.values.get("search") or "").split())[:200]
     state = context.request.query_params.get("state", "")
@@ -121,7 +121,7 @@ def _build_decision_actions(context: RequestContext, registration: ListedRegistr
         # The page shows the new details now, so it asks for the confirmations again.
         approve.errors = {"": _CHANGED}
         approve.typed = ImmutableMultiDict(form_version=registration.form_version)
-    email_hint = "We send this text to the applicant by e-mail."
+    email_hint = "We send this text to the applicant by email."
     ask = Form(context, Text("question", "Your question", hint=email_hint, rows=3), name="ask", button="Send question")
     reason = Text("reason", "Reason", hint=f"{email_hint} A rejection cannot be undone.", rows=3)
     reject = Form(context, reason, name="reject", button="Reject registration", is_dangerous=True)
@@ -131,10 +131,10 @@ def _build_decision_actions(context: RequestContext, registration: ListedRegistr
             approve,
             decision_message,
             {"decision": "approve"},
-            "Approved. The account is open, and its user gets an e-mail.",
+            "Approved. The account is open, and its user gets an email.",
         ),
-        (ask, decision_message, {"decision": "want_information"}, "The applicant gets your question by e-mail."),
-        (reject, decision_message, {"decision": "reject"}, "Rejected. The applicant gets your reason by e-mail."),
+        (ask, decision_message, {"decision": "want_information"}, "The applicant gets your question by email."),
+        (reject, decision_message, {"decision": "reject"}, "Rejected. The applicant gets your reason by email."),
         (
             Form(context, name="authorize"),
             ApprovalAdminAuthorised,

@@ -74,8 +74,8 @@ async def choose_audit(context: RequestContext) -> Response:
 @page("/admin/searches/by", "administer")
 async def find_user(context: RequestContext) -> Response:
     """Find the account to audit, also a closed one."""
-    missing = {"missing": "Enter a name, an e-mail address or a number."}
-    search = Text("search", "Name, e-mail address or number", hint="Part of a name is enough.", errors=missing)
+    missing = {"missing": "Enter a name, an email address or a number."}
+    search = Text("search", "Name, email address or number", hint="Part of a name is enough.", errors=missing)
     form = Form(context, search, button="Find the user", name="search")
     accounts = await form.search("accounts") if form.is_valid else None
     return context.render(

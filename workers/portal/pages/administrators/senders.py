@@ -52,8 +52,8 @@ async def choose_senders(context: RequestContext) -> Response:
 async def sender_contact(context: RequestContext) -> Response:
     """Set or remove the address that gets a sender's file status reports when no pharmacy contact would."""
     sender = await context.read_one("senders", ListedSender, context.path["sender"])
-    errors = dict.fromkeys(("missing", "not_valid", "too_short"), "Enter an e-mail address, like name@example.org.")
-    address = Text("contact_email", "E-mail address", type="email", errors=errors)
+    errors = dict.fromkeys(("missing", "not_valid", "too_short"), "Enter an email address, like name@example.org.")
+    address = Text("contact_email", "Email address", type="email", errors=errors)
     form = Form(context, address, button="Save contact", initial=dict(sender))
     if await form.send(DispenserSenderContactSet, sender=sender.sender):
         return context.redirect(

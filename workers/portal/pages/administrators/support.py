@@ -39,7 +39,7 @@ _STEPS: Final = {
         "Answer",
         (Text("answer", "Your answer", rows=5, hint=_PUBLIC_HINT),),
         button="Send answer",
-        notice="Your answer is saved. The requester gets an e-mail within ten minutes.",
+        notice="Your answer is saved. The requester gets an email within ten minutes.",
     ),
     "resolved": Step(
         TicketResolved,
@@ -56,7 +56,7 @@ _STEPS: Final = {
                 "target",
                 "Who takes it over?",
                 options=_ESCALATION_TARGETS,
-                hint="Contact them yourself. They get no e-mail.",
+                hint="Contact them yourself. They get no email.",
             ),
             Text("reason", "Why is it escalated?", rows=3, hint=_INTERNAL_HINT),
         ),
@@ -76,7 +76,7 @@ _STEPS: Final = {
     "assigned": Step(
         TicketAssigned,
         "Assign",
-        (Text("assignee", "Who works on it?", type="email", hint="Give their e-mail address, and tell them."),),
+        (Text("assignee", "Who works on it?", type="email", hint="Give their email address, and tell them."),),
         button="Assign ticket",
         notice="The ticket is assigned.",
     ),
@@ -104,13 +104,13 @@ async def queue(context: RequestContext) -> Response:
     if state not in _QUEUES:
         state = "open"
     search_form = Form(
-        context, Text("search", "Ticket number or requester's e-mail address"), button="Find", name="search"
+        context, Text("search", "Ticket number or requester's email address"), button="Find", name="search"
     )
     filters = search_form.message_fields() if search_form.is_valid else {"state": state}
     try:
         tickets = await context.read_list("open_tickets", acting="staff", **filters)
     except Invalid:
-        search_form.fail("Enter one ticket number or one e-mail address.", "search")
+        search_form.fail("Enter one ticket number or one email address.", "search")
         tickets = await context.read_list("open_tickets", acting="staff", state=state, after=None)
     return context.render(
         "help_desk/queue.html",

@@ -35,7 +35,7 @@ _SEARCH_SECTION_TEXTS: Final = {"queries-refused": REFUSAL_DESCRIPTIONS, "unusua
 _OPERATOR_SECTION_TEXTS: Final = {
     "dead-letters": "Some requests or reports could not be processed. They are kept, but have had no effect yet.",
     "failing": "Some automatic work keeps failing, so it may be late or not done.",
-    "mails-not-left": "Some people have not received an e-mail from us.",
+    "mails-not-left": "Some people have not received an email from us.",
 }
 """Explanations for the sections whose rows only a system operator can interpret."""
 

@@ -72,7 +72,7 @@ async def change_employment(context: RequestContext) -> Response:
     change = {"role": chosen} if chosen == "given_up" else {"employment": chosen}
     if answer := await form.send(AccountProfileChanged, **change):
         is_under_review = (answer.result or {}).get("before_administrators")
-        next_step = "We will e-mail you if your access changes." if is_under_review else "Your access stays as it is."
+        next_step = "We will email you if your access changes." if is_under_review else "Your access stays as it is."
         return context.redirect("/account", f"The program office has your report. {next_step}")
     lead = "If your work has ended, the program office decides whether your account stays open."
     return context.render("form.html", "Report a change in employment", form=form, lead=lead, back=_BACK)
@@ -85,7 +85,7 @@ async def change_address(context: RequestContext) -> Response:
         context,
         Text(
             "new_email",
-            "New e-mail address",
+            "New email address",
             type="email",
             autocomplete="email",
             errors={
@@ -100,7 +100,7 @@ async def change_address(context: RequestContext) -> Response:
         notice = f"We sent a link to {form.values['new_email']}. Your address changes when you open it."
         return context.redirect("/account", notice)
     lead = f"Your address is {context.user.address}. We send a link to the new one, to check that it is yours."
-    return context.render("form.html", "Change your e-mail address", form=form, lead=lead, back=_BACK)
+    return context.render("form.html", "Change your email address", form=form, lead=lead, back=_BACK)
 
 
 @page("/confirm-address/{change_id}", "anyone")
@@ -116,10 +116,10 @@ async def confirm_address(context: RequestContext) -> Response:
     if answer := await form.send(AccountEmailChangeConfirmed, change_id=context.path["change_id"]):
         if (answer.result or {}).get("needs_approval"):
             next_step = (
-                "The program office must still approve the change. We will e-mail you at this address when it has."
+                "The program office must still approve the change. We will email you at this address when it has."
             )
             return context.redirect("/sign-in", f"Your new address is confirmed. {next_step}")
         context.forget_session()
-        return context.redirect("/sign-in", "Your e-mail address is changed. Sign in with the new one.")
-    lead = "When the change is complete, you sign in with the new address, and our e-mails go there."
-    return context.render("form.html", "Confirm your new e-mail address", form=form, lead=lead)
+        return context.redirect("/sign-in", "Your email address is changed. Sign in with the new one.")
+    lead = "When the change is complete, you sign in with the new address, and our emails go there."
+    return context.render("form.html", "Confirm your new email address", form=form, lead=lead)

@@ -47,14 +47,14 @@ _STEPS: Final = {
             Text("agency", "Name of the agency"),
             Text(
                 "agency_email",
-                "E-mail address of the agency",
+                "Email address of the agency",
                 type="email",
-                hint="The e-mail names only the case's reference, and asks the agency to call the program for the details.",
+                hint="The email names only the case's reference, and asks the agency to call the program for the details.",
             ),
             Text("reason", "Why is it referred?", rows=3, is_optional=True),
         ),
         button="Send referral",
-        notice="The agency gets an e-mail with the reference. The case stays here until you record its outcome.",
+        notice="The agency gets an email with the reference. The case stays here until you record its outcome.",
     ),
     "outcome_recorded": Step(
         ConductOutcomeRecorded,
@@ -79,7 +79,7 @@ async def report_misuse(context: RequestContext) -> Response:
         Text("text", "What happened?", rows=6, hint="Say who, what and when. Do not include a password."),
         Text(
             "account_email",
-            "E-mail address of the person involved",
+            "Email address of the person involved",
             type="email",
             is_optional=True,
             hint="If that is an administrator, giving the address keeps your report from them.",
@@ -87,7 +87,7 @@ async def report_misuse(context: RequestContext) -> Response:
         Group(
             "If we may contact you",
             Text("reporter_name", "Your name", autocomplete="name", is_optional=True),
-            Text("reporter_email", "Your e-mail address", type="email", autocomplete="email", is_optional=True),
+            Text("reporter_email", "Your email address", type="email", autocomplete="email", is_optional=True),
         ),
         button="Send report",
     )
@@ -102,7 +102,7 @@ async def report_sent(context: RequestContext) -> Response:
     """Say what happens to a report."""
     paragraphs = [
         "An administrator will look into your report, and may contact you if you gave your address.",
-        "You get no e-mail about it. Write down the reference in case you want to add something.",
+        "You get no email about it. Write down the reference in case you want to add something.",
         "If someone else may know your password, change it now.",
     ]
     return context.render("message.html", "What happens to your report", paragraphs=paragraphs)

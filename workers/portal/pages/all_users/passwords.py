@@ -17,7 +17,7 @@ CURRENT_PASSWORD = Password(
 )
 _USERNAME = Text(
     "username",
-    "E-mail address",
+    "Email address",
     hint="Only so that your password manager knows the account.",
     type="email",
     autocomplete="username",
@@ -32,8 +32,8 @@ async def forgot_password(context: RequestContext) -> Response:
     """Email a link for a new password. The page is the same for known and unknown addresses."""
     form = Form(context, EMAIL_FIELD, button="Send the link")
     if await form.send(AccountPasswordResetRequested):
-        return context.render("sessions/reset_sent.html", "Check your e-mail", address=form.values["address"])
-    lead = "Enter the address of your account or registration. We will e-mail you a link to set a new password."
+        return context.render("sessions/reset_sent.html", "Check your email", address=form.values["address"])
+    lead = "Enter the address of your account or registration. We will email you a link to set a new password."
     return context.render("form.html", "Reset your password", form=form, lead=lead, back=("Sign in", "/sign-in"))
 
 

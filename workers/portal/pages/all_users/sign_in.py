@@ -30,10 +30,10 @@ from workers.portal.routing import page
 
 EMAIL_FIELD = Text(
     "address",
-    "E-mail address",
+    "Email address",
     type="email",
     autocomplete="username",
-    errors={"too_many_requests": "This address has asked too often. Use the newest e-mail, or try again in an hour."},
+    errors={"too_many_requests": "This address has asked too often. Use the newest email, or try again in an hour."},
 )
 _LOW_RECOVERY_CODES = 3
 
@@ -47,9 +47,9 @@ async def sign_in(context: RequestContext) -> Response:
         Password("password", "Password"),
         button="Sign in",
         errors={
-            "wrong": "The e-mail address or the password is wrong.",
+            "wrong": "The email address or the password is wrong.",
             "expired": "Your password has expired. Choose “Reset your password” below.",
-            "not_active": "Your account is suspended or closed. Our e-mail says why, and what you can do.",
+            "not_active": "Your account is suspended or closed. Our email says why, and what you can do.",
         },
     )
     if _is_signed_in_already(context, form):
@@ -152,9 +152,9 @@ async def request_link(context: RequestContext) -> Response:
     if await form.send(SessionLinkRequested):
         paragraphs = [
             f"If {form.values['address']} has a ticket or reports for a pharmacy or practice, we have sent a link to it.",
-            "The link works once, and only for a short time. If no e-mail comes, look in your spam folder.",
+            "The link works once, and only for a short time. If no email comes, look in your spam folder.",
         ]
-        return context.remember_next_page(context.render("message.html", "Check your e-mail", paragraphs=paragraphs))
+        return context.remember_next_page(context.render("message.html", "Check your email", paragraphs=paragraphs))
     lead = "The link opens your tickets. If you have no account, it also lets you report for your pharmacy or practice."
     return context.render("form.html", "Get a one-time link", form=form, lead=lead, back=("Sign in", "/sign-in"))
 

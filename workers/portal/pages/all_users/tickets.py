@@ -29,7 +29,7 @@ async def open_ticket(context: RequestContext) -> Response:
     """Open a ticket. A signed-in user who may read tickets is its requester; anyone else enters an email address."""
     user = context.visitor if context.visitor is not None and "tickets" in context.visitor.rights else None
     email_field = Text(
-        "requester_email", "E-mail address", type="email", autocomplete="email", hint="We write to you here."
+        "requester_email", "Email address", type="email", autocomplete="email", hint="We write to you here."
     )
     form = Form(
         context,
@@ -49,7 +49,7 @@ async def open_ticket(context: RequestContext) -> Response:
     if answer := await form.send(TicketOpened, ticket_id=context.new_id(), **requester_fields):
         number = parse_result(answer, NewTicket).number
         if user:
-            return context.redirect(f"/tickets/{number}", "We have your ticket. We will e-mail you when we answer.")
+            return context.redirect(f"/tickets/{number}", "We have your ticket. We will email you when we answer.")
         return context.redirect("/help/sent", f"Your ticket number is {number}.")
     return context.render("help_desk/help.html", "Get help", form=form)
 
@@ -78,7 +78,7 @@ async def own_ticket(context: RequestContext) -> Response:
         errors={"ticket_closed": too_late, "reopening_over": too_late},
     )
     if await form.send(TicketReplyReceived, ticket_id=ticket.ticket_id):
-        return context.redirect(f"/tickets/{ticket.number}", "We have your reply. We will e-mail you when we answer.")
+        return context.redirect(f"/tickets/{ticket.number}", "We have your reply. We will email you when we answer.")
     return context.render(
         "help_desk/ticket.html", f"Ticket {ticket.number}", ticket=ticket, form=form, back=("My tickets", "/tickets")
     )

@@ -107,7 +107,7 @@ async def name_supervisors(context: RequestContext) -> Response:
     form = Form(context, parts.SUPERVISORS_FIELD, button="Ask for approval")
     if await form.send(RegistrationInformationSupplied):
         return context.redirect(
-            _build_status_path(registration), "We asked your supervisor by e-mail. One approval is enough."
+            _build_status_path(registration), "We asked your supervisor by email. One approval is enough."
         )
     role = parts.find_role(await parts.load_programme(context), registration.role)
     return _render_step(
@@ -124,7 +124,7 @@ async def correct_details(context: RequestContext) -> Response:
     form = Form(context, *parts.build_role_fields(role, registration.form), button="Save changes", initial=initial)
     if await form.send(RegistrationInformationSupplied):
         return context.redirect(_build_status_path(registration), "Your details are saved.")
-    lead = "To change your role or e-mail address, withdraw this registration and register again."
+    lead = "To change your role or email address, withdraw this registration and register again."
     if registration.state == "information":
         lead = "Saving your changes counts as the answer to our question."
     return _render_step(context, "form.html", "Correct your details", registration, form=form, lead=lead)

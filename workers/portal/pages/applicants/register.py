@@ -37,7 +37,7 @@ from workers.portal.sending import Refused
 
 _EMAIL: Final = Text(
     "email",
-    "E-mail address",
+    "Email address",
     hint="You will sign in with it. We send a link to confirm it.",
     type="email",
     autocomplete="email",
@@ -118,7 +118,7 @@ async def _handle_review_step(
             form.errors.clear()
             details.show_refusal(form.refusal)
             return None
-    summary = [("Role", role.name), ("E-mail address", detail_fields["email"])]
+    summary = [("Role", role.name), ("Email address", detail_fields["email"])]
     summary += answers(Applicant.model_construct(**detail_fields["applicant"]))
     summary += [("Supervisor", address) for address in detail_fields.get("supervisors", ())]
     # The page carries the previous step's inputs in hidden fields.
@@ -162,10 +162,10 @@ def _build_review_form(context: RequestContext, programme: ListedProgramme, *, h
 async def show_email_sent(context: RequestContext) -> Response:
     """Say what happens after the submission."""
     paragraphs = [
-        "We sent you an e-mail. Open its link to confirm your address. If you have registered before, it says how to sign in.",
-        "No e-mail after a few minutes? Check your spam folder. You can also sign in to get a new link.",
+        "We sent you an email. Open its link to confirm your address. If you have registered before, it says how to sign in.",
+        "No email after a few minutes? Check your spam folder. You can also sign in to get a new link.",
     ]
-    return context.render("message.html", "Check your e-mail", paragraphs=paragraphs, link=("Sign in", "/sign-in"))
+    return context.render("message.html", "Check your email", paragraphs=paragraphs, link=("Sign in", "/sign-in"))
 
 
 @page("/verify/{reference}", "anyone")
@@ -174,7 +174,7 @@ async def verify(context: RequestContext) -> Response:
     reference = context.path["reference"]
     link_errors = {
         "link_expired": "This link has expired. Ask for a new one below.",
-        "link_unknown": "This link does not work. Use the one in our latest e-mail, or ask for a new one below.",
+        "link_unknown": "This link does not work. Use the one in our latest email, or ask for a new one below.",
     }
     form = Form(context, LinkSecret("token", errors=link_errors), button="Confirm my address")
     resend_form = Form(context, name="again", errors=NEW_LINK_ERRORS)
@@ -183,13 +183,13 @@ async def verify(context: RequestContext) -> Response:
         next_step = "" if context.visitor else " Sign in to see what comes next."
         return context.redirect(status_page, f"Your address is confirmed.{next_step}")
     if resend_form.is_posted and not await _is_registered(context, reference):
-        resend_form.fail("We do not know this link. Copy the whole link from the e-mail.")
+        resend_form.fail("We do not know this link. Copy the whole link from the email.")
     if await resend_form.send(RegistrationVerificationRequested, registration_id=reference):
         return context.redirect("/register/sent")
     refusal = form.refusal or resend_form.refusal
     if refusal and refusal.code in ("already_verified", "not_pending"):
         return context.redirect(status_page, wording.describe_refusal(refusal))
-    return context.render("registration/verify.html", "Confirm your e-mail address", form=form)
+    return context.render("registration/verify.html", "Confirm your email address", form=form)
 
 
 async def _is_registered(context: RequestContext, reference: str) -> bool:

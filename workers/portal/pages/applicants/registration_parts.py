@@ -91,7 +91,7 @@ _NO_SUPERVISOR: Final = (
 )
 SUPERVISORS_FIELD: Final = Addresses(
     "supervisors",
-    "Supervisor’s e-mail address",
+    "Supervisor’s email address",
     hint="The prescriber for whom you will search. Separate several addresses with commas.",
     errors={"supervisor_unknown": _NO_SUPERVISOR, "not_a_supervisor": _NO_SUPERVISOR},
 )

@@ -23,7 +23,7 @@ from workers.portal.routing import page
 
 _BACK: Final = ("Back to the list", "/delegates")
 _REASON: Final = Text(
-    "reason", "Reason", hint="The delegate may get it by e-mail. Do not name a patient.", is_optional=True
+    "reason", "Reason", hint="The delegate may get it by email. Do not name a patient.", is_optional=True
 )
 
 
@@ -74,7 +74,7 @@ async def show_roster(context: RequestContext) -> Response:
     )
     shown_addresses = (form.values.get("shown") or "").split()
     if await form.send(DelegateConfirmed, delegates=shown_addresses):
-        return context.redirect("/delegates", "Your list is confirmed. We will e-mail you when it is due again.")
+        return context.redirect("/delegates", "Your list is confirmed. We will email you when it is due again.")
     form.show({"shown": addresses})
     pending = [link for link in links if link.state == "asked"]
     return context.render("delegates/roster.html", "My delegates", asked=pending, approved=approved, form=form)
@@ -89,14 +89,14 @@ async def add_link(context: RequestContext) -> Response:
     errors = dict.fromkeys((f"{other_side}_unknown", f"not_a_{other_side}"), unknown)
     address = Text(
         other_side,
-        f"{other_side.capitalize()}'s e-mail address",
+        f"{other_side.capitalize()}'s email address",
         type="email",
         errors=errors | {"already_linked": "This person is already on your list."},
     )
     form = Form(context, address, button="Add the delegate" if is_supervisor else "Ask for approval")
     if await form.send(DelegateLinked, acting=own_side):
-        added_notice = "The delegate can look up patients for you now. We have told them by e-mail."
-        requested_notice = "We have asked the supervisor by e-mail. You will get an e-mail with the decision."
+        added_notice = "The delegate can look up patients for you now. We have told them by email."
+        requested_notice = "We have asked the supervisor by email. You will get an email with the decision."
         return context.redirect("/delegates", added_notice if is_supervisor else requested_notice)
     lead = "You are responsible for what your delegates do." if is_supervisor else "The supervisor must approve you."
     return context.render("form.html", f"Add a {other_side}", form=form, lead=lead, back=_BACK)

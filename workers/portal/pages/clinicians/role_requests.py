@@ -27,7 +27,7 @@ from workers.portal.routing import page
 
 _BACK: Final = ("My account", "/account")
 _REQUESTS_PATH: Final = "/account/changes"
-_SENT: Final = "We have your request. Your access stays as it is, and we will e-mail you the decision."
+_SENT: Final = "We have your request. Your access stays as it is, and we will email you the decision."
 _IN_USE: Final = "Another account has this number. Check it. If it is yours, contact the program office."
 _IDENTITY_FIELDS: Final = frozenset({"first_name", "middle_name", "last_name", "date_of_birth"})
 _UNIQUE_NUMBER_FIELDS: Final = frozenset({"dea_number", "institution_dea_suffix", "npi"})

@@ -47,7 +47,7 @@ async def ask_to_be_registered(context: RequestContext) -> Response:
         ),
         Text("requester_name", "Your name", autocomplete="name"),
         Text("requester_phone", "Phone number", type="tel", autocomplete="tel", is_short=True),
-        Text("requester_email", "E-mail address", type="email", autocomplete="email", hint="You will report with it."),
+        Text("requester_email", "Email address", type="email", autocomplete="email", hint="You will report with it."),
         button="Ask to be registered",
         initial={"requester_name": user.name, "requester_email": user.address} if user else {},
     )
@@ -62,7 +62,7 @@ async def ask_to_be_registered(context: RequestContext) -> Response:
     ):
         number = parse_result(answer, NewTicket).number
         return context.redirect(
-            "/help/sent", f"Your request is ticket {number}. Once you are registered, we e-mail you how to report."
+            "/help/sent", f"Your request is ticket {number}. Once you are registered, we email you how to report."
         )
     lead = "The program office registers your pharmacy or practice, with you as its contact. You need no account."
     return context.render(

@@ -155,7 +155,7 @@ async def zero_report(context: RequestContext) -> Response:
         last_day = wording.format_date(form.values["to_on"])
         days = first_day if first_day == last_day else f"{first_day} to {last_day}"
         return context.redirect(
-            "/reports", f"Your zero report for {days} is accepted. You get a confirmation by e-mail."
+            "/reports", f"Your zero report for {days} is accepted. You get a confirmation by email."
         )
     if form.is_unanswered:
         return _render_queued(context)

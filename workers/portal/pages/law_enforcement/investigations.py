@@ -91,7 +91,7 @@ async def decide_request(context: RequestContext) -> Response:
         _check_approved_period(form, request.period.from_on, request.period.to_on)
     if await form.send(HistoryRequestDecided, request_id=request.request_id):
         verb = "approved" if form.values["decision"] == "approve" else "denied"
-        return context.redirect("/admin/requests", f"You {verb} the request. The investigator gets an e-mail.")
+        return context.redirect("/admin/requests", f"You {verb} the request. The investigator gets an email.")
     return context.render(
         "enforcement/decide.html",
         "Request of an investigator",
