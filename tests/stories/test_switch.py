@@ -1,4 +1,4 @@
-"""A state switches, with the spreadsheets of the guide.
+"""A state switches, with the sample tables of docs/reference/import-columns.md.
 
 Kim has treated Robin for months, without a review. Nothing of that becomes an e-mail, a late mark or a missed review. One import
 is killed and started again. Kim's delegate Lee is invited, sets a password and sees the old fills. Max stays suspended.
@@ -24,7 +24,7 @@ from tests.stories.portal import Secret
 from tests.stories.test_history import fills_of, opens, robin
 from tests.stories.test_prescriber import PHARMACY, ROBIN, fill
 
-GUIDE = (Path(__file__).parents[2] / "docs/operations/switching.md").read_text()
+IMPORT_COLUMNS = (Path(__file__).parents[2] / "docs/reference/import-columns.md").read_text()
 BEGINS_AT, FIRST_DAY = datetime(2026, 5, 1, 14, 30, tzinfo=UTC), date(2026, 5, 9)
 KIM, LEE, MAX = (f"{name}@example.org" for name in ("kim.birch", "lee.aspen", "max.cedar"))
 PASSWORD = Secret("Lighthouse-Keeper7")
@@ -42,7 +42,7 @@ async def test_a_state_switches(settle_anywhere, tmp_path):
     assert (await system.site.pmp("drugs", "load", "--example"))[0] == 0
     for what in ("dispensers", "licenses", "accounts", "delegates", "fills", "reviews"):
         file = tmp_path / f"{what}.csv"
-        file.write_text(re.search(rf"### {what.title()}\n.*?```csv\n(.*?)```", GUIDE, re.DOTALL)[1])
+        file.write_text(re.search(rf"## {what.title()}\n.*?```csv\n(.*?)```", IMPORT_COLUMNS, re.DOTALL)[1])
         assert (await imports(system, what, file))["stored"] == file.read_text().count("\n") - 1
     old = tmp_path / "old.dat"
     old.write_bytes(write_transaction("4.2B", "OLD", BEGINS_AT, [(PHARMACY, [fill(ROBIN, n) for n in range(3)])]))
