@@ -1,4 +1,8 @@
-"""Store how to reach the pharmacies that report: name, phone and address from their newest file or record."""
+"""Store how to reach the pharmacies that report: name, phone and address from their newest file or record.
+
+Only pharmacies have such a table, because a file gives their details once. A patient report reads the details of prescribers and
+patients from the records as they were sent, so storing a record costs nothing extra.
+"""
 
 from __future__ import annotations
 
