@@ -2,6 +2,9 @@
 
 Each version has a time, ``said_at``, at which its sender created the transaction. Data imported from the state's previous
 system has a time that sorts before all others.
+
+Only pharmacies have such a table, because a file gives their details once. A patient report reads the details of prescribers and
+patients from the records as they were sent, so storing a record costs nothing extra.
 """
 
 from __future__ import annotations
