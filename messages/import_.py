@@ -189,6 +189,8 @@ class ImportedRows(Result):
     """How many fills have an NDC that is not in the drug table. Null without a drug table, and for other rows."""
 
 
+# The reason is in this message and not in the batches, whose IDs are hashes of their content. So a run with another reason still
+# continues the first run.
 class ImportStarted(Message):
     """An operator begins an import. The audit trail records who, and why.
 

@@ -1,6 +1,7 @@
 """Render a notice as the bytes of an email. Every attempt to send it produces the same bytes.
 
 A notice is a notification from the outbox: the name of a template, a recipient, and its facts, which are the template variables.
+The plain-text part has its own template, because converters from HTML write tables far wider than a mail window.
 """
 
 from __future__ import annotations

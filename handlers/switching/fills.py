@@ -169,6 +169,7 @@ class _RowReader:
         # ``is_zero`` means a zero report, by which a pharmacy says that it dispensed nothing.
         if not record.is_valid or patient.is_zero:
             _check_usable(record, is_zero=patient.is_zero)
+        # Rejecting the fill would be worse: a patient report would then lack an opioid, and not only a date.
         return record if record.written_on else record._replace(written_on=record.filled_on)
 
 

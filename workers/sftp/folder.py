@@ -147,7 +147,7 @@ class UploadFolder(asyncssh.SFTPServer):
     posix_rename = rename
 
     def remove(self, path: bytes) -> None:
-        """Delete a temporary file."""
+        """Delete a temporary file. Clients may do that, because an abandoned upload would otherwise raise an operator alert."""
         name = self._file_name(path)
         if entry := self._temporary_files().get(name):
             self._spool.remove(entry)

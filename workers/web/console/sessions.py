@@ -1,4 +1,7 @@
-"""Track who is signed in to the console, and with which permissions. Sessions are in memory and end with the process."""
+"""Track who is signed in to the console, and with which permissions. Sessions are in memory and end with the process.
+
+The one-time link of `pmp console` also works with single sign-on, because anyone who can run it can read the database anyway.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,5 @@
 // Update the changing parts of a page every 5 seconds. What a person reads by keyboard or types is left alone.
+// A library such as htmx would need a looser Content Security Policy.
 const pause = document.getElementById("pause");
 const updates = document.getElementById("updates");
 let isPaused = false;
