@@ -61,7 +61,7 @@ class ReportConsumer(QueueConsumer):
         turns: processes the backlog. If None, a ``BacklogWorker`` does that instead.
         failures: stores failures for operators.
         reads_alone: stand by while another worker reads the queue. RabbitMQ distributes messages among all consumers, which would
-            lose their order.
+            lose their order. Its "single active consumer" would do the same job, but cannot be enabled on an existing queue.
     """
 
     def __init__(

@@ -139,6 +139,7 @@ class ChangeRecordWriter(Journal):
         if not self.is_on:
             return None
         with self._as_outage():
+            # Waiting for this lock while the transaction holds other locks could deadlock.
             head = await journal.try_lock_head(tx)
             if head is None or head.format != head.migrations:
                 return None  # Another transaction is making records, or the schema has changed. ``flush`` handles both.

@@ -205,6 +205,7 @@ class TreatmentsProjection:
     async def _project_new_messages(self, progress: Progress, *, is_rebuilding: bool) -> None:
         """Project the messages after the cursor, and then move the cursor."""
         cursor = progress.passed_seq
+        # A repeated step is not detected by a duplicate-key error, because PostgreSQL would log the key, which has patient data.
         was_interrupted = progress.begun_seq > cursor
         backlog = await self._read_backlog(cursor, self._safe_seq)
         if backlog:  # This has its own transaction, so that the next attempt sees it after any failure.
