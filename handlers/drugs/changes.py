@@ -165,7 +165,7 @@ class _DraftTable:
             is_finished_product = ndc in unmonitored_ndcs or source not in (None, "bulk") or is_unclassified
             if is_finished_product:
                 if ndc in bulk.products and source is None:
-                    text = "The directory has a finished product with this number, which counts instead."
+                    text = "The FDA directory lists a finished product with this NDC, which takes precedence."
                     self._add_remark("kept", bulk.products[ndc], text)
                 continue
             self._other_products.pop(ndc, None)
@@ -187,7 +187,7 @@ class _DraftTable:
         corrected_ndcs = {drug.ndc for drug in corrections}
         for ndc, entry in self._entries.items():
             if ndc[:-PACKAGE_DIGITS] in corrected_ndcs and ndc not in corrected_ndcs and entry.source == "operator":
-                self._add_remark("kept", entry.drug, "This package keeps its own correction.")
+                self._add_remark("kept", entry.drug, "This package has its own correction, which was kept.")
 
     def check_device_labelers(self) -> None:
         """Warn about each labeler (company) of diabetes supplies that also has a monitored product.
@@ -202,7 +202,7 @@ class _DraftTable:
                 continue
             if drugs.rules_out_devices(entry.source, entry.drug.schedule):
                 reported_labelers.add(labeler)
-                text = f"It is monitored, so the labeler {labeler} does not count as one of diabetes supplies."
+                text = f"This drug is monitored, so labeler {labeler} is not treated as a diabetes supply labeler."
                 self._add_remark("doubtful", entry.drug, text)
 
     def remove_correction(self, ndc: str) -> None:
@@ -238,12 +238,14 @@ class _DraftTable:
         if old_entry is not None:
             old_drug = old_entry.drug
             if old_entry.source == "operator":
-                self._add_remark("kept", old_drug, f"Your correction stays. The directory says: {describe_drug(drug)}.")
+                self._add_remark(
+                    "kept", old_drug, f"Your correction was kept. The FDA directory lists: {describe_drug(drug)}."
+                )
             elif old_entry.source == "earlier" and old_drug.name.casefold() != drug.name.casefold():
-                text = f"The entry was {describe_drug(old_drug)}. Load it again if it was yours."
+                text = f"The previous entry was {describe_drug(old_drug)}. If that was your correction, load it again."
                 self._add_remark("replaced", drug, text)
             elif old_drug.composition.strength and not drug.composition.ingredient:
-                text = "The entry stays, because the directory no longer says what it contains."
+                text = "The existing entry was kept because the FDA directory no longer lists the ingredients."
                 self._add_remark("kept", old_drug, text)
                 drug = old_drug
         self._put_fda_entry(DrugEntry(drug, "directory", self._loaded_at))
@@ -266,11 +268,13 @@ class _DraftTable:
         old_drug = old_entry.drug
         if old_entry.source != "operator" and not old_drug.schedule and old_drug.name == name:
             del self._entries[ndc]
-            text = "It is no longer monitored: the directory lists no such substance in it."
+            text = "This product is no longer monitored because the FDA directory lists no monitored substance for it."
             self._add_remark("corrected", old_drug, text)
         else:  # the directory may have lost the schedule, so a person decides
             self._entries[ndc] = old_entry._replace(source="operator")
-            text = "It stays, as a correction. The directory lists no monitored substance in it."
+            text = (
+                "The entry was kept as a correction. The FDA directory lists no monitored substance for this product."
+            )
             self._add_remark("kept", old_drug, text)
 
     def _add_remark(self, kind: str, drug: Drug, text: str) -> None:

@@ -96,7 +96,7 @@ def classify_product(ndc: str, row: Mapping[str, str | None]) -> Classification:
         return judgement
     if suspicious_word:
         return _classify_as_unknown(f"'{suspicious_word}' suggests a monitored substance")
-    return _classify_as_unknown(f"the FDA gives the schedule {schedule_text}")
+    return _classify_as_unknown(f"the FDA lists the schedule as {schedule_text}")
 
 
 def _classify_by_substances(
@@ -112,7 +112,8 @@ def _classify_by_substances(
         missing_name = _find_unlisted_substance(listed_substances, name_substances)
         if missing_name:
             note = ProductNote(
-                "disagreeing", f"its name has {missing_name}, but its substances are {substance_text.lower()}"
+                "disagreeing",
+                f"the product name includes {missing_name}, but the listed substances are {substance_text.lower()}",
             )
             cells = _IngredientCells(f"{substance_text};{missing_name}")
             return _classify_fda_row(ndc, row, fda_schedule, cells, note)
@@ -120,7 +121,7 @@ def _classify_by_substances(
         # A kit has no substances, and some rows have a wrong one. Their strengths then belong to something else.
         substance_names = [substance.name for substance in name_substances]
         names = parse_ingredient_names(generic_name) if find_substances(generic_name) else substance_names
-        note = ProductNote("completed", f"the substance is taken from its name: {name_substances[0].name}")
+        note = ProductNote("completed", f"the substance was inferred from the product name: {name_substances[0].name}")
         return _classify_fda_row(ndc, row, fda_schedule, _IngredientCells(";".join(names)), note)
     elif not fda_schedule:
         return None
@@ -142,7 +143,7 @@ def classify_bulk_product(ndc: str, row: Mapping[str, str | None]) -> Classifica
 
 def _classify_homeopathic(substances: Sequence[Substance]) -> Classification:
     if any(substance.drug_class == "opioid" for substance in substances):
-        return _classify_as_unknown("it is a homeopathic opioid without a schedule")
+        return _classify_as_unknown("this is a homeopathic opioid with no schedule")
     return _NOT_MONITORED
 
 
@@ -173,9 +174,9 @@ def _classify_unsuspicious_row(
         is_over_the_counter = "OTC" in (row.get("PRODUCTTYPENAME") or "")
         is_kit_with_only_a_brand = generic_name == brand_name and not words.isdisjoint(_KIT_WORDS)
         if (is_kit_with_only_a_brand and not is_over_the_counter) or words <= _KIT_WORDS:
-            return _classify_as_unknown("nothing says what is in it")
+            return _classify_as_unknown("no ingredients are listed")
     if "Opioid Agonist" in (row.get("PHARM_CLASSES") or "") and not is_harmless(substance_text):
-        return _classify_as_unknown("the FDA calls it an opioid, but it has no schedule")
+        return _classify_as_unknown("the FDA classifies this product as an opioid but lists no schedule")
     return _NOT_MONITORED
 
 
@@ -231,14 +232,16 @@ def _classify_formulation(
     if substances:
         notes = list(_describe_differences(replace(entry, drug_class=fda_class), drug))
     else:
-        text = f"the FDA gives Schedule {fda_schedule}, but {composition.ingredient} is not known as controlled"
+        text = f"the FDA lists Schedule {fda_schedule}, but {composition.ingredient} is not a recognized controlled substance"
         notes = [ProductNote("disagreeing", text)]
     fda_strength = composition.strength
     if substances and _is_strength_missing(drug):
         notes.append(_build_strength_note(fda_strength))
         drug = replace(drug, composition=drug.composition._replace(strength=""))
     elif drug.route == "transdermal" and drug.composition.strength != fda_strength and "mcg" in fda_strength:
-        notes.append(ProductNote("corrected", f"the strength {fda_strength} is read as {drug.composition.strength}"))
+        notes.append(
+            ProductNote("corrected", f"the strength {fda_strength} was interpreted as {drug.composition.strength}")
+        )
     return Classification("monitored", drug, tuple(notes))
 
 
@@ -264,7 +267,7 @@ def classify_operator_entry(entry: Drug) -> Classification:
     if drug_class not in CLASSES:
         similar_classes = get_close_matches(drug_class, CLASSES, n=1, cutoff=_MISSPELLING_SIMILARITY)
         if similar_classes:
-            raise WrongValue("class", f"is not known; write {similar_classes[0]} if you mean that")
+            raise WrongValue("class", f"is not recognized; enter {similar_classes[0]} if that is what you meant")
     entry = replace(entry, schedule=schedule, drug_class=drug_class, amounts=None)
     drug = complete_drug(entry)
     notes = list(_describe_differences(entry, drug))
@@ -277,14 +280,20 @@ def classify_operator_entry(entry: Drug) -> Classification:
 def _describe_gap(entry: Drug, drug: Drug) -> ProductNote | None:
     """Return a note on the most important fact that is still unknown about a typed entry, if there is one."""
     if not is_identified(drug):
-        return ProductNote("unknown", "neither its ingredient nor its class is known, so reports call it unknown")
+        return ProductNote(
+            "unknown", "the ingredient and class are not recognized, so patient reports will show an unknown drug"
+        )
     is_opioid = drug.drug_class == "opioid"
     if _is_strength_missing(drug) and (is_opioid or entry.composition.strength):
         return _build_strength_note(entry.composition.strength)
     if is_opioid and not find_drug_substances(drug):
-        return ProductNote("strength", f"the opioid {drug.composition.ingredient} is not known, so its dose is unknown")
+        return ProductNote(
+            "strength", f"the opioid {drug.composition.ingredient} is not recognized, so the dose cannot be calculated"
+        )
     if is_opioid and drug.composition.form and not drug.route:
-        return ProductNote("strength", f"the form {drug.composition.form} names no route, so its dose is unknown")
+        return ProductNote(
+            "strength", f"the form {drug.composition.form} does not indicate a route, so the dose cannot be calculated"
+        )
     return None
 
 
@@ -295,23 +304,25 @@ def _is_strength_missing(drug: Drug) -> bool:
 
 def _build_strength_note(strength: str) -> ProductNote:
     if not strength:
-        return ProductNote("strength", "it has no strength")
-    return ProductNote("strength", f"the strength '{strength}' is not understood or not plausible")
+        return ProductNote("strength", "no strength is listed")
+    return ProductNote("strength", f"the strength '{strength}' is unrecognized or implausible")
 
 
 def _describe_differences(source: Drug, drug: Drug) -> Iterator[ProductNote]:
     """Yield notes on how the derived schedule and class differ from those that the source gives."""
     if source.schedule != drug.schedule:
         if source.schedule:
-            yield ProductNote("corrected", f"Schedule {source.schedule} is corrected to {drug.schedule or 'none'}")
+            yield ProductNote("corrected", f"Schedule {source.schedule} was corrected to {drug.schedule or 'none'}")
         else:
-            yield ProductNote("completed", f"Schedule {drug.schedule} is added")
+            yield ProductNote("completed", f"Schedule {drug.schedule} was added")
     elif not drug.schedule and any(substance.schedule for substance in find_drug_substances(drug)):
-        yield ProductNote("disagreeing", "it has a controlled substance but no schedule; such a mixture may be exempt")
+        yield ProductNote(
+            "disagreeing", "the product contains a controlled substance but has no schedule; it may be exempt"
+        )
     if source.drug_class != drug.drug_class:
         if source.drug_class:
             yield ProductNote(
-                "corrected", f"the class {source.drug_class} is corrected to {drug.drug_class or 'other'}"
+                "corrected", f"the class {source.drug_class} was corrected to {drug.drug_class or 'other'}"
             )
         else:
-            yield ProductNote("completed", f"the class {drug.drug_class} is added")
+            yield ProductNote("completed", f"the class {drug.drug_class} was added")

@@ -83,11 +83,11 @@ def _parse_row(row: Row, column_count: int, ndc_digits: int) -> tuple[str, Compo
     """Return the NDC and the composition in one row of the CSV, or raise ``Invalid``."""
     line, (ndc_text, ingredient_text, strength_text), is_complete = row
     if not is_complete:
-        raise _build_error(line, "columns", f"must have {column_count} columns, and end with a line break")
+        raise _build_error(line, "columns", f"must have {column_count} columns and end with a line break")
     ndc = normalize_package_or_product_code(ndc_text, ndc_digits)
     if ndc is None:
-        text = f"must have {ndc_digits} digits, or the {ndc_digits - PACKAGE_DIGITS} of a product"
-        raise _build_error(line, "ndc", f"{text}; write hyphens, so that a spreadsheet keeps the zeros")
+        text = f"must have {ndc_digits} digits, or {ndc_digits - PACKAGE_DIGITS} for a product code"
+        raise _build_error(line, "ndc", f"{text}; include hyphens so that spreadsheets keep the leading zeros")
     ingredient = "_".join(ingredient_text.lower().split())
     accepted_ingredients = (
         load_mme_factors()

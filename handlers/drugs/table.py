@@ -176,7 +176,9 @@ class DrugFiles:
     def _report_conflict(self, chosen: Drug, dropped: Drug, file: str, line: int) -> None:
         """Add a remark if two listings of a product differ in schedule or strength."""
         if (chosen.schedule, chosen.amounts) != (dropped.schedule, dropped.amounts):
-            text = f"It is listed twice. We took {describe_drug(chosen)}, not {describe_drug(dropped)}."
+            text = (
+                f"This product is listed twice. {describe_drug(chosen)} was used instead of {describe_drug(dropped)}."
+            )
             self.remarks.append(Remark("disagreeing", chosen.ndc, chosen.name, chosen.schedule, text, file, line))
 
     def _read_csv(self, table: Table, file: str, remarks: list[Remark]) -> dict[str, Drug]:
@@ -196,11 +198,12 @@ class DrugFiles:
             if is_digits(ndc_text) and len(drug.ndc) < self.ndc_digits:
                 product = f"{drug.ndc[:-_PRODUCT_WIDTH]}-{drug.ndc[-_PRODUCT_WIDTH:]}"
                 text = (
-                    f"We took it for the product {product}. Spreadsheets drop leading zeros: write NDCs with hyphens."
+                    f"This NDC was interpreted as product {product}. "
+                    "Spreadsheets drop leading zeros, so include the hyphens in NDCs."
                 )
                 notes.append(("doubtful", text))
             if drug.ndc in drugs and drugs[drug.ndc] != drug:
-                notes.append(("doubtful", "An earlier line has the same NDC. This line counts."))
+                notes.append(("doubtful", "An earlier line has the same NDC. This line replaces it."))
             remarks += [Remark(kind, drug.ndc, drug.name, drug.schedule, text, file, row.line) for kind, text in notes]
             drugs[drug.ndc] = drug
         if errors:
@@ -236,7 +239,9 @@ def _read_labelers(table: Table, ndc_digits: int) -> dict[str, Drug]:
         elif labeler := normalize_labeler_code(code, ndc_digits):
             devices[labeler] = build_device(labeler)
         else:
-            errors.append(build_cell_error(line, "device_labeler", "must be the first group of an NDC, such as 08290"))
+            errors.append(
+                build_cell_error(line, "device_labeler", "must be the first segment of an NDC, such as 08290")
+            )
     if errors:
         raise combine_errors(errors)
     return devices
@@ -292,7 +297,7 @@ def _format_sentence(text: str) -> str:
 def _explain_unreadable_row(table: Table, *, is_complete: bool) -> str:
     if is_complete:
         return "PRODUCTNDC is not a labeler and product code, such as 0093-0058."
-    return f"The row does not have {table.width} columns. Is there a tab or a line end inside a value?"
+    return f"The row does not have {table.width} columns. Check for a tab or line break inside a value."
 
 
 def _parse_csv_row(row: Row, column_count: int, ndc_digits: int) -> Classification:
@@ -304,8 +309,8 @@ def _parse_csv_row(row: Row, column_count: int, ndc_digits: int) -> Classificati
     ndc = normalize_package_or_product_code(ndc_text, ndc_digits)
     if ndc is None:
         text = (
-            f"must be an NDC of {ndc_digits} digits, or the {ndc_digits - PACKAGE_DIGITS} of labeler and product; "
-            "write hyphens, so that a spreadsheet keeps the zeros"
+            f"must be an NDC of {ndc_digits} digits, or a labeler and product code of {ndc_digits - PACKAGE_DIGITS} digits; "
+            "include hyphens so that spreadsheets keep the leading zeros"
         )
         raise build_cell_error(row.line, "ndc", text)
     if not name or len(name) > _NAME_CHARS_MAX:

@@ -28,6 +28,7 @@ from handlers.reviews.treatments import DAY
 from handlers.rights.patients import load_report_reader
 from handlers.rights.refused_queries import record_refused_query
 from messages.history import HistoryActivityRequested, Period
+from messages.values.date_display import format_date
 from store.accounts import prescriber_numbers
 from store.contract import Row, Transaction
 from store.dispensing import dispensers
@@ -71,13 +72,16 @@ async def activity_requested(context: HandlerContext[HistoryActivityRequested]) 
 
     request = await store(context, draft)
     if newest.first_day is None:
-        too_many = f"There are more than {FILLS_MAX:,} fills on one day. A report cannot show them."
+        too_many = f"There are more than {FILLS_MAX:,} fills on a single day, which exceeds the limit for one report."
         await requests.settle(context.tx, request.request_id, "error", now=context.now)
         return await answer(context, request.request_id, "error", text=too_many)
     advice = None
     if newest.first_day > asker.period.from_on:
         last_omitted_day = newest.first_day - DAY
-        advice = f"These are the newest fills. For the others, ask for the days until {last_omitted_day:%B %-d, %Y}."
+        advice = (
+            "Only the most recent fills are shown. "
+            f"To see earlier fills, request a date range that ends on {format_date(last_omitted_day)}."
+        )
         asker = replace(asker, period=Period(from_on=newest.first_day, to_on=asker.period.to_on))
     report_parameters = await build_report_request(context, asker, request)
     report = await list_fills(
@@ -95,20 +99,28 @@ async def _check_may_list(context: HandlerContext[HistoryActivityRequested]) -> 
     actor, access_level = await load_report_reader(context, message.requester, None)
     if access_level == "administrator":
         if not message.reason:
-            raise Refuse("field_missing", "An administrator must give a reason (rule 100).", field="reason")
+            raise Refuse(
+                "field_missing", "Administrators must provide a reason for the request (rule 100).", field="reason"
+            )
         if (message.prescriber is None) == (message.pharmacy is None):
-            raise Refuse("field_missing", "Give the number of one prescriber or of one pharmacy.", field="prescriber")
+            raise Refuse(
+                "field_missing", "Specify either one prescriber or one pharmacy by its identifier.", field="prescriber"
+            )
         numbers = await _load_requested_numbers(context)
     else:
         if message.prescriber or message.pharmacy:
             raise Refuse(
-                "own_fills_only", "Leave out the number. You get your own fills (rule 102).", field="prescriber"
+                "own_fills_only",
+                "You can view only fills of your own prescriptions. Omit the prescriber and pharmacy (rule 102).",
+                field="prescriber",
             )
         numbers = set()
         if access_level in ("treating", "animals"):
             numbers = set(await reviews.load_prescriber_numbers(context.tx, actor.account_id))
         if not numbers:
-            raise Refuse("no_numbers", "This user has no number as a prescriber (rule 102).", field="requester")
+            raise Refuse(
+                "no_numbers", "This account has no prescriber DEA number or NPI on file (rule 102).", field="requester"
+            )
     period = await validate_request(context, days=_DEFAULT_PERIOD_DAYS)
     return Asker(actor, access_level, period), numbers
 
@@ -122,7 +134,8 @@ async def _check_own_numbers(context: HandlerContext[HistoryActivityRequested], 
         votes[reported_number] += 1 if has_own_name else -1
     if min(votes.values(), default=0) < 0:
         text = (
-            "Pharmacies report another prescriber's name under your DEA number or NPI. Contact the program (rule 102)."
+            "Pharmacies have reported a different prescriber's name under your DEA number or NPI. "
+            "Please contact the program (rule 102)."
         )
         raise Refuse("number_of_another", text, field="requester")
 

@@ -59,7 +59,7 @@ async def answer_again(
     """
     copies = await requests.copies(context.tx, request.request_id)
     if not copies:
-        raise Refuse("not_answered", "This request has no answer yet.", field="request_id")
+        raise Refuse("not_answered", "The results of this request are not available yet.", field="request_id")
     reply_json = _select_reply(copies, context.programme.report_keys, report_id)
     if not is_unchanged:
         reply = json.loads(reply_json) | {"message_id": context.envelope.own_id}
@@ -95,14 +95,21 @@ def _select_reply(copies: Sequence[ReportCopy], keys: Mapping[str, bytes], repor
         if report and report_id in (None, report["report_id"]):
             return reply_json
     if report_id is not None:
-        raise refusal or Refuse("report_unknown", "This request has no report of this id.", field="report_id")
+        raise refusal or Refuse(
+            "report_unknown", "This request does not have a report with this ID.", field="report_id"
+        )
     return reply_json
 
 
 def _explain_unreadable_copy(copy: ReportCopy) -> Refuse:
     if not copy.key_id:
-        return Refuse("report_erased", "The stored answer was erased after its retention period.", field="request_id")
-    text = f"The stored answer needs the key {copy.key_id}, which is missing or does not open it. Ask the operator."
+        return Refuse(
+            "report_erased", "The saved report was deleted at the end of its retention period.", field="request_id"
+        )
+    text = (
+        f"The saved report cannot be decrypted because the key {copy.key_id} is missing or incorrect. "
+        "Please contact the system operator."
+    )
     return Refuse("report_key_missing", text, field="request_id")
 
 

@@ -33,8 +33,8 @@ _NAME_LENGTH_MAX: Final = 60
 _EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
 _MICROSECOND: Final = timedelta(microseconds=1)
 _INCOMPLETE: Final = (
-    "New records are still being read, so this patient or a spelling of the name may be missing, and with it some searches. "
-    "Ask again in a few minutes."
+    "New records are still being processed, so searches for this patient or for another spelling of the name may be missing. "
+    "Please try again in a few minutes."
 )
 
 
@@ -120,7 +120,9 @@ async def _find_patient(
         return matches, None
     chosen = [match for match in matches if match.patient_id in message.patient_ids]
     if len(chosen) != len(set(message.patient_ids)):
-        raise Refuse("not_listed", "The search does not list this person now. Search again.", field="patient_ids")
+        raise Refuse(
+            "not_listed", "This patient is no longer in the search results. Please search again.", field="patient_ids"
+        )
     return matches, chosen
 
 

@@ -26,7 +26,7 @@ from messages.results import EndedCards
 from store.history import cards
 from store.history.cards import Card, CardList
 
-_NO_ROSTER = "The program has not received any list of cards, so it cannot tell whether this one is valid."
+_NO_ROSTER = "Unable to determine whether this card is valid, because the program has not received a card list yet."
 _ENDED_SHARE_MAX: Final = 0.2
 """Few cards are revoked between two lists. An old list, or one with shifted birth dates, ends most of them."""
 
@@ -53,7 +53,9 @@ async def list_loaded(context: HandlerContext[CardListLoaded]) -> Done:
     valid_after = {card for card, valid_until in listed_cards if valid_until >= today}
     ended = len(valid_before - valid_after)
     if ended > len(valid_before) * _ENDED_SHARE_MAX and not message.is_confirmed:
-        text = f"The list would end {ended:,} of {len(valid_before):,} valid cards, or give them another date of birth."
+        text = (
+            f"This list would deactivate or change the date of birth on {ended:,} of {len(valid_before):,} valid cards."
+        )
         raise Refuse("ends_many_cards", text, field="cards")
     await cards.put_all(tx, listed_cards, as_of=batch.counts_from)
     await cards.record_list(
@@ -67,7 +69,11 @@ async def unlisted_ended(context: HandlerContext[CardUnlistedEnded]) -> Done:
     """End the cards that the newest list lacks. That list must be known to be whole."""
     newest = await cards.newest_list(context.tx)
     if newest is None or newest.as_of != context.message.as_of or newest.total is None or newest.cards < newest.total:
-        raise Refuse("not_the_whole_list", "This is not the newest list, or a part of it is missing.", field="as_of")
+        raise Refuse(
+            "not_the_whole_list",
+            "This card list is incomplete or is not the most recent one. Upload the complete, current list.",
+            field="as_of",
+        )
     return Done(EndedCards(ended=await cards.end_unlisted(context.tx, newest, today=context.today)).as_json())
 
 

@@ -14,35 +14,38 @@ from handlers.history.supplies import Dispensed, PatientFills
 from handlers.patients.namesakes import read_stray_animal_name
 from handlers.reviews.assessment import RuleAssessment, Span, lacks_dose
 from messages.history_report import Caution, Fill, HistoryReport, Similar
+from messages.values.date_display import format_date
 from store.reviews.treatments import RecordKey
 
 _NAMED_MAX: Final = 10
 """The largest number of fills or animals that a caution lists."""
 _PENDING: Final = Caution(
     code="records_pending",
-    text="The newest records from pharmacies are not in this report yet. Ask again in a few minutes.",
+    text="The most recent pharmacy records are not included in this report yet. Please search again in a few minutes.",
 )
 _SIMILAR: Final = Caution(
     code="similar_persons",
-    text="Another record could be the same patient. Its fills are not in this report and were not assessed.",
+    text="Another record may belong to this patient. The fills on that record are not included here and were not assessed.",
 )
 _EARLIER: Final = Caution(
     code="earlier_fills",
-    text="There are too many fills before this period to read. Supplies that reach into it were not assessed.",
+    text="This patient has too many fills before the report period to load. "
+    "Earlier fills whose supply extends into the report period were not assessed.",
 )
 _ANIMAL: Final = Caution(
     code="animal",
-    text="This patient is an animal. Daily MME and opioid with benzodiazepine apply to people and were not assessed.",
+    text="This patient is an animal. "
+    "The daily MME and opioid/benzodiazepine overlap indicators apply only to humans and were not assessed.",
 )
 _REVISED: Final = (
-    "The pharmacy revised a quantity but has not voided the earlier record: see {fills}. "
-    "Doses are calculated from the revision. Ask the pharmacy."
+    "The pharmacy revised a quantity but has not voided the original record (see {fills}). "
+    "Doses are calculated from the revised record. Contact the pharmacy to verify."
 )
 _TEXT_BY_FLAG: Final = {
-    "possible_duplicate": "One fill may be reported twice: see {fills}. "
-    "Such a pair counts once, at the higher dose. Ask the pharmacy.",
-    "days_supply_doubted": "The days' supply in {fills} is longer than such a prescription can be. "
-    "The daily dose may be higher than shown. Ask the pharmacy.",
+    "possible_duplicate": "The same fill may have been reported twice (see {fills}). "
+    "Possible duplicates are counted once, at the higher dose. Contact the pharmacy to verify.",
+    "days_supply_doubted": "The days' supply reported for {fills} is too long to be plausible for this type of prescription. "
+    "The daily dose may be higher than shown. Contact the pharmacy to verify.",
 }
 
 
@@ -52,8 +55,8 @@ def about_fills(fills: Sequence[Fill], *, is_pending: bool) -> tuple[Caution, ..
     unknown_lines = tuple(fill.no for fill in fills if fill.is_unknown)
     if unknown_lines:
         text = (
-            f"Unknown drug in {_format_lines(unknown_lines)}. "
-            "It may be an opioid or any other controlled drug. Ask the pharmacy."
+            f"The drug in {_format_lines(unknown_lines)} could not be identified. "
+            "It may be an opioid or another controlled substance. Contact the pharmacy to verify."
         )
         cautions.append(Caution(code="unknown_drug", text=text, fills=unknown_lines))
     if is_pending:
@@ -100,8 +103,9 @@ def about_animals(found: Sequence[Dispensed]) -> tuple[Caution, ...]:
     animals = ", ".join(distinct_names[:_NAMED_MAX])
     line_numbers = tuple(names_by_line)
     text = (
-        f"Possibly for an animal ({animals}): {_format_lines(line_numbers)}. "
-        "The pharmacy reported a person, but also an animal's name. This report counts it for the person. Ask the pharmacy."
+        f"{_format_lines(line_numbers).capitalize()} may have been dispensed for an animal ({animals}). "
+        "The pharmacy reported a human patient but also included an animal's name. "
+        "This report attributes the medication to the human patient. Contact the pharmacy to verify."
     )
     return (Caution(code="possible_animal", text=text, fills=line_numbers),)
 
@@ -111,8 +115,8 @@ def about_cutover(first_day: date, today: date) -> tuple[Caution, ...]:
     if today >= first_day:
         return ()
     text = (
-        f"Pharmacies must report to this system from {first_day:%B %-d, %Y}. "
-        "Until then, the newest fills may be only in the earlier system."
+        f"Pharmacies are required to report to this system starting {format_date(first_day)}. "
+        "Until then, recent fills may appear only in the previous system."
     )
     return (Caution(code="before_first_day", text=text),)
 
@@ -154,7 +158,7 @@ def about_patient(
     if is_animal:
         cautions.append(_ANIMAL)
     if not span.is_today:
-        text = f"The period ends on {span.last_on:%B %-d, %Y}. This report says nothing about fills after that day."
+        text = f"The report period ends on {format_date(span.last_on)}. Any fills after that date are not included."
         cautions.append(Caution(code="past_period", text=text))
     return tuple(cautions)
 
@@ -175,10 +179,11 @@ def _warn_of_unknown_doses(
         return []
     lines = tuple(sorted(line_numbers[key] for key in unexplained if key in line_numbers))
     affects_overlap = any(result.rule == "opioid_with_benzodiazepine" and result.unassessed for result in results)
-    affected_values = "The daily MME and the days of overlap" if affects_overlap else "The daily MME"
+    affected_values = "The daily MME and the number of overlap days" if affects_overlap else "The daily MME"
     unknown_values = sorted({"dose" if supply.days_supply else "days' supply" for supply in unexplained.values()})
     text = (
-        f"Unknown {' or '.join(unknown_values)} in {_format_lines(lines)}. {affected_values} may be higher than shown."
+        f"The {' or '.join(unknown_values)} is unknown for {_format_lines(lines)}. "
+        f"{affected_values} may be higher than shown."
     )
     return [Caution(code="unknown_dose", text=text, fills=lines)]
 
@@ -186,7 +191,7 @@ def _warn_of_unknown_doses(
 def _format_lines(line_numbers: Sequence[int]) -> str:
     """Return a reference to some lines of the report, such as "fills 1, 2 and 5"."""
     if not line_numbers:
-        return "a fill before this period"
+        return "a fill before the report period"
     if len(line_numbers) > _NAMED_MAX:
         return f"{len(line_numbers)} fills"
     *leading, last = map(str, line_numbers)

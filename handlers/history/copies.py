@@ -25,7 +25,9 @@ def encrypt_copy(answer: str, request_id: str, keys: Mapping[str, bytes], *, now
     """
     key_id, key = next(iter(keys.items()), ("", b""))
     if not key:
-        raise Misconfigured("No key for stored reports is set (PMP_REPORT_KEYS). `pmp keys new --reports` makes one.")
+        raise Misconfigured(
+            "No key for stored reports is set (PMP_REPORT_KEYS). Create one with `pmp keys new --reports`."
+        )
     nonce = secrets.token_bytes(_NONCE_BYTES)
     box = AESGCM(key).encrypt(nonce, gzip.compress(answer.encode(), compresslevel=4, mtime=0), request_id.encode())
     return ReportCopy(request_id, now, key_id, nonce + box, hashlib.sha256(answer.encode()).hexdigest())
@@ -38,10 +40,10 @@ def open_copy(copy: ReportCopy, keys: Mapping[str, bytes]) -> str:
         Misconfigured: its key is missing, or the content was changed.
     """
     if copy.key_id not in keys:
-        raise Misconfigured(f"The key {copy.key_id} of a stored report is missing (PMP_REPORT_KEYS).")
+        raise Misconfigured(f"A stored report requires the key {copy.key_id}, which is missing from PMP_REPORT_KEYS.")
     nonce, box = copy.content[:_NONCE_BYTES], copy.content[_NONCE_BYTES:]
     try:
         packed = AESGCM(keys[copy.key_id]).decrypt(nonce, box, copy.request_id.encode())
     except InvalidTag:
-        raise Misconfigured("A stored report was changed, or its key is another one.") from None
+        raise Misconfigured("A stored report was modified or was encrypted with a different key.") from None
     return gzip.decompress(packed).decode()

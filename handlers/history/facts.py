@@ -22,6 +22,7 @@ from handlers.reviews.projection import read_patient_record
 from handlers.reviews.treatments import DAY
 from messages.asap.fields import ANIMAL
 from messages.history_report import Fact, Fill
+from messages.values.date_display import format_date
 from messages.values.sentences import join_with_and
 from store.contract import Transaction
 from store.history import fills as stored_fills
@@ -74,8 +75,10 @@ def about_dose(mme: RuleAssessment, span: Span, threshold: float) -> list[Fact]:
     if last_level is None or last_level.value >= threshold:
         return []
     qualifier = "" if mme.is_complete else "at least "
-    text = f"{_format_day(last_level.last_on, span)}: {qualifier}{last_level.value:g} MME a day."
-    advice = f"From {_CAREFUL_MME} MME, the CDC advises to reassess and to offer naloxone."
+    text = f"{_format_day(last_level.last_on, span)}: {qualifier}{last_level.value:g} MME/day."
+    advice = (
+        f"At {_CAREFUL_MME} MME/day or more, the CDC recommends reassessing benefits and risks and offering naloxone."
+    )
     return [Fact(code="fifty_mme", text=f"{text} {advice}")]
 
 
@@ -99,8 +102,8 @@ async def about_animals(tx: Transaction, owner: Collection[Person], span: Span) 
     if not fill_keys:
         return []
     text = (
-        f"Animals of an owner with this name and birth date have {format_count(len(fill_keys), 'fill')} in this period. "
-        "They are not in this report. Search for an animal to see them."
+        f"Pharmacies reported {format_count(len(fill_keys), 'fill')} in this period for animals whose owner has this name and "
+        "date of birth. Veterinary fills are not included in this report. To view them, search for an animal patient."
     )
     return [Fact(code="animals_have_fills", text=text)]
 
@@ -145,7 +148,7 @@ def _find_last_combined_use(
 
 
 def _describe_several_sedatives(drugs: Collection[_Drug]) -> str:
-    return f"{len(drugs)} sedatives at once ({_list_ingredients(drugs, 'sedative')})" if len(drugs) > 1 else ""
+    return f"{len(drugs)} concurrent sedatives ({_list_ingredients(drugs, 'sedative')})" if len(drugs) > 1 else ""
 
 
 def _describe_treatment_with_opioid(drugs: Collection[_Drug]) -> str:
@@ -165,4 +168,4 @@ def _list_ingredients(drugs: Collection[_Drug], *categories: str) -> str:
 
 
 def _format_day(day: date, span: Span) -> str:
-    return "Today" if span.is_today and day == span.last_on else f"Last on {day:%B %-d, %Y}"
+    return "Today" if span.is_today and day == span.last_on else f"Most recently on {format_date(day)}"

@@ -26,7 +26,7 @@ async def decided(context: HandlerContext[HistoryRequestDecided]) -> Done:
     request = await requests.get(context.tx, message.request_id)
     investigator = await accounts.get(context.tx, request.requester_id) if request else None
     if request is None or investigator is None or request.state != "received":
-        raise Refuse("nothing_to_decide", "No request of this id waits for a decision.", field="request_id")
+        raise Refuse("nothing_to_decide", "There is no pending request with this ID.", field="request_id")
     period = message.period or Period(from_on=request.from_on, to_on=request.to_on)
     await requests.decide(
         context.tx,
@@ -55,5 +55,9 @@ async def collected(context: HandlerContext[HistoryReportCollected]) -> Done:
     request = await own_request(context)
     actor, sees = await load_report_reader(context, message.requester, None)
     if request.state not in _COLLECTED_FROM or request.collect_until is None or context.today > request.collect_until:
-        raise Refuse("not_approved", f"The state of this request is {request.state} (rule 97).", field="request_id")
+        raise Refuse(
+            "not_approved",
+            f"The report is not available. The status of this request is {request.state} (rule 97).",
+            field="request_id",
+        )
     return await respond(context, Asker(actor, sees, Period(from_on=request.from_on, to_on=request.to_on)), request)

@@ -45,5 +45,5 @@ def _overlaps(gap: Gap, period: Period) -> bool:
 
 def _write_caution(pharmacy: Pharmacy, gaps: list[Gap]) -> Caution:
     dates = describe_periods(gap.period for gap in gaps)
-    text = f"{pharmacy.name} has not reported for {dates}. Anything it dispensed then is not in this report."
+    text = f"{pharmacy.name} has not reported for {dates}. Any fills from those dates are not included in this report."
     return Caution(code="missing_days", text=text)

@@ -77,7 +77,7 @@ async def check_may_ask(context: HandlerContext[HistoryRequested]) -> Asker:
     actor, access_level = await load_report_reader(context, message.requester, message.on_behalf_of)
     for name in _REQUIRED_FIELDS.get(access_level, ()):
         if not getattr(message, name):
-            raise Refuse("field_missing", f"This role must give {name} (rules 94–100).", field=name)
+            raise Refuse("field_missing", f"The field {name} is required for your role (rules 94–100).", field=name)
     _check_person(context)
     return Asker(actor, access_level, await validate_request(context, message.date_of_death))
 
@@ -90,7 +90,9 @@ async def check_may_copy(context: HandlerContext[HistoryCopyRequested]) -> Asker
     """
     actor, access_level = await load_report_reader(context, context.message.requester, None)
     if access_level != "administrator":
-        raise Refuse("not_an_administrator", "Only administrators make a patient's copy (rule 104).", field="requester")
+        raise Refuse(
+            "not_an_administrator", "Only administrators can create a patient's copy (rule 104).", field="requester"
+        )
     _check_person(context)
     return Asker(actor, "patient", await validate_request(context))
 
@@ -100,17 +102,23 @@ async def check_may_audit(context: HandlerContext[Any]) -> None:
     message = context.message
     account = await accounts.get(context.tx, message.requester)
     if account is None or not context.programme.roles.named(account.role).is_admin:
-        refusal = Refuse("not_an_administrator", "Only administrators audit searches (rule 124).", field="requester")
+        refusal = Refuse(
+            "not_an_administrator", "Only administrators can audit searches (rule 124).", field="requester"
+        )
         raise await record_refused_query(context, refusal, message.requester, None)
     if isinstance(message, HistoryUserAudited) and message.account_id in await find_own_account_ids(
         context, account.email
     ):
-        refusal = Refuse("own_account", "Nobody audits their own searches (rule 124).", field="account_id")
+        refusal = Refuse(
+            "own_account",
+            "You cannot audit your own searches. Please ask another administrator (rule 124).",
+            field="account_id",
+        )
         raise await record_refused_query(context, refusal, message.requester, None)
     if isinstance(message, HistoryPatientAudited):
         _check_person(context)
     if message.period.to_on > context.today:
-        raise Refuse("period_not_possible", "The period ends today at the latest.", field="period.to_on")
+        raise Refuse("period_not_possible", "The end date cannot be in the future.", field="period.to_on")
     check_can_answer(context)
 
 
@@ -130,7 +138,7 @@ async def validate_request(context: HandlerContext[Any], last_day: date | None =
     if search_count >= limit:
         raise Refuse(
             "too_many",
-            f"You have reached the limit of searches: {limit} in {_RATE_LIMIT_MINUTES} minutes. Wait, then try again.",
+            f"You have reached the search limit ({limit} in {_RATE_LIMIT_MINUTES} minutes). Please try again later.",
         )
     return period
 
@@ -154,10 +162,14 @@ def _check_person(context: HandlerContext[HistoryRequested] | HandlerContext[His
     for field_name, name in names.items():
         if not any(character.isalnum() for character in name):
             # FNU is the customary abbreviation of "first name unknown".
-            text = "This is not the name of a person. For somebody with one name, give FNU as the first name."
+            text = "Enter a valid name. If the patient has only one name, enter FNU (first name unknown) as the first name."
             raise Refuse("no_name", text, field=f"patient.{field_name}")
     if PLACEHOLDERS.issuperset(names.values()):  # A single placeholder may be a real name, such as Na.
-        raise Refuse("no_name", "This is not the name of a person.", field="patient.last_name")
+        raise Refuse(
+            "no_name",
+            "This name appears to be a placeholder. Enter the patient's actual name.",
+            field="patient.last_name",
+        )
     if patient.date_of_birth.year < today.year - _AGE_MAX_YEARS or patient.date_of_birth > today:
         text = f"Enter a date of birth within the past {_AGE_MAX_YEARS} years. Check the year."
         raise Refuse("not_a_birth_date", text, field="patient.date_of_birth")
@@ -171,10 +183,13 @@ def _validate_period(context: HandlerContext[Any], ends_on: date, days: int) -> 
         return Period(from_on=ends_on - timedelta(days=days), to_on=ends_on)
     if period.to_on > ends_on:
         raise Refuse(
-            "period_not_possible", "The period ends today at the latest, or on the date of death.", field="period"
+            "period_not_possible", "The end date cannot be in the future or after the date of death.", field="period"
         )
     if period.to_on - period.from_on > timedelta(days=policy.history_days_max):
-        text = f"The period has at most {policy.history_days_max} days. For older fills, ask again with an earlier last day."
+        text = (
+            f"The date range cannot exceed {policy.history_days_max} days. "
+            "To see older fills, run another search with an earlier end date."
+        )
         raise Refuse("period_not_possible", text, field="period")
     return period
 
@@ -184,9 +199,12 @@ def check_can_answer(context: HandlerContext[Any]) -> None:
     envelope = context.envelope
     if not envelope.reply_to:
         raise Refuse(
-            "no_reply_to", "The property reply_to is missing, so the report could not be sent.", field="reply_to"
+            "no_reply_to",
+            "The reply_to property is missing. Set it so that the report can be delivered.",
+            field="reply_to",
         )
     if envelope.sent_at and context.now - envelope.sent_at > timedelta(seconds=_REQUEST_AGE_MAX_SECONDS):
         raise Refuse(
-            "too_old", f"The request is older than {_REQUEST_AGE_MAX_SECONDS} seconds. Ask again with a new request_id."
+            "too_old",
+            f"The request is more than {_REQUEST_AGE_MAX_SECONDS} seconds old. Resend it with a new request_id.",
         )

@@ -44,9 +44,9 @@ async def mix_reported(context: HandlerContext[PatientMixReported]) -> Done:
     message = context.message
     request = await requests.get(context.tx, message.request_id)
     if request is None or message.requester not in (request.requester_id, request.on_behalf_of):
-        raise Refuse("request_unknown", "This user has no request of this id.", field="request_id")
+        raise Refuse("request_unknown", "No request with this ID was found for this user.", field="request_id")
     if not request.patient_ids:
-        raise Refuse("no_report", "This request has no report.", field="request_id")
+        raise Refuse("no_report", "This request did not produce a patient report.", field="request_id")
     for released_id in request.patient_ids:
         _, current_id = await patients.resolve(context.tx, *split_patient_id(released_id))
         evidence = [f"two persons in one report: request {request.request_id}"]

@@ -48,7 +48,9 @@ async def requests_listed(context: HandlerContext[HistoryRequestsListed]) -> Don
     next_cursor = None
     if message.is_waiting:  # The user wants all requests that await a decision.
         if not role.is_admin:
-            raise Refuse("not_an_administrator", "Only administrators decide on requests.", field="is_waiting")
+            raise Refuse(
+                "not_an_administrator", "Only administrators can approve or deny requests.", field="is_waiting"
+            )
         page = [request async for batch in requests.page_pending(context.tx, page=_PAGE) for request in batch]
     else:
         account_id = "" if role.is_admin else message.requester  # An empty ID selects the requests of all users.
@@ -119,7 +121,9 @@ async def reopened(context: HandlerContext[HistoryReportReopened]) -> Done:
     role = await _load_role(context)
     request = await requests.get(context.tx, message.request_id)
     if request is None or not _may_see_request(message.requester, role, request):
-        raise await record_foreign_request(context, "This user may not open a request of this id.")
+        raise await record_foreign_request(
+            context, "This request does not exist, or you do not have permission to view it."
+        )
     # This comes first, because it may refuse, and then nothing is released.
     outcome = await answer_again(context, request, is_unchanged=True, report_id=message.report_id)
     patient_ids = await releases.patients(context.tx, request.request_id)

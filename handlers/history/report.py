@@ -40,22 +40,22 @@ from store.fill_rows import read_fill_patient
 Registrant = TypeVar("Registrant", Prescriber, Pharmacy)
 
 NOTICES: Final = (
-    "The program does not warrant these data. Pharmacies report them, and entries can be wrong, late or missing. "
-    "Ask the pharmacy about an entry.",
-    "You may store this report in the patient's health record. Share it only with those who treat the patient or "
-    "coordinate the patient's care. You may discuss it with the patient, but not with the patient's agent or employer. "
-    "Do not give the report to the patient, who can request a copy from the program.",
+    "The program does not guarantee the accuracy or completeness of this information. It is reported by pharmacies, and "
+    "records may be incorrect, delayed or missing. Please contact the dispensing pharmacy with any questions about a record.",
+    "You may store this report in the patient's health record. Share it only with those who are treating the patient or "
+    "coordinating the patient's care. You may discuss it with the patient, but not with the patient's agent or employer. "
+    "Do not give this report to the patient. Patients can request their own copy from the program.",
 )
 """Rules 91 and 103. Every report carries these texts."""
 _PATIENT_NOTICES: Final = (
     NOTICES[0],
-    "This is your own copy. If an entry is wrong, ask the pharmacy that reported it to correct it.",
+    "This is your personal copy. If you find an error, please ask the pharmacy that reported the record to correct it.",
 )
 """Rule 104. A patient may do what they like with their copy."""
 _INVESTIGATOR_NOTICES: Final = (
     NOTICES[0],
-    "Use this report only for its case. Do not hand it over to the patient, and do not put it where others can read it. "
-    "Patients get their own copy from the program.",
+    "Use this report only for the case for which it was requested. Do not give it to the patient or store it where others "
+    "can read it. Patients can request their own copy from the program.",
 )
 """Rule 103 lets those who treat a patient discuss the report with them, but that advice does not suit an investigation."""
 _NOTICES_BY_AUDIENCE: Final = {

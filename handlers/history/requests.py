@@ -37,16 +37,19 @@ from store.history.requests import Request
 from store.patients import patients, proposals
 
 _ADVICE: Final = {
-    "no-data": "No fills were found for this person. Another spelling of the name may find the patient.",
-    "none-yet": "No fills were found so far, but pharmacies' newest files are not processed yet. Ask again in a few minutes.",
-    "error": "Many new records are being read, and this person may be among them. Ask again in a few minutes.",
-    "choose": "Choose the persons whom you mean. You may choose several.",
-    "presumed-animal": "Fills under this name and birth date have an animal's name, but no species. "
-    "They may be this person's. Search for an animal to see them.",
-    "no-animal": "No fills were found for this animal. Only animals were searched. Try the owner's names and birth date.",
-    "pending": "Choose the persons whom you mean. New records are still being read, so somebody may be missing from the list. "
-    "Ask again in a few minutes if nobody fits.",
-    "many": "These are the ten most similar persons. Add a ZIP code to find the right one.",
+    "no-data": "No fills were found for this patient. Try a different spelling of the name.",
+    "none-yet": "No fills have been found so far, but the most recent pharmacy submissions have not been processed yet. "
+    "Please search again in a few minutes.",
+    "error": "A large number of new records are still being processed and may include this patient. "
+    "Please search again in a few minutes.",
+    "choose": "Select the records that belong to your patient. You can select more than one.",
+    "presumed-animal": "Fills under this name and date of birth were reported with an animal's name but no species. "
+    "They may belong to this patient. To view them, search for an animal patient.",
+    "no-animal": "No fills were found for this animal. Only animal patients were searched. "
+    "Try searching with the owner's name and date of birth.",
+    "pending": "Select the records that belong to your patient. New records are still being processed, so this list may be "
+    "incomplete. If your patient is not listed, please search again in a few minutes.",
+    "many": "Only the 10 closest matches are shown. Add a ZIP code to narrow your search.",
 }
 _AUDIENCES_WITH_SIMILAR: Final = frozenset({"treating", "examiner", "administrator"})
 """The readers whose report also lists other persons who may be the same patient."""
@@ -217,7 +220,11 @@ def _serialize_other_names(message: HistoryRequested, asker: Asker) -> str:
     if not message.other_names:
         return ""
     if asker.sees == "investigator":
-        raise Refuse("not_valid", "An approval is for one name. Make a request for each.", field="other_names")
+        raise Refuse(
+            "not_valid",
+            "An approval covers only one name. Submit a separate request for each name.",
+            field="other_names",
+        )
     return json.dumps([name.model_dump() for name in message.other_names])
 
 
@@ -303,7 +310,9 @@ async def person_chosen(context: HandlerContext[HistoryPersonChosen]) -> Done:
     candidates = _read_candidates(request)
     chosen_ids = _validate_choice(context, request, candidates)
     if access_level == "investigator" and len(chosen_ids) > 1:  # The approval was for one patient (rule 97).
-        raise Refuse("one_person_only", "Choose one person. An approval is for one patient.", field="persons")
+        raise Refuse(
+            "one_person_only", "Select only one patient. An approval covers a single patient.", field="persons"
+        )
     patient_ids = [*request.patient_ids, *chosen_ids]
     if all(candidates[patient_id].animal_name is None for patient_id in chosen_ids):
         await _propose_merges(context, patient_ids)
@@ -334,15 +343,19 @@ def _validate_choice(
     is_repeated_choice = bool(chosen_ids) and not new_ids
     if not _is_list_open(context, request) or not candidates or is_repeated_choice:
         minutes = context.policy.history_choice_minutes
-        text = f"A list is valid for {minutes} minutes, and each person can be chosen once. Ask again."
+        text = f"Search results expire after {minutes} minutes, and each patient can be selected only once. Please search again."
         raise Refuse("list_expired", text, field="request_id")
     if len(chosen_ids) != len(list_numbers):
-        raise Refuse("not_listed", "The list has no person with this number.", field="persons")
+        raise Refuse("not_listed", "The search results do not include a patient with this number.", field="persons")
     in_report = [candidates[patient_id] for patient_id in (*request.patient_ids, *new_ids) if patient_id in candidates]
     has_person = any(candidate.animal_name is None for candidate in in_report)
     has_animal = any(candidate.animal_name is not None for candidate in in_report)
     if has_person and has_animal:
-        raise Refuse("person_and_animal", "A report is for persons or for animals. Choose one kind.", field="persons")
+        raise Refuse(
+            "person_and_animal",
+            "A report cannot combine human and animal patients. Select one or the other.",
+            field="persons",
+        )
     return new_ids
 
 
@@ -377,7 +390,7 @@ async def own_request(context: HandlerContext[Any]) -> Request:
     """Return the request that a message names, if the same user made it."""
     request = await requests.get(context.tx, context.message.request_id)
     if request is None or request.requester_id != context.message.requester:
-        raise await record_foreign_request(context, "This user has no request of this id.")
+        raise await record_foreign_request(context, "No request with this ID was found for this user.")
     return request
 
 
@@ -392,7 +405,11 @@ async def find_existing_request(context: HandlerContext[Any], new: Request) -> R
     """Return the stored request that ``new`` repeats, if any. Reusing an ID for a different search is refused."""
     existing = await requests.get(context.tx, new.request_id)
     if existing is not None and existing.question != new.question:
-        raise Refuse("request_exists", "This request_id was used before for another request.", field="request_id")
+        raise Refuse(
+            "request_exists",
+            "This request_id has already been used for a different request. Use a new ID.",
+            field="request_id",
+        )
     return existing
 
 

@@ -60,7 +60,7 @@ def read_public_key(answer_key: Mapping[str, str]) -> ECKey:
 
 def _unusable() -> Invalid:
     return Invalid(
-        "The answer key must be a public key on the curve P-256, without its private part.", field="answer_key"
+        "The answer_key must be a P-256 public key and must not include the private key.", field="answer_key"
     )
 
 
@@ -82,5 +82,5 @@ def open_sealed(sealed: str, key: ECKey) -> str:
     except (JoseError, ValueError, LookupError):
         plaintext = None
     if plaintext is None:
-        raise Malformed("The answer does not open with this key.")
+        raise Malformed("The reply cannot be decrypted with this key.")
     return plaintext.rstrip(b" ").decode()

@@ -137,7 +137,7 @@ async def load_patient_fills(
 
 
 def _build_too_many_refusal() -> Refuse:
-    text = f"There are more than {FILLS_MAX:,} fills. Ask for a shorter period."
+    text = f"The search found more than {FILLS_MAX:,} fills. Please select a shorter date range."
     return Refuse("too_many_fills", text, field="period")
 
 

@@ -7,6 +7,7 @@ number, such as 202607.
 
 from __future__ import annotations
 
+from calendar import month_name
 from collections import Counter
 from collections.abc import Awaitable, Callable, Iterator, Sequence
 from datetime import datetime
@@ -22,6 +23,7 @@ from handlers.measures.readiness import check_no_rebuild, check_ready
 from handlers.measures.results import MEASURES, Cell, Figures, NotMeasurable, Number
 from handlers.measures.small_cells import CellKey, Totals
 from handlers.program.policy import Policy
+from messages.values.date_display import format_date
 from messages.values.sentences import join_with_and
 from store.contract import Transaction
 from store.measures import reading
@@ -120,7 +122,7 @@ class _QuarterTally:
         """Return the result. Call this once, after the last page."""
         quarter = self._quarter
         if not self._has_fills_in_quarter:
-            raise NotMeasurable(f"The store has no fills of {quarter}.", code="no_fills")
+            raise NotMeasurable(f"The database has no fills for {quarter}.", code="no_fills")
         prescribers = list(self._prescribers.figures(has_reviews=self._reviews_start_on <= quarter.last_on))
         for prescriber in prescribers:
             if prescriber.reviews_needed:
@@ -157,38 +159,40 @@ class _QuarterTally:
         unknown_measures: list[str] = []
         if months := self._find_empty_months(quarter):
             notes.append(
-                f"The store lacks the fills of {join_with_and(months)}. The figures cover only a part of {quarter}."
+                f"Dispensing data is missing for {join_with_and(months)}. These statistics cover only part of {quarter}."
             )
         if len(self._find_empty_months(quarter.previous)) == _MONTHS_PER_QUARTER:
-            notes.append(f"The store lacks the fills of {quarter.previous}. Measures that look back at it are unknown.")
+            notes.append(
+                f"Dispensing data is missing for {quarter.previous}. Measures that depend on that quarter are unknown."
+            )
             unknown_measures += _LOOKBACK_MEASURES
         if start_on > quarter.last_on:
-            notes.append(f"Reviews are recorded here from {start_on} on. Those of {quarter} are unknown.")
+            notes.append(f"Review tracking starts on {format_date(start_on)}, so reviews for {quarter} are unknown.")
             unknown_measures += (measure.name for measure in MEASURES if measure.is_about_reviews)
         elif start_on > quarter.first_on:
-            notes.append(f"Reviews count only for prescriptions written from {start_on} on.")
+            notes.append(f"Reviews are counted only for prescriptions written on or after {format_date(start_on)}.")
         return notes, unknown_measures
 
     def _build_operator_hints(self) -> Iterator[str]:
         months = self._find_empty_months(self._quarter.previous)
         if 0 < len(months) < _MONTHS_PER_QUARTER:
             yield (
-                f"The store lacks the fills of {join_with_and(months)}, "
-                f"at which {join_with_and(_LOOKBACK_MEASURES)} may look back."
+                f"Dispensing data is missing for {join_with_and(months)}, "
+                f"which may affect {join_with_and(_LOOKBACK_MEASURES)}."
             )
         if self._may_lack_reviews():
             yield (
-                "Imported prescriptions count as not reviewed unless their reviews were imported too. "
-                "Set PMP_PROGRAMME__BEGINS_ON to leave them out."
+                "Imported prescriptions are counted as not reviewed unless their reviews were also imported. "
+                "Set PMP_PROGRAMME__BEGINS_ON to exclude them."
             )
 
     def _find_empty_months(self, quarter: Quarter) -> list[str]:
-        """Return the quarter's months that have almost no records, in the form ``2026-07``."""
+        """Return the quarter's months that have almost no records, in the form ``July 2026``."""
         first_month = to_month_number(quarter.first_on.isoformat())
         highest_count = max(self._records_by_month.values())
         empty_months = []
         for month in range(first_month, first_month + _MONTHS_PER_QUARTER):
             if self._records_by_month[month] * _EMPTY_MONTH_RATIO < highest_count:
                 year, month_number = divmod(month, 100)
-                empty_months.append(f"{year}-{month_number:02}")
+                empty_months.append(f"{month_name[month_number]} {year}")
         return empty_months

@@ -17,7 +17,9 @@ from handlers.measures.tables import HIDDEN, UNKNOWN, cell_text, measures_csv
 from messages.lists.figures import ListedMeasure, ListedQuarter
 
 _QUARTERS_SHOWN: Final = 8  # so each quarter can be compared with the same one a year before
-_REVIEW_SHARE: Final = ListedMeasure(name="reviews_share", title="Share of reviews made in time", unit="percent")
+_REVIEW_SHARE: Final = ListedMeasure(
+    name="reviews_share", title="Percentage of reviews completed on time", unit="percent"
+)
 LISTED_MEASURES: Final = (
     _REVIEW_SHARE,
     *(ListedMeasure(name=measure.name, title=measure.title, unit=measure.unit) for measure in MEASURES),

@@ -29,7 +29,7 @@ class Quarter:
         """
         match = _NAME.fullmatch(text)
         if match is None:
-            raise Invalid("The quarter must be a year and Q1 to Q4, such as 2026-Q3.")
+            raise Invalid("The quarter must be a year followed by Q1, Q2, Q3 or Q4, such as 2026-Q3.")
         return cls(int(match["year"]), int(match["number"]))
 
     @classmethod

@@ -12,6 +12,7 @@ from handlers.measures.pages import compute_earliest_fill_date
 from handlers.measures.quarters import Quarter
 from handlers.measures.results import NotMeasurable
 from handlers.program.policy import Policy
+from messages.values.date_display import format_date
 from store.contract import Transaction
 from store.dispensing import drugs
 from store.measures import reading
@@ -22,28 +23,28 @@ from store.reviews import projection_progress
 async def check_ready(tx: Transaction, quarter: Quarter, policy: Policy, now: datetime) -> None:
     """Raise ``NotMeasurable`` unless the quarter has ended and everything received for it can be read."""
     if policy.local_date(now) <= quarter.last_on:
-        raise NotMeasurable(f"{quarter} is not over. Its last day is {quarter.last_on}.", code="not_over")
+        raise NotMeasurable(f"{quarter} is not over yet. It ends on {format_date(quarter.last_on)}.", code="not_over")
     is_drug_table_empty = await drugs.load_by_ndc(tx, ()) is None
     if is_drug_table_empty:
         raise NotMeasurable("The drug table is empty. Load it with `pmp drugs update`.", code="no_drugs")
     # Submissions are processed up to ``processed_until``. ``has_backlog`` means that some are held or unusually late.
     processed_until, has_backlog = await completeness(tx, None, now)
     if has_backlog and (policy.local_date(processed_until) <= quarter.last_on or await unprocessed.oldest_at(tx)):
-        raise _build_not_ready_error("Reports that may belong to the quarter wait for the workers.")
+        raise _build_not_ready_error("Submissions that may belong to this quarter have not been processed yet.")
     await check_no_rebuild(tx)
     progress = await projection_progress.progress(tx)  # ``passed_seq`` is the projection's cursor
     has_unprojected_fills = await reading.has_unprojected(
         tx, passed_seq=progress.passed_seq, from_on=compute_earliest_fill_date(quarter), last_on=quarter.last_on
     )
     if has_unprojected_fills:
-        raise _build_not_ready_error("The scheduler has not yet sorted all fills of the quarter by patient.")
+        raise _build_not_ready_error("The scheduler has not yet matched all of this quarter's fills to patients.")
 
 
 async def check_no_rebuild(tx: Transaction) -> None:
     """Raise ``NotMeasurable`` while the projection is being deleted and rebuilt."""
     if await reading.is_rebuilding(tx):
-        raise _build_not_ready_error("The patients' data is being rebuilt.")
+        raise _build_not_ready_error("Patient data is being rebuilt.")
 
 
 def _build_not_ready_error(cause: str) -> NotMeasurable:
-    return NotMeasurable(f"{cause} See `pmp status`, and try again later.", code="not_ready")
+    return NotMeasurable(f"{cause} Check `pmp status` and try again later.", code="not_ready")

@@ -8,7 +8,7 @@ of two people under one ID. No decision loses data. ``treatments.mark`` flags pa
 from __future__ import annotations
 
 from collections.abc import Set
-from typing import Any
+from typing import Any, Final
 
 from pydantic import JsonValue
 
@@ -32,6 +32,15 @@ from store.patients import alerts, identities, patients, proposals
 from store.patients.patients import Decision
 from store.patients.proposals import Proposal, State
 from store.reviews import treatments
+
+_STATE_TEXTS: Final = {
+    "open": "is still pending",
+    "merged": "has been merged",
+    "declined": "has been declined",
+    "told_apart": "has been resolved by separating the records",
+    "ended": "has been closed",
+}
+"""Completes the sentence "This possible match ..." for each state of a proposal."""
 
 
 @handles(PatientMerged)
@@ -65,9 +74,8 @@ async def merge_undone(context: HandlerContext[PatientMergeUndone]) -> Done:
     """Give every id back to the patient to whom it belonged before a merge (rule 119)."""
     proposal = await _lock_and_load_proposal(context)
     if proposal.state != "merged" or proposal.merge_seq is None:
-        raise Refuse(
-            "not_merged", f"These patients are not merged. The proposal is {proposal.state}.", field="proposal"
-        )
+        text = f"There is no merge to undo. This possible match {_STATE_TEXTS[proposal.state]}."
+        raise Refuse("not_merged", text, field="proposal")
     affected_ids = await patients.undo_merges(
         context.tx, "undone", _build_decision(context), merge_seq=proposal.merge_seq
     )
@@ -81,7 +89,7 @@ async def split(context: HandlerContext[PatientSplit]) -> Done:
     await patients.lock_decisions(context.tx)
     current_id = await patients.find_patient_id(context.tx, message.patient_id)
     if message.split_off == current_id or await patients.find_patient_id(context.tx, message.split_off) != current_id:
-        raise Refuse("not_merged", "No key of this name was merged into the patient.", field="split_off")
+        raise Refuse("not_merged", "This patient ID has not been merged into the specified patient.", field="split_off")
     affected_ids = await patients.undo_merges(context.tx, "split", _build_decision(context), patient=message.split_off)
     await _finish_split(context, affected_ids)
     return Done({"patient_id": message.split_off})
@@ -101,7 +109,11 @@ async def merge_declined(context: HandlerContext[PatientMergeDeclined]) -> Done:
     """Decline a proposal, and all others about the same persons. It returns only with new evidence (rule 118)."""
     proposal = await _lock_and_load_proposal(context)
     if proposal.state != "open":
-        raise Refuse("not_open", f"The proposal is {proposal.state.replace('_', ' ')} already.", field="proposal")
+        raise Refuse(
+            "not_open",
+            f"This possible match {_STATE_TEXTS[proposal.state]} and is no longer pending.",
+            field="proposal",
+        )
     proposed_ids = [patient_id for patient_id in (proposal.patient_id, proposal.other_id) if patient_id]
     persons = [await patients.find_patient_id(context.tx, patient_id) for patient_id in proposed_ids]
     keys = await patients.load_keys(context.tx, persons)
@@ -122,7 +134,9 @@ async def mix_reopened(context: HandlerContext[PatientMixReopened]) -> Done:
     """Let a closed report of two people wait for a decision again. Its namesakes no longer count together."""
     proposal = await _lock_and_load_proposal(context)
     if not proposal.is_mix or proposal.state != "declined":
-        raise Refuse("not_closed", "This is not a closed report of two people.", field="proposal")
+        raise Refuse(
+            "not_closed", "Only a possible patient mix-up that has been closed can be reopened.", field="proposal"
+        )
     await proposals.reopen_mix_up(context.tx, proposal.patient_id, _build_decision(context))
     await treatments.mark_for_recount(context.tx, [proposal.patient_id])
     return DONE
@@ -132,7 +146,9 @@ async def _lock_and_load_proposal(context: HandlerContext[Any]) -> Proposal:
     await patients.lock_decisions(context.tx)
     proposal = await proposals.get(context.tx, context.message.proposal)
     if proposal is None:
-        raise Refuse("proposal_unknown", "There is no proposal with this number.", field="proposal")
+        raise Refuse(
+            "proposal_unknown", "There is no possible patient match or mix-up with this number.", field="proposal"
+        )
     return proposal
 
 
@@ -150,7 +166,7 @@ async def told_apart(context: HandlerContext[PatientToldApart]) -> Done:
     key = context.message.patient_id
     await _check_not_merged(context, context.message)
     if not await patients.split_key(context.tx, key, _build_decision(context)):
-        raise Refuse("told_apart", "The persons of this key are told apart already.", field="patient_id")
+        raise Refuse("told_apart", "The records under this patient ID have already been separated.", field="patient_id")
     await _queue_recount(context, key, "told_apart")
     lookup = await load_patient_lookup(context.tx, [key])
     records = await treatments.load_patient_records(context.tx, {key: 0})  # Starting from 0 selects all of them.
@@ -165,7 +181,7 @@ async def rejoined(context: HandlerContext[PatientRejoined]) -> Done:
     key = context.message.patient_id
     await _check_not_merged(context, context.message)
     if not await patients.rejoin(context.tx, key, _build_decision(context)):
-        raise Refuse("not_told_apart", "The persons of this key are not told apart.", field="patient_id")
+        raise Refuse("not_told_apart", "The records under this patient ID have not been separated.", field="patient_id")
     await _queue_recount(context, key, "declined")
     return Done({"patient_id": key})
 
@@ -181,7 +197,7 @@ async def _check_not_merged(context: HandlerContext[Any], message: PatientToldAp
     """Refuse a key with merged keys. They must be split off first."""
     await patients.lock_decisions(context.tx)
     if merged_with := await patients.merged_keys(context.tx, message.patient_id):
-        text = f"Undo its merges first. These keys were merged with it: {' '.join(merged_with)}."
+        text = f"Undo this patient's merges first. These patient IDs were merged with this patient: {' '.join(merged_with)}."
         raise Refuse("merged", text, field="patient_id")
 
 
@@ -193,9 +209,13 @@ async def _check_ids_are_unambiguous(context: HandlerContext[PatientMerged], ids
         field = "patient_id" if patient_id == context.message.patient_id else "same_as"
         is_separated = separations.get(key, False)
         if is_separated and not suffix:
-            raise Refuse("told_apart", f"Two persons share {patient_id}: name the one that is meant.", field=field)
+            raise Refuse(
+                "told_apart",
+                f"More than one patient shares the ID {patient_id}. Specify which one you mean.",
+                field=field,
+            )
         if suffix and not is_separated:
-            raise Refuse("not_told_apart", f"The persons of {key} are not told apart.", field=field)
+            raise Refuse("not_told_apart", f"The records under patient ID {key} have not been separated.", field=field)
 
 
 @handles(PatientAlertPosted)
@@ -207,7 +227,7 @@ async def alert_posted(context: HandlerContext[PatientAlertPosted]) -> Done:
         context.tx, message, patient_key=patient.key, part=patient.part, now=context.now, seq=context.seq
     )
     if not is_new:
-        raise Refuse("alert_exists", "An alert of this id is posted already.", field="alert_id")
+        raise Refuse("alert_exists", "A patient alert with this ID has already been posted.", field="alert_id")
     return DONE
 
 
@@ -217,12 +237,14 @@ async def alert_withdrawn(context: HandlerContext[PatientAlertWithdrawn]) -> Don
     message = context.message
     alert = await alerts.get(context.tx, message.alert_id)
     if alert is None:
-        raise Refuse("alert_unknown", "No alert of this id was posted.", field="alert_id")
+        raise Refuse("alert_unknown", "There is no patient alert with this ID.", field="alert_id")
     if message.administrator is None and message.author != alert.author_id:
         raise Refuse(
-            "not_the_author", "Only its author or an administrator withdraws an alert (rule 28).", field="author"
+            "not_the_author",
+            "Only the author or an administrator can withdraw a patient alert (rule 28).",
+            field="author",
         )
     withdrawn_by = message.administrator or alert.author_id
     if not await alerts.withdraw(context.tx, message.alert_id, by=withdrawn_by, now=context.now):
-        raise Refuse("alert_withdrawn", "The alert is withdrawn already.", field="alert_id")
+        raise Refuse("alert_withdrawn", "This patient alert has already been withdrawn.", field="alert_id")
     return DONE

@@ -41,7 +41,7 @@ async def resolve_patient(tx: Transaction, patient: NamedPatient) -> ResolvedPat
     if is_separated and not suffix:
         raise Refuse(
             "told_apart",
-            "Two people share this id. Give the ZIP code too, or the id of one of them.",
+            "More than one patient shares this ID. Include the ZIP code, or use the ID of the specific patient.",
             field="patient",
         )
     return ResolvedPatient(key, suffix, patient_id)

@@ -22,8 +22,8 @@ from store.patients import identities
 from store.reviews import reviews
 
 _NO_FILLS = (
-    "No fill of this patient is stored yet. If the patient is not new, check the name and the birth date. "
-    "The review counts when the first fill arrives."
+    "No fills have been reported for this patient yet. If this is not a new patient, check the name and date of birth. "
+    "The review will be credited when the first fill is reported."
 )
 
 
@@ -33,10 +33,12 @@ async def recorded(context: HandlerContext[ReviewRecorded]) -> Done:
     message = context.message
     actor = await resolve_actor(context, message.reviewer, message.on_behalf_of, field="reviewer")
     if message.reviewed_at > context.now:
-        raise Refuse("in_the_future", "A review is recorded after it was made.", field="reviewed_at")
+        raise Refuse("in_the_future", "The review date and time cannot be in the future.", field="reviewed_at")
     if actor.linked_since is not None and message.reviewed_at < actor.linked_since:
         raise Refuse(
-            "not_linked", "The delegate was not linked when the review was made (rule 7).", field="reviewed_at"
+            "not_linked",
+            "The delegate was not linked to this supervisor at the time of the review (rule 7).",
+            field="reviewed_at",
         )
     patient = await resolve_patient(context.tx, message.patient)
     # A message identifies the patient either by ID or by name and birth date (``facts``).
@@ -129,7 +131,7 @@ async def case_opened(context: HandlerContext[ReviewCaseOpened]) -> Done:
         context.tx, message.case_number, message.account_id, opened_on=context.today, seq=context.seq
     )
     if not opened:
-        raise Refuse("case_open", "The case is open already.", field="case_number")
+        raise Refuse("case_open", "This case is already open.", field="case_number")
     return DONE
 
 
@@ -139,5 +141,5 @@ async def case_closed(context: HandlerContext[ReviewCaseClosed]) -> Done:
     message = context.message
     closed = await reviews.close_case(context.tx, message.case_number, message.account_id, closed_on=context.today)
     if not closed:
-        raise Refuse("case_not_open", "No case of this number is open.", field="case_number")
+        raise Refuse("case_not_open", "There is no open case with this number.", field="case_number")
     return DONE

@@ -54,7 +54,7 @@ def says(report, pattern):
 def assert_no_all_clear(report):
     """No form of the report gives a maximum of the MME, or says that there is no opioid (rule 93)."""
     assert assessed(report, MME)[0] != "not_reached"
-    assert not says(report, r"\bno opioid\b|at most [\d.,]+ MME")
+    assert not says(report, r"\bno opioid\b|peak dose was [\d.,]+ MME")
     assert report.cautions
     for caution in report.cautions:
         assert json.dumps(caution.text)[1:-1] in as_fhir(report)

@@ -136,7 +136,7 @@ async def test_buprenorphine_is_an_opioid_in_mg_a_day(clinic):
     assert in_order(report)[0].mg_per_day == 2 * 8
     assert (today(report), assessed(report, OVERLAP)) == (0, ("reached", 6))
     assert says(report, "16 mg")
-    assert not says(report, r"\bno opioid\.")
+    assert not says(report, r"\bno opioid fills\.")
 
 
 async def test_buprenorphine_is_raised_after_the_last_oxycodone(clinic):
@@ -213,7 +213,7 @@ async def test_an_unlisted_drug_gives_no_all_clear(clinic):
     assert report.summary.mme_is_complete is False
     assert (assessed(report, OVERLAP)[0], report.summary.overlap_days) == ("cannot_tell", None)
     assert [(one.code, one.fills) for one in report.cautions] == [("unknown_drug", (in_order(report)[0].no,))]
-    assert not says(report, "no day with")
+    assert not says(report, "no days with")
 
 
 async def test_a_product_with_a_bar_code_instead_of_an_ndc_gives_no_all_clear(clinic):

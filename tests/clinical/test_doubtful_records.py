@@ -105,7 +105,7 @@ async def test_a_persons_fill_with_an_animals_name_counts_and_is_named(clinic):
     assert (caution.code, caution.fills, today(report)) == ("possible_animal", (fill.no,), LOW + HIGH)
     assert caution.text in report.notices
     for form in (report_page(report), " ".join(report_summary(report).split()), as_fhir(report)):
-        assert f"Possibly for an animal (Rex): fill {fill.no}." in form
+        assert f"Fill {fill.no} may have been dispensed for an animal (Rex)." in form
     assert not says(report, "Not assessed|▲ Incomplete")
 
 

@@ -15,7 +15,7 @@ def stated(report):
 @pytest.mark.parametrize(
     ("first", "second", "code", "text"),
     [
-        ("ALPRAZOLAM_HALF", "ZOLPIDEM_10", "several_sedatives", "2 sedatives at once (alprazolam and zolpidem)"),
+        ("ALPRAZOLAM_HALF", "ZOLPIDEM_10", "several_sedatives", "2 concurrent sedatives (alprazolam and zolpidem)"),
         ("SUBOXONE_8", "OXYCODONE_5", "treatment_with_opioid", "buprenorphine with another opioid (oxycodone)"),
         (
             "OXYCODONE_5",
@@ -31,7 +31,7 @@ def stated(report):
         ),
     ],
 )
-@pytest.mark.parametrize(("filled", "when"), [(-5, "Today"), (-40, f"Last on {day(-11):%B %-d, %Y}")])
+@pytest.mark.parametrize(("filled", "when"), [(-5, "Today"), (-40, f"Most recently on {day(-11):%B %-d, %Y}")])
 async def test_drugs_that_are_used_together(clinic, first, second, code, text, filled, when):
     await clinic.fill(getattr(products, first), 30, 30, filled)
     await clinic.fill(getattr(products, second), 30, 30, filled + 2, prescriber=1)
@@ -58,11 +58,11 @@ async def test_ordinary_treatment_has_no_fact(clinic, first, second, days_later)
     assert stated(await clinic.report()) == {}
 
 
-@pytest.mark.parametrize(("tablets", "text"), [(49, None), (50, "Today: 50 MME a day."), (90, None)])
+@pytest.mark.parametrize(("tablets", "text"), [(49, None), (50, "Today: 50 MME/day."), (90, None)])
 async def test_fifty_mme_is_stated_below_the_threshold(clinic, tablets, text):
     await clinic.fill(products.MORPHINE_30, tablets, 30, -5)  # 30 mg for 30 days: one MME a day for each tablet
     found = stated(await clinic.report()).get("fifty_mme")
-    assert (found and found.partition(" From")[0]) == text
+    assert (found and found.partition(" At 50")[0]) == text
 
 
 async def test_the_fills_of_the_patients_animals_are_counted(clinic):
@@ -73,7 +73,7 @@ async def test_the_fills_of_the_patients_animals_are_counted(clinic):
             products.TRAMADOL_50, 90, 30, on, patient={"species": "02", "animal_name": name, "gender": sex}
         )
     report = await clinic.report()
-    assert "have 2 fills in this period" in stated(report)["animals_have_fills"]
+    assert "reported 2 fills in this period" in stated(report)["animals_have_fills"]
     assert len(report.fills) == 1
 
 

@@ -109,7 +109,7 @@ async def test_a_corrected_strength_that_comes_as_a_new_record_counts_once(clini
     assert assessed(report, MME) == ("cannot_tell", 3 * 15 * 1.5)
     assert "R32" in [warning["check"] for warning in clinic.last_answer["warnings"]]
     assert all("possible_duplicate" in fill.marks for fill in report.fills)
-    assert not says(report, r"127\.5|fills at once")
+    assert not says(report, r"127\.5|overlapping fills")
 
 
 async def test_a_sedative_that_is_reported_three_times_has_one_daily_dose(clinic):
@@ -118,8 +118,8 @@ async def test_a_sedative_that_is_reported_three_times_has_one_daily_dose(clinic
         await clinic.fill(p.CLONAZEPAM_1, quantity, 30, -10, prescription_number=number)
     report = await clinic.report()
     assert all("possible_duplicate" in fill.marks for fill in report.fills)
-    assert says(report, "Clonazepam 1 mg, 3 mg a day")
-    assert not says(report, "fills at once|days early|[456] mg a day")
+    assert says(report, "Clonazepam 1 mg, 3 mg/day")
+    assert not says(report, "overlapping fills|days early|[456] mg/day")
 
 
 @pytest.mark.parametrize(

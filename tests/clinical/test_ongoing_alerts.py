@@ -79,7 +79,7 @@ async def test_a_refill_that_is_a_day_late_each_month_causes_one_alert_and_one_e
     report = await practice.read_report()
     assert [indicator.rule for indicator in report.indicators] == [MME] * 6
     summary = " ".join(report_summary(report).split())
-    assert summary.count("Earlier") == 1
+    assert summary.count("Past warning") == 1
     assert "on 150 days from December 27, 2025 to May 29" in summary
     assert "since May 31" in summary
     listed = await practice.list_alerts()
@@ -94,7 +94,7 @@ async def test_an_overlap_with_short_and_long_gaps_has_one_earlier_line(practice
     report = await practice.read_report()
     assert [indicator.rule for indicator in report.indicators] == [OVERLAP] * 4
     summary = " ".join(report_summary(report).split())
-    assert summary.count("Earlier") == 1
+    assert summary.count("Past warning") == 1
     assert "on 40 days from December 7, 2025 to April 5, in 2 periods (most recently March 7 – April 5)" in summary
 
 

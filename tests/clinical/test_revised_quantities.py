@@ -48,8 +48,8 @@ async def test_a_mistyped_quantity_gives_no_warning_and_no_all_clear_until_it_is
         "900": {"possible_duplicate", "repeat", "superseded"},
         "90": {"possible_duplicate"},
     }
-    assert says(report, "Doses are calculated from the revision")
-    assert not says(report, "at the higher dose|Warning now")
+    assert says(report, "Doses are calculated from the revised record")
+    assert not says(report, "at the higher dose|Current warning")
     await clinic.fill(OXYCODONE, 900, 30, -5, prescription_number=number, status="void", **both)
     report = await clinic.report()
     assert (assessed(report, MME), report.cautions) == (("not_reached", 45), ())

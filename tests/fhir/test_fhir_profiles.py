@@ -2,6 +2,7 @@
 
 from datetime import timedelta
 
+from messages.values.date_display import format_date
 from tests.fhir.profiles import faults, resources
 from tests.helpers.records import BENZODIAZEPINE, OPIOID, UNKNOWN
 from workers.fhir.elements import ANIMAL
@@ -34,7 +35,7 @@ async def test_records_with_the_required_fields_only_and_with_each_warning(ehr):
     } in numbers
     (early,) = [one for one in resources(answer, "MedicationDispense") if one["identifier"] == [{"value": "RX2"}]]
     assert "whenHandedOver" not in early
-    assert yesterday in str(early["note"])
+    assert format_date(ehr.portal.today - timedelta(days=1)) in str(early["note"])
 
 
 async def test_an_animal_and_answers_without_fills(ehr):

@@ -29,6 +29,7 @@ from messages.history_report import (
     Prescriber,
     Similar,
 )
+from messages.values.date_display import format_date
 from messages.values.identifier_systems import DEA, NPI
 from messages.values.identifiers import npi_is_valid
 from workers.fhir.elements import ANIMAL
@@ -52,9 +53,9 @@ _PROFILES: Final = {
     "MedicationRequest": f"{_US_CORE}medicationrequest",
 }
 _ALERTS: Final = {
-    "prescribers_and_dispensers": ("03", "Several prescribers and pharmacies"),
-    "opioid_with_benzodiazepine": ("04", "Opioid and benzodiazepine at the same time"),
-    "daily_mme": ("05", "Morphine equivalents a day"),
+    "prescribers_and_dispensers": ("03", "Multiple prescribers and pharmacies"),
+    "opioid_with_benzodiazepine": ("04", "Opioid and benzodiazepine overlap"),
+    "daily_mme": ("05", "Daily morphine milligram equivalents (MME)"),
 }
 """For each indicator: its PMIX alert code and its label."""
 _NDC: Final = re.compile(r"(?!99999)[0-9]{11}")
@@ -207,7 +208,7 @@ class BundleBuilder:
         notes = self._list_notes(fill)
         sold_on = fill.sold_on
         if sold_on and sold_on < fill.filled_on:  # FHIR forbids this order, and either date may be the wrong one.
-            notes.append(f"reported as sold on {sold_on}, before it was filled")
+            notes.append(f"reported as sold on {format_date(sold_on)}, which is before the fill date")
             sold_on = None
         return self._entry(
             "MedicationDispense",
@@ -263,20 +264,21 @@ class BundleBuilder:
         assessments = report.assessments or ()
         is_exact = any(assessment.rule == indicator.rule and assessment.is_complete for assessment in assessments)
         if indicator.rule == "daily_mme":
-            when = "today" if indicator.last_day >= report.made_on else "at the peak"
+            when = "today" if indicator.last_day >= report.made_on else "at its peak"
             text = (
-                f"{format_number(indicator.value)} MME a day {when}. "
-                f"The threshold is {format_number(indicator.threshold)} MME a day."
+                f"{format_number(indicator.value)} MME/day {when}. "
+                f"The threshold is {format_number(indicator.threshold)} MME/day."
             )
         elif indicator.rule == "prescribers_and_dispensers":
             pharmacies = len({fill.pharmacy for fill in report.fills if fill.no in indicator.fills})
             text = f"{count(int(indicator.value), 'prescriber')} and {count(pharmacies, 'pharmacy', 'pharmacies')}"
             if limits := report.thresholds:
                 text += (
-                    f" within {limits.window_days} days. The threshold is {limits.prescribers} and {limits.pharmacies}."
+                    f" within {limits.window_days} days. "
+                    f"The threshold is {limits.prescribers} prescribers and {limits.pharmacies} pharmacies."
                 )
         else:
-            text = f"{count(int(indicator.value), 'day')} with an opioid and a benzodiazepine."
+            text = f"{count(int(indicator.value), 'day')} with both an opioid and a benzodiazepine."
         return text if is_exact else f"At least {text}"
 
 

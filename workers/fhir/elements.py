@@ -98,7 +98,7 @@ class Name(Resource):
     @model_validator(mode="after")
     def _require_family_or_given(self) -> Name:
         if not any(map(str.isalnum, "".join((self.family or "", *self.given)))):
-            raise ValueError("has neither family nor given")
+            raise ValueError("must have a family name or a given name")
         return self
 
 

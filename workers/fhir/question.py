@@ -167,10 +167,16 @@ def _reject_unsupported(parameters: Sequence[Parameter]) -> None:
     """Reject repeated parameters, and pre-staging, which prepares a report before anybody needs it."""
     single_names = [parameter.name for parameter in parameters if parameter.name in _SINGLE_PARAMETERS]
     if len(set(single_names)) < len(single_names):
-        raise Invalid("Give each parameter once. A question is about one patient.", field="Parameters.parameter")
+        raise Invalid(
+            "A parameter is repeated. Send each parameter only once, for a single patient.",
+            field="Parameters.parameter",
+        )
     if any(parameter.name == "pre-stage-only" and parameter.is_true for parameter in parameters):
         # The history would be released and audited, although nobody is looking at it yet.
-        raise Invalid("Pre-staging is not supported. Ask when the user needs the history.", field="pre-stage-only")
+        raise Invalid(
+            "Pre-staging is not supported. Send the request when the user opens the patient report.",
+            field="pre-stage-only",
+        )
 
 
 def _parse_choice(parameters: Sequence[Parameter]) -> Choice | None:
@@ -214,7 +220,9 @@ def _require_names(person: Person, parameter_name: str, default_first_name: str,
     if not names:
         raise _invalid_element(f"{parameter_name}.name.family")
     if len(names) > OTHER_NAMES_MAX + 1:
-        raise Invalid(f"At most {OTHER_NAMES_MAX + 1} names can be searched at once.", field=f"{parameter_name}.name")
+        raise Invalid(
+            f"A search can include up to {OTHER_NAMES_MAX + 1} names. Send fewer names.", field=f"{parameter_name}.name"
+        )
     return names
 
 
@@ -224,7 +232,10 @@ def _require_birth_date(person: Person, patient: Person, *, is_animal: bool) -> 
     if born_on is not None:
         return born_on
     if is_animal:
-        raise Invalid("Give the birthDate of animal-owner, of patient, or of both.", field="animal-owner.birthDate")
+        raise Invalid(
+            "A date of birth is required. Send birthDate in animal-owner, patient, or both.",
+            field="animal-owner.birthDate",
+        )
     raise _invalid_element("patient.birthDate")
 
 
@@ -236,10 +247,14 @@ def _identify_user(person: Practitioner, role: str) -> User:
         supplied += qualification.identifier
     identifiers = select_identifiers(supplied, has_name=bool(last_names))
     if not identifiers:
-        text = f"{role} needs an NPI, a DEA number, the account's id, or a state license together with name.family."
+        text = (
+            f"{role} must include an NPI, a DEA number, the account ID, or a state license together with name.family."
+        )
         raise Invalid(text, field=f"{role}.identifier")
     if len(identifiers) > _IDENTIFIERS_MAX:
-        raise Invalid(f"{role} may have at most {_IDENTIFIERS_MAX} identifiers.", field=f"{role}.identifier")
+        raise Invalid(
+            f"{role} has too many identifiers. Send no more than {_IDENTIFIERS_MAX}.", field=f"{role}.identifier"
+        )
     return User(identifiers, last_names)
 
 
@@ -255,4 +270,4 @@ def _parse_resource(model: type[R], body: bytes, name: str) -> R:
 
 
 def _invalid_element(path: str) -> Invalid:
-    return Invalid(f"{path} is missing, or it has not the form that this operation needs.", field=path)
+    return Invalid(f"{path} is missing or is not in the format that this operation requires.", field=path)

@@ -21,6 +21,7 @@ from messages.history_report import (
     ListedPerson,
     Similar,
 )
+from messages.values.date_display import format_date
 from messages.values.sentences import join_with_and
 from workers.fhir.bundle import (
     PDMP_DEFINITIONS,
@@ -43,7 +44,7 @@ from workers.patient_report.gaps import (
     list_notices,
     list_similar_persons,
 )
-from workers.patient_report.wording import describe_comparison, format_number
+from workers.patient_report.wording import attribute_label, describe_comparison, format_number
 
 _OTHER_STATES_NOTE: Final = "Other states were not searched."
 _ISSUES: Final = {
@@ -105,7 +106,7 @@ def _explain_missing_report(answer: HistoryAnswer, link: str) -> list[Json]:
     if answer.outcome == "choose":
         outcome = _outcome_parameter([issue("choose", _ask_for_choice(answer.persons, link)), *pending_issues])
         return [{"name": "pdmp-history-link", "valueUrl": link}, outcome] if link else [outcome]
-    text = answer.text or "There is no history."
+    text = answer.text or "No patient report is available."
     if answer.outcome != "no-data":
         issues = [issue(answer.outcome, text)]
     elif pending_issues:
@@ -117,11 +118,13 @@ def _explain_missing_report(answer: HistoryAnswer, link: str) -> list[Json]:
 
 def _ask_for_choice(persons: Sequence[ListedPerson], link: str) -> str:
     """Return the text for a search that did not identify exactly one patient."""
-    text = f"It is not certain which patient is meant (possible: {len(persons)}). {_advise_on_search(persons)}"
+    text = (
+        f"The search did not identify a single patient (possible matches: {len(persons)}). {_advise_on_search(persons)}"
+    )
     if link:
-        text += " Or let the user open the link, sign in and choose."
+        text += " Alternatively, the user can open the link, sign in and select the patient."
     else:
-        text += " Or send list-persons to get the possible persons, and let the user choose."
+        text += " Alternatively, send list-persons to get the possible matches, and have the user select the patient."
     return f"{text} {_OTHER_STATES_NOTE}"
 
 
@@ -129,19 +132,19 @@ def _advise_on_search(persons: Sequence[ListedPerson]) -> str:
     """Tell the client which criteria would distinguish the possible patients."""
     exact_matches = [person for person in persons if person.is_exact]
     if not exact_matches:
-        return "None fits exactly. Check name and birth date, and leave out a ZIP code that may be new."
+        return "There is no exact match. Check the name and date of birth, and omit the ZIP code if the patient may have moved."
     helpful_criteria = []
     for field, criterion in _DISTINGUISHING_FIELDS.items():
         values = {getattr(person, field) for person in exact_matches}
         if len(values) > 1:
             helpful_criteria.append(criterion)
     if helpful_criteria:
-        return f"They differ, so send {' and '.join(helpful_criteria)}."
+        return f"To narrow the search, send {' and '.join(helpful_criteria)}."
     differing_labels: list[str] = []
     for person in exact_matches:
         if person.likeness:  # This person was compared with another, and ``differs`` names the fields that differ.
-            differing_labels += person.differs or ()
-    advice = "They have the same name and birth date."
+            differing_labels += map(attribute_label, person.differs or ())
+    advice = "These patients have the same name and date of birth."
     if differing_labels:
         advice += f" Their records differ in {join_with_and(list(dict.fromkeys(differing_labels)))}."
     return advice
@@ -152,8 +155,9 @@ def _report_parameters(report: HistoryReport, listed_persons: Sequence[ListedPer
     period = report.period
     warnings = [issue("incomplete", text) for text in _list_warnings(report, listed_persons)]
     late_warnings = [
-        issue("incomplete", f"{late.pharmacy.name} has not yet reported its fills after {late.pharmacy.reported_to}.")
+        issue("incomplete", f"{late.pharmacy.name} has not yet reported any fills after {format_date(reported_to)}.")
         for late in late_pharmacies(report)
+        if (reported_to := late.pharmacy.reported_to)
     ]
     status = "remark" if warnings or late_warnings else "complete"
     information = [issue("remark", text) for text in _list_remarks(report, listed_persons)]
@@ -162,7 +166,9 @@ def _report_parameters(report: HistoryReport, listed_persons: Sequence[ListedPer
     completeness_note = describe_cutoff(report)  # Says up to when the report is complete.
     scope = f"{completeness_note} {_OTHER_STATES_NOTE}"
     if not report.fills:
-        no_fills_text = f"No fills from {period.from_on} to {period.to_on} were found. {scope}"
+        no_fills_text = (
+            f"No fills were found from {format_date(period.from_on)} to {format_date(period.to_on)}. {scope}"
+        )
         return [
             _outcome_parameter([*warnings, issue("remark" if warnings else "no-data", no_fills_text), *information])
         ]
@@ -185,17 +191,18 @@ def _outcome_parameter(issues: list[Json]) -> Json:
 
 def _list_warnings(report: HistoryReport, listed_persons: Sequence[ListedPerson]) -> Iterator[str]:
     for caution in list_cautions(report, listed_persons):
-        label = "Not assessed" if caution.code in ("unknown_drug", "unknown_dose") else "Concerns"
+        label = "Not assessed" if caution.code in ("unknown_drug", "unknown_dose") else "Applies to"
         yield _append_fill_references(caution, label, report)
     if undetermined_indicators := describe_undetermined(report):
-        yield f"Cannot tell: {' '.join(undetermined_indicators)}"
+        yield f"Unable to determine: {' '.join(undetermined_indicators)}"
 
 
 def _list_remarks(report: HistoryReport, listed_persons: Sequence[ListedPerson]) -> Iterator[str]:
     """Yield what is not a warning: neutral facts, and that weakly similar patients exist. These are named only on request."""
-    yield from (_append_fill_references(fact, "Concerns", report) for fact in report.facts or ())
+    yield from (_append_fill_references(fact, "Applies to", report) for fact in report.facts or ())
     for person in filter(is_weak_match, list_similar_persons(report, listed_persons)):
-        yield f"A similar record is probably another person's, and is not included. {describe_comparison(person)}".rstrip()
+        text = "A similar record probably belongs to a different person and is not included."
+        yield f"{text} {describe_comparison(person)}".rstrip()
 
 
 def _append_fill_references(statement: Caution | Fact, label: str, report: HistoryReport) -> str:
@@ -209,9 +216,9 @@ def _append_fill_references(statement: Caution | Fact, label: str, report: Histo
 
 def _list_findings(report: HistoryReport) -> Iterator[str]:
     if report.fills and (mme := report.summary.active_mme):
-        yield f"Active today: {'' if report.summary.mme_is_complete else 'at least '}{format_number(mme)} MME a day."
+        yield f"Active today: {'' if report.summary.mme_is_complete else 'at least '}{format_number(mme)} MME/day."
     if report.fills and (sentences := describe_not_reached(report)):
-        yield f"Below threshold in these fills: {' '.join(sentences)}"
+        yield f"Below threshold, based on these fills: {' '.join(sentences)}"
 
 
 def _person_parameter(person: ListedPerson | Similar) -> Json:

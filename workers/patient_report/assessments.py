@@ -3,7 +3,7 @@
 There are three indicators (``rule``): many prescribers and pharmacies, an opioid together with a benzodiazepine, and a
 high daily dose in morphine milligram equivalents (MME). An ``Assessment`` is the result for one of them. Its
 ``highest`` is the peak number of prescribers, days of overlap or MME per day. Unless the assessment is complete, that
-is only a lower bound, so only a complete assessment may say "no" or "at most" (rule 93).
+is only a lower bound, so only a complete assessment may say "no" or give a maximum (rule 93).
 """
 
 from __future__ import annotations
@@ -40,46 +40,50 @@ def _describe_upper_bound(assessment: Assessment, report: HistoryReport, thresho
     """Describe an indicator that is known to have stayed below its threshold."""
     if assessment.rule == "prescribers_and_dispensers":
         return (
-            f"At most {_describe_providers(assessment, thresholds)}."
+            f"No more than {_describe_providers(assessment, thresholds, 'any')}."
             if assessment.highest
-            else "No prescriber or pharmacy of a monitored drug."
+            else "No prescribers or pharmacies for monitored drugs."
         )
     if assessment.rule == "opioid_with_benzodiazepine":
-        return "No day with opioid and benzodiazepine."
+        return "No days with both an opioid and a benzodiazepine."
     opioids = [fill for fill in report.fills if fill.drug_class == "opioid"]
     if not opioids and not assessment.highest:
-        return "No opioid."
+        return "No opioid fills."
     sentences = []
     if assessment.highest:
-        sentences.append(f"At most {format_number(assessment.highest)} MME a day (threshold {thresholds.daily_mme}).")
+        sentences.append(
+            f"The peak dose was {format_number(assessment.highest)} MME/day (threshold: {thresholds.daily_mme})."
+        )
     # The assessment is complete, so an opioid without an MME can only be one of these two.
     drugs_without_mme = {
         "Methadone from a treatment program" if is_treatment_methadone(fill) else "Buprenorphine"
         for fill in opioids
         if not fill.mme_per_day
     }
-    sentences += [f"{name} is an opioid, but has no MME." for name in sorted(drugs_without_mme)]
-    return " ".join(sentences) or "No day with an opioid yet."
+    sentences += [
+        f"{name} is an opioid but is not included in the MME calculation." for name in sorted(drugs_without_mme)
+    ]
+    return " ".join(sentences) or "No days with an opioid supply so far."
 
 
 def _describe_lower_bound(assessment: Assessment, thresholds: Thresholds) -> str:
     if assessment.rule == "prescribers_and_dispensers":
         return (
-            f"At least {_describe_providers(assessment, thresholds)}."
+            f"At least {_describe_providers(assessment, thresholds, 'one')}."
             if assessment.highest
-            else "The number of prescribers is not known."
+            else "The number of prescribers is unknown."
         )
     if assessment.rule == "opioid_with_benzodiazepine":
-        return "An opioid with a benzodiazepine cannot be ruled out."
-    peak = "The daily MME is not known"
+        return "An opioid and benzodiazepine overlap cannot be ruled out."
+    peak = "The daily MME is unknown"
     if assessment.highest:
-        peak = f"A peak of at least {format_number(assessment.highest)} MME a day"
-    return f"{peak} (threshold {thresholds.daily_mme})."
+        peak = f"The peak dose was at least {format_number(assessment.highest)} MME/day"
+    return f"{peak} (threshold: {thresholds.daily_mme})."
 
 
-def _describe_providers(assessment: Assessment, thresholds: Thresholds) -> str:
+def _describe_providers(assessment: Assessment, thresholds: Thresholds, determiner: str) -> str:
     prescribers = count(int(assessment.highest), "prescriber")
     pharmacies = count(assessment.pharmacies or 0, "pharmacy", "pharmacies")
     providers = f"{prescribers} and {pharmacies}"
     threshold = f"{thresholds.prescribers} prescribers and {thresholds.pharmacies} pharmacies"
-    return f"{providers} within {thresholds.window_days} days (threshold {threshold})"
+    return f"{providers} in {determiner} {thresholds.window_days}-day period (threshold: {threshold})"

@@ -22,7 +22,7 @@ def describe_days(indicators: Iterable[Indicator], report_from_on: date, today: 
     ordered = sorted(indicators, key=lambda indicator: indicator.day)
     first_on = ordered[0].day
     last_on = ordered[-1].last_day
-    perhaps_before = " and perhaps before" if first_on == report_from_on else ""
+    perhaps_before = " and possibly earlier" if first_on == report_from_on else ""
     if len(ordered) == 1:
         return format_period(first_on, last_on, today) + perhaps_before
     days = sum((indicator.last_day - indicator.day).days + 1 for indicator in ordered)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from datetime import tzinfo
 from functools import cache
 from typing import Final
 
@@ -12,6 +13,7 @@ from messages.history_report import HistoryAnswer, HistoryReport
 from notifier.styles import theme
 from workers.patient_report.page import environment
 from workers.patient_report.view import build_view
+from workers.patient_report.wording import with_time_zone
 
 _SELECTORS: Final = re.compile(r"(?:^|(?<=[{}]))\s*([^{}@;]+)\{")
 _RESET: Final = ".report :where(:not(svg,svg *,button)){all:revert}"
@@ -21,13 +23,16 @@ _UNSCOPED_SELECTORS: Final = (".shade", ".m", ".t")
 _ARTICLE: Final = Markup('<article class="report">{}{}</article>')
 
 
-def report_article(answer: HistoryAnswer, *, add_form: str = "") -> Markup:
+def report_article(answer: HistoryAnswer, *, add_form: str = "", zone: tzinfo | None = None) -> Markup:
     """Return the report in a reply as an HTML article.
 
     ``add_form`` is the ID of the HTML form whose field ``persons`` adds a similar patient's records to the report.
+    ``zone`` is the program's time zone. Without it, times are shown without the zone's name.
     """
     report = answer.report
     assert report is not None, "the caller shows other answers itself"
+    if zone is not None:
+        report = with_time_zone(report, zone)
     variables = {"v": build_view(report, answer.persons), "r": report, "animal": answer.animal, "add_form": add_form}
     return _ARTICLE.format(_render("heading.html", **variables), _render("content.html", **variables))
 

@@ -19,11 +19,12 @@ from workers.patient_report.wording import count, format_long_date, format_numbe
 
 _FLAG_TEXTS: Final = {
     "late": "reported late",
-    "not_reportable": "need not be reported",
-    "imported": "from the earlier system",
+    "not_reportable": "reporting not required",
+    "imported": "imported from the previous system",
+    "exempt": "exempt from reporting",
     "written_on_unknown": "date written unknown",
     "days_supply_unknown": "days' supply unknown",
-    "days_supply_doubted": "days' supply doubted",
+    "days_supply_doubted": "questionable days' supply",
 }
 _REPORTING_FLAGS: Final = ("late", "not_reportable", "exempt")
 _PLAIN_ROUTES: Final = ("", "oral")
@@ -110,8 +111,8 @@ def describe_product_type(fill: Fill) -> str:
     return "sedative" if fill.is_sedative else ""
 
 
-def describe_daily_dose(fills: Sequence[Fill], *, per: str = " a day") -> str:
-    """Return the total dose, such as "4 mg a day", of concurrent fills of one product. A mixture names its ingredients."""
+def describe_daily_dose(fills: Sequence[Fill], *, per: str = "/day") -> str:
+    """Return the total dose, such as "4 mg/day", of concurrent fills of one product. A mixture names its ingredients."""
     totals = _sum_daily_doses(fills)
     if not totals:  # Reports of earlier releases have only ``mg_per_day``, for buprenorphine.
         milligrams = [fill.mg_per_day for fill in fills if fill.mg_per_day is not None]
@@ -138,32 +139,33 @@ def _sum_daily_doses(fills: Sequence[Fill]) -> dict[tuple[str, str], float]:
 
 
 def describe_early_refill(fill: Fill) -> str:
-    """Describe an early refill, such as "2 days early, 9 saved up".
+    """Describe an early refill, such as "2 days early, 9-day cumulative surplus".
 
     The second number is the surplus from all early refills so far. It is omitted if it adds nothing.
     """
     early = fill.days_early or 0
     saved = fill.days_saved or 0
+    surplus = f"{saved}-day cumulative surplus"
     if not early:
-        return f"{count(saved, 'day')} saved up" if saved else ""
-    return f"{count(early, 'day')} early" + (f", {saved}\u00a0saved up" if saved > early else "")
+        return surplus if saved else ""
+    return f"{count(early, 'day')} early" + (f", {surplus}" if saved > early else "")
 
 
 def describe_duplicate(fill: Fill) -> str:
     """Return a remark if the fill may be a duplicate of another one (``same_as``), and otherwise an empty string."""
     if "possible_duplicate" not in fill.marks:
         return ""
-    text = "may be reported twice" + (f" (see fill\u00a0{fill.same_as})" if fill.same_as else "")
-    return f"{text}, quantity since revised, not counted" if is_superseded(fill) else text
+    text = "possible duplicate" + (f" of fill\u00a0{fill.same_as}" if fill.same_as else "")
+    return f"{text}, not counted because the quantity was later revised" if is_superseded(fill) else text
 
 
 def format_mme_cell(fill: Fill) -> str:
-    """Return the text of the fill's cell in the column "MME a day"."""
+    """Return the text of the fill's cell in the column "MME/day"."""
     if fill.mg_per_day is not None or is_treatment_methadone(fill):
-        return "no MME"
+        return "N/A"
     if has_unknown_mme(fill):
         return f"at least {format_number(fill.mme_per_day)}" if fill.mme_per_day else "unknown"
-    return "no MME" if fill.mme_per_day == 0 else format_number(fill.mme_per_day)
+    return "N/A" if fill.mme_per_day == 0 else format_number(fill.mme_per_day)
 
 
 def remarks(fill: Fill, report: HistoryReport) -> Iterator[str]:
@@ -183,9 +185,9 @@ def remarks(fill: Fill, report: HistoryReport) -> Iterator[str]:
     if fill.sold_on and fill.sold_on != fill.filled_on:
         yield f"sold {format_long_date(fill.sold_on, today)}"
     if fill.starts_on not in (fill.filled_on, fill.sold_on):
-        yield f"from {format_long_date(fill.starts_on, today)}"
+        yield f"supply counted from {format_long_date(fill.starts_on, today)}"
     if fill.filled_on < report.period.from_on:
-        yield "filled before the period"
+        yield "filled before the report period"
     yield from _describe_flags(fill, report)
     if fill.partial_fill:
         yield "partial fill"

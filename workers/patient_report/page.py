@@ -25,6 +25,9 @@ from workers.patient_report.view import build_view
 _FILTERS: Final[dict[str, Callable[..., object]]] = {
     "short": wording.format_table_date,
     "inline": wording.format_inline_date,
+    "full_date": wording.format_full_date,
+    "clock": wording.format_clock_time,
+    "timestamp": wording.format_timestamp,
     "brief": wording.format_month_day,
     "long": wording.format_long_date,
     "number": wording.format_number,
@@ -55,7 +58,7 @@ _FILTERS: Final[dict[str, Callable[..., object]]] = {
 }
 """The template filters, by the names that the templates use."""
 
-_TITLES: Final = {"choose": "Which patient is it?", "no-data": "Nobody found"}
+_TITLES: Final = {"choose": "Select a patient", "no-data": "No matching patient found"}
 
 
 @cache
@@ -106,14 +109,14 @@ def answer_page(
     """Return any answer as an HTML page: the report, a list of persons without drugs, or how to find the patient."""
     if answer.report is not None:
         return report_page(answer.report, answer.persons, answer.animal, programme_name=programme_name)
-    title = _TITLES.get(answer.outcome, "There is no report")
+    title = _TITLES.get(answer.outcome, "No patient report is available")
     template = environment().get_template("search.html")
     return template.render(a=answer, c=criteria, account=account, title=title, programme_name=programme_name)
 
 
 def describe_differences(person: ListedPerson, criteria: Criteria) -> str:
-    """Name the details in which a candidate patient differs from the search, such as "first name and birth date"."""
-    labels = {"first_name": "first name", "last_name": "last name", "date_of_birth": "birth date"}
+    """Name the details in which a candidate patient differs from the search, such as "first name and date of birth"."""
+    labels = {"first_name": "first name", "last_name": "last name", "date_of_birth": "date of birth"}
     differing = []
     for name, label in labels.items():
         if letters_of(str(getattr(person, name))) != letters_of(str(getattr(criteria, name))):
@@ -122,7 +125,7 @@ def describe_differences(person: ListedPerson, criteria: Criteria) -> str:
         return join_with_and(differing)
     # With a ``likeness``, ``differs`` compares the candidate with another candidate instead of with the search.
     if person.differs and not person.likeness:
-        return join_with_and(person.differs)
+        return join_with_and([wording.attribute_label(name) for name in person.differs])
     return join_with_and(["middle name, sex or ZIP code" if person.animal_name is None else "animal or owner"])
 
 

@@ -11,7 +11,7 @@ from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from typing import Final, Literal, NamedTuple
 
 from messages.history_report import Proposal, ProposedPerson
-from workers.patient_report.wording import format_inline_date, phone, readable, sex
+from workers.patient_report.wording import attribute_label, format_full_date, phone, readable, sex
 
 Verdict = Literal["same", "similar", "different", "unknown"]
 
@@ -29,7 +29,7 @@ _ATTRIBUTES: Final[Mapping[str, Callable[[ProposedPerson], Iterable[str]]]] = {
     "last name": lambda person: [readable(person.last_name)],
     "first name": lambda person: [readable(person.first_name)],
     "middle name": lambda person: [readable(person.middle_name)],
-    "birth date": lambda person: [format_inline_date(person.date_of_birth)],
+    "birth date": lambda person: [format_full_date(person.date_of_birth)],
     "sex": lambda person: [sex(person.gender)] if person.gender in ("F", "M") else [],
     "street": lambda person: [readable(person.street)],
     "town": lambda person: [readable(person.town)],
@@ -47,12 +47,12 @@ def compare_persons(proposal: Proposal) -> list[ComparisonRow]:
     for name, read_values in _ATTRIBUTES.items():
         values = [list(filter(None, read_values(person))) for person in persons]
         texts = [", ".join(person_values) for person_values in values]
-        rows.append(ComparisonRow(name, texts, _compare_values(name, values, proposal.evidence)))
+        rows.append(ComparisonRow(attribute_label(name), texts, _compare_values(name, values, proposal.evidence)))
     if verdict := _compare_identity_numbers(proposal.evidence):
-        rows.append(ComparisonRow("identity number", ["not shown"] * len(persons), verdict))
+        rows.append(ComparisonRow(attribute_label("identity number"), ["not shown"] * len(persons), verdict))
     other_names = [_list_other_names(person) for person in persons]
     if any(other_names):
-        rows.append(ComparisonRow("also written", [names or "no other way" for names in other_names]))
+        rows.append(ComparisonRow("other names", [names or "none reported" for names in other_names]))
     rows.append(ComparisonRow("fills", [_describe_fills(person) for person in persons]))
     return rows
 
@@ -83,4 +83,5 @@ def _list_other_names(person: ProposedPerson) -> str:
 
 
 def _describe_fills(person: ProposedPerson) -> str:
-    return f"{person.fills}, the last on {format_inline_date(max(identity.last_fill_on for identity in person.identities))}"
+    last_fill_on = max(identity.last_fill_on for identity in person.identities)
+    return f"{person.fills} (last filled {format_full_date(last_fill_on)})"

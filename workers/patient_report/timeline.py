@@ -7,6 +7,7 @@ the chart's width, and vertical ones are pixels.
 
 from __future__ import annotations
 
+from calendar import month_abbr
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from datetime import date, timedelta
@@ -14,6 +15,7 @@ from itertools import groupby
 from typing import Final, get_args
 
 from messages.history_report import Class, Fill
+from messages.values.date_display import format_date
 from workers.patient_report.fills import (
     find_last_supply_end,
     has_known_end,
@@ -31,7 +33,7 @@ _CLASS_NAMES: Final[dict[Class, str]] = {
     "opioid": "Opioids",
     "benzodiazepine": "Benzodiazepines",
     "stimulant": "Stimulants",
-    "other": "Others",
+    "other": "Other drugs",
 }
 _DRUGS_MAX: Final = 9
 """With more drugs than this, there is one lane for each drug class."""
@@ -94,9 +96,9 @@ class Scale:
         first_day, *new_years_days = self.years(self.last)
         for day in (*new_years_days, first_day):
             top_line.append(Label(str(day.year), self.at(day), "start", _YEAR_LABEL_Y))
-        months = [Label(f"{day:%b}", self.at(day), "start", _MONTH_LABEL_Y) for day in self.months()]
+        months = [Label(month_abbr[day.month], self.at(day), "start", _MONTH_LABEL_Y) for day in self.months()]
         if self.first.day != 1:
-            months.append(Label(f"{self.first:%b} {self.first.day}", 0, "start", _MONTH_LABEL_Y))
+            months.append(Label(format_date(self.first, short=True, year=False), 0, "start", _MONTH_LABEL_Y))
         return place_labels(top_line) + place_labels(months)
 
 

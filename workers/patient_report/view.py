@@ -55,7 +55,7 @@ from workers.patient_report.timeline import (
 )
 from workers.patient_report.wording import format_number
 
-_END_UNKNOWN: Final = "End unknown"
+_END_UNKNOWN: Final = "End date unknown"
 
 
 _MME_ZERO_Y: Final = 89
@@ -295,7 +295,7 @@ class View:
     @property
     def groups(self) -> Iterator[tuple[str, Sequence[Row]]]:
         """Yield the title and the rows of each section of the table that is not empty."""
-        sections: dict[str, list[Row]] = {"Active today": [], _END_UNKNOWN: [], "Ended": []}
+        sections: dict[str, list[Row]] = {"Active today": [], _END_UNKNOWN: [], "Supply ended": []}
         for row in self.rows:
             sections[self._choose_section(row.fill)].append(row)
         yield from ((title, rows) for title, rows in sections.items() if rows)
@@ -303,7 +303,7 @@ class View:
     def _choose_section(self, fill: Fill) -> str:
         if has_days(fill) and self.is_active(fill):
             return "Active today"
-        return "Ended" if has_known_end(fill) else _END_UNKNOWN
+        return "Supply ended" if has_known_end(fill) else _END_UNKNOWN
 
     @property
     def last_supply_on(self) -> date | None:
@@ -461,10 +461,10 @@ def _build_note(fill: Fill, report: HistoryReport, overlaps: Sequence[DayRange])
     ]
     notes = list(remarks(fill, report))
     if high_doses and max(high_doses) != fill.mme_per_day:
-        notes.append(f"part of {format_number(max(high_doses))} MME a day")
+        notes.append(f"contributes to a total of {format_number(max(high_doses))} MME/day")
     can_overlap = fill.drug_class in ("opioid", "benzodiazepine")
     if can_overlap and any(fill.starts_on <= run.last and run.first <= fill.ends_on for run in overlaps):
-        notes.append("overlap")
+        notes.append("opioid/benzodiazepine overlap")
     if fill.payment == "Private pay":
         notes.append("private pay")
     text = ", ".join(dict.fromkeys(notes))

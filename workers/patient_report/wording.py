@@ -7,17 +7,24 @@ wide as a digit.
 from __future__ import annotations
 
 import re
-from datetime import date
+from datetime import date, datetime, tzinfo
 from typing import Final
 
 from markupsafe import Markup, escape
 
 from handlers.program.dates import format_count
-from messages.history_report import Identity, ListedPerson, ReportedPatient, Similar
+from messages.history_report import HistoryReport, Identity, ListedPerson, ReportedPatient, Similar
+from messages.values.date_display import format_date, format_datetime, format_time
 
 Named = Identity | ListedPerson | ReportedPatient | Similar
 
-_MONTHS: Final = tuple("January February March April May June July August September October November December".split())
+_ATTRIBUTE_LABELS: Final = {
+    "birth date": "date of birth",
+    "identity number": "ID number",
+    "street": "street address",
+    "town": "city",
+}
+"""The display names of the patient attributes whose names in stored evidence and in replies cannot change."""
 _SEXES: Final = {"F": "female", "M": "male", "N": "nonbinary", "X": "sex not specified"}
 _ABBREVIATION = re.compile(
     r"\b[A-Z]{2}(?= [0-9]{5})|\b(?:[BCDFGHJKLMNPQRSTVWXZ]{3,}|NE|NW|SE|SW|PO|DEA|NPI|II|III|IV)\b"
@@ -27,12 +34,18 @@ _ABBREVIATION = re.compile(
 
 def format_table_date(day: date) -> str:
     """Format a date as "Dec 7, 2026" for a table. A single digit is padded, so that dates line up."""
-    return f"{_MONTHS[day.month - 1][:3]}\u00a0{day.day:\u2007>2},\u00a0{day.year}"
+    text = format_inline_date(day)
+    return text.replace("\u00a0", "\u00a0\u2007", 1) if day.day < 10 else text
 
 
 def format_inline_date(day: date) -> str:
-    """Format a date as "Dec 7, 2026" for a sentence."""
-    return format_table_date(day).replace("\u2007", "")
+    """Format a date as "Dec 7, 2026" without padding."""
+    return format_date(day, short=True).replace(" ", "\u00a0")
+
+
+def format_full_date(day: date) -> str:
+    """Format a date as "December 7, 2026" for a sentence."""
+    return format_date(day).replace(" ", "\u00a0", 1)
 
 
 def format_month_day(day: date, *, column: bool = False) -> str:
@@ -43,7 +56,33 @@ def format_month_day(day: date, *, column: bool = False) -> str:
 
 def format_long_date(day: date, today: date) -> str:
     """Format a date as "December 7". The year is added unless it is the current one."""
-    return f"{_MONTHS[day.month - 1]}\u00a0{day.day}" + (f",\u00a0{day.year}" if day.year != today.year else "")
+    return format_date(day, year=day.year != today.year).replace(" ", "\u00a0")
+
+
+def format_timestamp(timestamp: datetime) -> str:
+    """Format a date and time as "December 7, 2026, 2:14 PM EST"."""
+    return format_datetime(_drop_unnamed_zone(timestamp))
+
+
+def format_clock_time(timestamp: datetime) -> str:
+    """Format the time of day as "2:14 PM EST" for a table."""
+    return format_time(_drop_unnamed_zone(timestamp))
+
+
+def _drop_unnamed_zone(timestamp: datetime) -> datetime:
+    """Remove a time zone that is only a UTC offset, as it is after parsing JSON. The time is still the program's local time."""
+    return timestamp if (timestamp.tzname() or "").isalpha() else timestamp.replace(tzinfo=None)
+
+
+def with_time_zone(report: HistoryReport, zone: tzinfo) -> HistoryReport:
+    """Return the report with its times in ``zone``, so that they are displayed with the zone's name."""
+    made_at = report.made_at.astimezone(zone)
+    if made_at.utcoffset() != report.made_at.utcoffset():
+        return report  # It was generated in another zone, and converting it could change the day that it calls "today".
+    updates: dict[str, object] = {"made_at": made_at, "complete_to": report.complete_to.astimezone(zone)}
+    if report.access:
+        updates["access"] = tuple(entry.model_copy(update={"at": entry.at.astimezone(zone)}) for entry in report.access)
+    return report.model_copy(update=updates)
 
 
 def format_period(first: date, last: date, today: date) -> str:
@@ -65,10 +104,15 @@ def format_number(value: float | None, *, digits: int = 1) -> str:
     return "" if value is None else f"{value:,.{digits}f}".rstrip("0").removesuffix(".")
 
 
+def attribute_label(name: str) -> str:
+    """Return the display name of a patient attribute, such as "date of birth" for "birth date"."""
+    return _ATTRIBUTE_LABELS.get(name, name)
+
+
 def describe_comparison(person: ListedPerson | Similar) -> str:
     """List the attributes in which a similar patient agrees and differs. Earlier releases did not store them."""
-    sides = ("Agrees", person.agrees), ("Differs", person.differs)
-    return " ".join(f"{title}: {', '.join(attributes)}." for title, attributes in sides if attributes)
+    sides = ("Same", person.agrees), ("Different", person.differs)
+    return " ".join(f"{title}: {', '.join(map(attribute_label, names))}." for title, names in sides if names)
 
 
 def among_listed(person: ListedPerson) -> str:
@@ -78,7 +122,7 @@ def among_listed(person: ListedPerson) -> str:
     criteria.
     """
     text = describe_comparison(person) if person.likeness else ""
-    return f"Resembles another record here. {text}" if text else ""
+    return f"Similar to another patient in this list. {text}" if text else ""
 
 
 def lowercase_drug_name(name: str) -> str:
@@ -109,12 +153,12 @@ def full_name(person: Named) -> str:
 
 
 def patient_name(person: Named) -> str:
-    """Write Maria Ann Sample, or Rex, an animal of Toni Cedar."""
+    """Write Maria Ann Sample, or Rex (animal owned by Toni Cedar)."""
     if person.animal_name is None:
         return full_name(person)
     if not person.animal_name:
-        return f"An animal of {full_name(person)}"
-    return f"{readable(person.animal_name)}, an animal of {full_name(person)}"
+        return f"Animal owned by {full_name(person)}"
+    return f"{readable(person.animal_name)} (animal owned by {full_name(person)})"
 
 
 def phone(text: str) -> str:

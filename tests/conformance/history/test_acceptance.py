@@ -215,7 +215,7 @@ async def test_an_unfinished_search_does_not_say_that_there_are_no_fills(
     await office.fills("Kim", "Other", "1966-06-06", 3)
     answer = await office.ask("ADA", "Sam", "Newman", "1966-06-06")
     assert answer.outcome == "error"
-    assert answer.text and "Ask again" in answer.text
+    assert answer.text and "search again" in answer.text
     await office.read_all()
     assert (await office.ask("ADA", "Sam", "Newman", "1966-06-06")).outcome == "no-data"
 

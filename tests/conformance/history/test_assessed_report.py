@@ -28,7 +28,7 @@ async def test_without_a_drug_table_no_field_claims_an_absence(store):
     assert (found.indicators, found.summary.overlap_days, found.summary.mme_is_complete) == (None, None, False)
     assert (codes(found), found.fills[0].schedule) == ([("unknown_drug", (1,))], "II")
     for audience in ("treating", "investigator", "patient"):
-        assert "Unknown drug in fill 1." in (await report(store, audience)).notices[-1]
+        assert "The drug in fill 1 could not be identified." in (await report(store, audience)).notices[-1]
 
 
 async def test_an_unknown_drug_that_has_ended_leaves_today_complete(store):

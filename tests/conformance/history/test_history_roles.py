@@ -111,7 +111,7 @@ async def test_rule_102_a_long_list_ends_with_a_whole_day(office: Office, monkey
     assert len(prescriptions(first)) == 2
     assert first.text
     last_day = first.report.period.from_on - timedelta(days=1)
-    assert f"until {last_day:%B %-d, %Y}" in first.text
+    assert f"ends on {last_day:%B %-d, %Y}" in first.text
     period = Period(from_on=last_day - timedelta(days=300), to_on=last_day)
     others = await office.open(HistoryActivityRequested, requester="ADA", request_id="P-2", period=period)
     assert not {*prescriptions(first)} & {*prescriptions(others)}
@@ -203,7 +203,7 @@ async def test_rule_104_the_patients_copy_lists_who_looked_without_open_investig
     assert first is not None
     assert [one.name for one in first.access or ()] == ["Sam Sample-Prescriber"]
     assert (first.indicators, first.alerts, first.prescribers[0].dea, first.pharmacies[0].dea) == (None,) * 4
-    assert "own copy" in first.notices[1]
+    assert "personal copy" in first.notices[1]
     await office.send(ReviewCaseClosed(account_id="EXAMINER", case_number="C-1"))
     second = (await copy(2)).report
     assert second is not None

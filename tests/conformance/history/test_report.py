@@ -153,18 +153,18 @@ async def test_a_patient_without_fills_has_a_report(store: Store) -> None:
     await store.migrate()
     found = await report(store)
     assert (found.fills, found.patient, len(found.notices)) == ((), None, 2)
-    assert "does not warrant" in found.notices[0]
+    assert "does not guarantee" in found.notices[0]
     confidentiality_notice = found.notices[1]
     assert "may store this report in the patient's health record" in confidentiality_notice
-    assert "only with those who treat the patient or coordinate" in confidentiality_notice
+    assert "only with those who are treating the patient or coordinating" in confidentiality_notice
     assert "not with the patient's agent or employer" in confidentiality_notice
-    assert "Do not give the report to the patient" in confidentiality_notice
+    assert "Do not give this report to the patient" in confidentiality_notice
 
 
 async def test_more_fills_than_a_report_holds_are_refused(store: Store, monkeypatch: pytest.MonkeyPatch) -> None:
-    """The advice is a shorter period, which then works."""
+    """The advice is a shorter date range, which then works."""
     monkeypatch.setattr("handlers.history.supplies.FILLS_MAX", 1)
     await bring_month(store)
-    with pytest.raises(Refuse, match="shorter period"):
+    with pytest.raises(Refuse, match="shorter date range"):
         await report(store)
     assert len((await report(store, from_on="2026-06-05")).fills) == 2  # one of them reaches into the period

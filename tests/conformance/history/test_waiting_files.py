@@ -44,13 +44,13 @@ async def test_the_answer_its_page_and_fhir_say_that_files_wait(office, question
     outcome, person, fields = QUESTIONS[question]
     calm = await office.ask("ADA", *person, **fields)
     assert calm.complete_to is None
-    assert "Ask again" not in f"{calm.model_dump_json()} {issues(calm)}"
+    assert "search again" not in f"{calm.model_dump_json()} {issues(calm)}"
     await let_a_file_wait(office.store)
 
     answer = await office.ask("ADA", *person, **fields)
 
     assert (answer.outcome, (answer.report or answer).complete_to) == (outcome, RECEIVED_AT)
-    [text] = [one for one in (answer.report.notices if answer.report else [answer.text]) if "Ask again" in one]
+    [text] = [one for one in (answer.report.notices if answer.report else [answer.text]) if "search again" in one]
     criteria = answer.criteria or (await office.ask("ADA", *ROBIN)).report.criteria
     assert text.replace("'", "&#39;") in answer_page(answer, criteria, "ADA")
     assert ("warning", "incomplete", text) in [

@@ -15,6 +15,7 @@ from handlers.measures.tables import measures_csv
 from handlers.program.policy import Policy
 from messages.errors import Invalid
 from messages.patient import PatientToldApart
+from messages.values.date_display import format_date
 from store.operations import unprocessed
 from store.reviews import projection_progress
 from tests.conformance.measures import quarter
@@ -122,11 +123,11 @@ async def test_what_lies_before_the_data_or_the_duty_is_unknown(office):
     for line in ("long_acting_patients,1,0", "long_acting_new,unknown,unknown", "reviews_made,unknown,"):
         assert line in text.splitlines()
     assert [note in text for note in figures.notes] == [True] * 3
-    assert "2026-01" in figures.notes[0]
+    assert "January 2026" in figures.notes[0]
     assert figures.prescribers[0].reviews_needed is None
     figures = await figures_of(office, begins_on=day(50))
     assert values(figures, "reviews_needed") == [1]
-    assert str(day(50)) in figures.notes[-1]
+    assert format_date(day(50)) in figures.notes[-1]
 
 
 async def test_the_command_hides_small_cells_and_is_audited(office, store_url, tmp_path, monkeypatch):

@@ -80,8 +80,8 @@ def test_the_fda_decides_what_the_regulation_leaves_open():
 
 
 def test_notes_say_what_was_changed():
-    assert ("completed", "Schedule II is added") in judged(OXYCODONE).notes
-    assert ("corrected", "Schedule III is corrected to II") in judged("21695-268").notes
+    assert ("completed", "Schedule II was added") in judged(OXYCODONE).notes
+    assert ("corrected", "Schedule III was corrected to II") in judged("21695-268").notes
     assert "strength" in kinds(judged("12634-616"))
     assert judged("0024-5421").notes == ()
 

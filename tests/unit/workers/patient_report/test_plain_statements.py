@@ -37,10 +37,10 @@ def has_sign(made):
 
 
 def test_facts_stand_beside_the_thresholds_without_a_sign():
-    fact = Fact(code="fifty_mme", text="50 MME a day or more.", fills=(1,))
+    fact = Fact(code="fifty_mme", text="50 MME/day or more.", fills=(1,))
     made = report(fill(1, 5, **OXYCODONE), facts=(fact,))
     assert (
-        "Of note         50 MME a day or more.\n                Oxycodone 10 mg (fill 1, Ada Sample)\nBelow threshold"
+        "Other findings        50 MME/day or more.\n                      Oxycodone 10 mg (fill 1, Ada Sample)\nBelow threshold"
     ) in report_summary(made)
     assert not has_sign(made)
 
@@ -52,11 +52,17 @@ def test_a_fact_is_stated_also_without_fills():
 @pytest.mark.parametrize(
     ("fields", "line"),
     [
-        (ALPRAZOLAM | {"daily_doses": doses(alprazolam=1.5)}, "Alprazolam 0.5 mg, 1.5 mg a day, benzodiazepine, until"),
-        (OXYCODONE | {"daily_doses": doses(oxycodone=30)}, "Oxycodone 10 mg, 45 MME a day (30 mg), until"),
-        ({"drug": "Fentanyl", "daily_doses": doses("mcg/h", fentanyl=25)}, "Fentanyl, 25 mcg/h, until"),
-        ({"drug": "Butalbital/aspirin", "daily_doses": doses(butalbital=150)}, ", butalbital 150 mg a day, until"),
-        ({"drug": "Mixture", "daily_doses": doses(first=1, second=0.125)}, "first 1 mg and second 0.125 mg a day"),
+        (
+            ALPRAZOLAM | {"daily_doses": doses(alprazolam=1.5)},
+            "Alprazolam 0.5 mg, 1.5 mg/day, benzodiazepine, supply through",
+        ),
+        (OXYCODONE | {"daily_doses": doses(oxycodone=30)}, "Oxycodone 10 mg, 45 MME/day (30 mg/day), supply through"),
+        ({"drug": "Fentanyl", "daily_doses": doses("mcg/h", fentanyl=25)}, "Fentanyl, 25 mcg/h, supply through"),
+        (
+            {"drug": "Butalbital/aspirin", "daily_doses": doses(butalbital=150)},
+            ", butalbital 150 mg/day, supply through",
+        ),
+        ({"drug": "Mixture", "daily_doses": doses(first=1, second=0.125)}, "first 1 mg and second 0.125 mg/day"),
     ],
 )
 def test_each_active_drug_has_its_daily_dose(fields, line):
@@ -70,10 +76,10 @@ def test_a_long_name_breaks_at_its_slash_and_is_escaped_once():
 
 def test_fills_at_once_add_up_their_doses():
     fills = (fill(no, no, **ALPRAZOLAM, daily_doses=doses(alprazolam=no)) for no in (1, 2))
-    assert "Alprazolam 0.5 mg, 2 fills at once, 3 mg a day" in report_summary(report(*fills))
+    assert "Alprazolam 0.5 mg, 2 overlapping fills, 3 mg/day" in report_summary(report(*fills))
 
 
-@pytest.mark.parametrize(("mg_per_day", "dose"), [(100, "100 mg a day, "), (None, "")])
+@pytest.mark.parametrize(("mg_per_day", "dose"), [(100, "100 mg/day, "), (None, "")])
 def test_a_clinics_methadone_is_treatment(mg_per_day, dose):
     marks = "exempt", "treatment_program"
     methadone = fill(1, 5, drug="Methadone", drug_class="opioid", mg_per_day=mg_per_day, marks=marks)
@@ -85,14 +91,17 @@ def test_a_clinics_methadone_is_treatment(mg_per_day, dose):
 
 def test_devices_are_quiet():
     made = report(fill(1, 5, **STRIPS), assessments=assessed(0))
-    assert "Active today    No drug.\n                Diabetes supplies (fill 1)" in report_summary(made)
+    assert (
+        "Active today          No active medications.\n                      Diabetes supplies (fill 1)"
+        in report_summary(made)
+    )
     assert ("Timeline" in body(made), has_sign(made)) == (False, False)
     assert not has_sign(report(fill(1, 5, **STRIPS, marks=("days_supply_unknown",))))
 
 
 @pytest.mark.parametrize(
     ("early", "saved", "words"),
-    [(2, 9, "2 days early, 9 saved up"), (2, 2, "2 days early"), (None, 6, "6 days saved up")],
+    [(2, 9, "2 days early, 9-day cumulative surplus"), (2, 2, "2 days early"), (None, 6, "6-day cumulative surplus")],
 )
 def test_days_early_and_days_saved_are_told_apart(early, saved, words):
     made = report(fill(1, 5, **OXYCODONE, days_early=early, days_saved=saved))
@@ -102,13 +111,13 @@ def test_days_early_and_days_saved_are_told_apart(early, saved, words):
 def test_a_lower_strength_that_waits_is_named():
     lower = OXYCODONE | {"strength": "5 mg", "mme_per_day": 22.5, "starts_on": TODAY + timedelta(days=2)}
     shown = report_summary(report(fill(1, 0, **lower, days_early=2), fill(2, 28, **OXYCODONE)))
-    assert "From December 9: oxycodone 5 mg, 22.5 MME a day. Fill 1 of December 7, 2 days early" in shown
+    assert "Starting December 9: oxycodone 5 mg, 22.5 MME/day. Fill 1: filled December 7, 2 days early" in shown
 
 
 def test_a_pair_that_may_be_one_fill_counts_once_at_the_higher_dose():
     made = report(fill(1, 5, **REPEAT, same_as=2), fill(2, 5, **TWICE | {"mme_per_day": 60}, quantity="120", same_as=1))
-    assert "Oxycodone 10 mg, 60 MME a day, until" in report_summary(made)
-    assert "Fill 1 of December 2, may be reported twice (see fill 2)" in report_summary(made)
+    assert "Oxycodone 10 mg, 60 MME/day, supply through" in report_summary(made)
+    assert "Fill 1: filled December 2, possible duplicate of fill 2" in report_summary(made)
     assert build_view(made).peak.mme == 60
 
 
@@ -124,13 +133,16 @@ def test_each_fill_of_a_reused_number_adds_to_another_supply():
 
 def test_a_doubted_days_supply_makes_the_dose_a_lower_bound():
     made = report(fill(1, 5, **OXYCODONE, marks=("days_supply_doubted",)))
-    assert "at least 45 MME a day, end unknown" in report_summary(made)
-    assert "Fill 1 of December 2, days' supply doubted" in report_summary(made)
+    assert "at least 45 MME/day, end date unknown" in report_summary(made)
+    assert "Fill 1: filled December 2, questionable days' supply" in report_summary(made)
 
 
 def test_a_doubted_supply_may_be_active_for_as_long_as_was_reported():
     made = report(fill(1, 60, **OXYCODONE, marks=("days_supply_doubted",), days_supply=300))
-    assert "May be active Oxycodone 10 mg, fill 1 of October 8, days' supply doubted (300 days)" in report_summary(made)
+    assert (
+        "May be active       Oxycodone 10 mg (fill 1), filled October 8, questionable days' supply (300 days)"
+        in report_summary(made)
+    )
     assert "ended" not in body(made).lower()
 
 
@@ -143,21 +155,24 @@ def with_similar(*likenesses):
 def test_rule_85_a_weak_person_is_a_quiet_line():
     for made, listed in ((with_similar("weak"), ()), (report(), [ListedPerson(**BILL, **COMPARED, likeness="weak")])):
         shown = report_summary(made, listed)
-        assert "Probably another person: Bill Example" in shown
-        assert "Agrees: last name, birth date. Differs: first name." in shown
-        assert ("▲" in shown, "Nothing." in shown) == (False, True)
+        assert "Probably a different person: Bill Example" in shown
+        assert "Same: last name, date of birth. Different: first name." in shown
+        assert ("▲" in shown, "No active prescriptions." in shown) == (False, True)
 
 
 @pytest.mark.parametrize("likeness", ["same", "probable", None])
 def test_rule_85_only_the_other_persons_stand_under_the_caution(likeness):
     caution, _, rest = report_summary(with_similar("weak", likeness)).partition("Active today")
-    assert ("▲ Missing" in caution, "person 2" in caution, "person 1" in caution) == (True, True, False)
+    assert ("▲ Possible match" in caution, "person 2" in caution, "person 1" in caution) == (True, True, False)
     assert "person 1" in rest
 
 
 @pytest.mark.parametrize(
     ("likeness", "words"),
-    [("probable", "another record here. Agrees: last name. Differs: ZIP code."), (None, "Other</b> ZIP code</td>")],
+    [
+        ("probable", "another patient in this list. Same: last name. Different: ZIP code."),
+        (None, "Different</b> ZIP code</td>"),
+    ],
 )
 def test_a_list_says_what_differs_from_another_record_or_from_the_search(likeness, words):
     robin = ListedPerson(
@@ -172,11 +187,13 @@ def test_rule_90_only_the_caution_says_that_records_are_late(reader):
     made = report(fill(1, 5, **OXYCODONE), complete_to=report().made_at - timedelta(minutes=4), **reader)
     late = changed(made, cautions=(Caution(code="records_pending", text="Files wait."),))
     assert (has_sign(made), has_sign(late)) == (False, True)
-    assert [report_summary(form).count("received up to Dec 7, 2026 at 14:10") for form in (made, late)] == [1, 1]
+    assert [report_summary(form).count("through December 7, 2026, 2:10 PM") for form in (made, late)] == [1, 1]
 
 
 @pytest.mark.parametrize("absent", [{"cautions", "assessments"}, {"cautions", "assessments", "thresholds"}])
 def test_a_report_of_the_first_release_says_it_by_its_times(absent):
     made = report(fill(1, 5, **OXYCODONE), complete_to=report().made_at - timedelta(minutes=4))
     stored = HistoryReport.model_validate_json(made.model_dump_json(exclude=absent))
-    assert "▲ Missing       The newest records are not in this report yet." in report_summary(stored)
+    assert "▲ Missing data        The most recent records are not included in this report yet." in report_summary(
+        stored
+    )

@@ -119,7 +119,9 @@ def test_rule_93_what_is_unknown_is_a_warning_and_no_status_says_complete():
         "MME unknown",
     ]
     assert (dispensed["type"]["coding"][0]["code"], [*dispensed["medicationCodeableConcept"]]) == ("FFP", ["text"])
-    assert resources(answer, "DetectedIssue")[0]["detail"] == "At least 11 days with an opioid and a benzodiazepine."
+    assert (
+        resources(answer, "DetectedIssue")[0]["detail"] == "At least 11 days with both an opioid and a benzodiazepine."
+    )
 
 
 def test_a_similar_person_with_fills_is_never_no_data():
@@ -137,9 +139,9 @@ def test_facts_weak_persons_and_the_time_of_completeness_are_no_warnings():
     assert set(issues(answer)) == {("information", "informational")}
     written = json.dumps(answer)
     told = (
-        "or more. Concerns: Oxycodone 10 mg (MedicationDispense-1)",
-        "Differs: first name.",
-        "at 14:10",
+        "or more. Applies to: Oxycodone 10 mg (MedicationDispense-1)",
+        "Different: first name.",
+        "2:10 PM",
         '"complete"',
     )
     assert [words for words in told if words not in written] == []
@@ -151,7 +153,7 @@ def test_a_choice_between_equal_names_says_what_differs():
         ListedPerson(**BILL | {"no": no}, is_exact=True, likeness="probable", differs=("identity number",))
         for no in (1, 2)
     )
-    assert "differ in identity number" in json.dumps(answered("choose", persons=persons))
+    assert "differ in ID number" in json.dumps(answered("choose", persons=persons))
 
 
 def test_an_animal_is_its_own_patient():
