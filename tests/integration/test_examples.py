@@ -18,7 +18,8 @@ __all__ = ["client", "site"]  # fixtures
 FILE = "messages/samples/dispensation.file_submitted.dat"
 LAST_YEAR = now().year - 1  # The sample's fills get this year, because the history covers only two years.
 HISTORY = (  # This site has no drug table.
-    "complete\nCaution: Unknown drug in fill 1. It may be an opioid or any other controlled drug. Ask the pharmacy.\n"
+    "complete\nCaution: The drug in fill 1 could not be identified. "
+    "It may be an opioid or another controlled substance. Contact the pharmacy to verify.\n"
     f"{LAST_YEAR}-06-11  00093005801"
 )
 EXAMPLES = [

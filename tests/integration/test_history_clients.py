@@ -66,9 +66,9 @@ async def test_a_doctor_sees_the_history_on_a_terminal_and_as_a_page(site: Site,
     """One exact person is shown at once. Of several similar ones the doctor chooses. Nobody is found for another name."""
     page = tmp_path / "robin.html"
     code, shown = await run(site, *PMP, "history", *ROBIN, "--html", str(page))
-    assert (code, "Robin Example, born Jan 1, 1980" in shown) == (0, True), shown
-    assert "Active today    Oxycodone 10 mg, 30 MME a day (20 mg), until" in shown
-    assert "Could be the same patient: Robyn Example" in shown
+    assert (code, "Robin Example, DOB January 1, 1980" in shown) == (0, True), shown
+    assert "Active today          Oxycodone 10 mg, 30 MME/day (20 mg/day), supply through" in shown
+    assert "May be the same patient: Robyn Example" in shown
     assert "<h2>Timeline</h2>" in page.read_text()
 
     similar = [word if word != "Robin" else "Robbin" for word in ROBIN]
@@ -104,7 +104,7 @@ async def test_a_doctor_lists_own_fills_and_a_patient_gets_a_copy(site: Site, tm
     proof = ("--document", str(passport), "--document-kind", "passport", "--html", str(page))
     code, shown = await run(site, *PMP, "history", "copy", *ROBIN[:-1], "JO", *proof)
     assert (code, "Who looked" in shown, "Sam Prescriber  Physician" in shown) == (0, True, True), shown
-    assert "<h2>Who looked</h2>" in page.read_text()
+    assert "<h2>Access history</h2>" in page.read_text()
     code, shown = await run(site, *PMP, "lists", "tickets", "--as", "ADA")
     assert (code, shown.splitlines()[-1]) == (0, "Tickets: none")
 
@@ -122,8 +122,11 @@ async def test_an_administrator_compares_two_patients_and_merges_them(site: Site
     assert "robyn" not in listed.casefold()
     decision = ("1", "--why", "The pharmacy says so.")
     shown = await patients("show", *decision)
-    rows = {line[:12].strip(): " ".join(line[12:].split()) for line in shown.splitlines()}
-    assert (rows["last name"], rows["birth date"]) == ("Example Example same", "Jan 1, 1980 Jan 1, 1980 same")
+    rows = {line[:15].strip(): " ".join(line[15:].split()) for line in shown.splitlines()}
+    assert (rows["last name"], rows["date of birth"]) == (
+        "Example Example same",
+        "January 1, 1980 January 1, 1980 same",
+    )
     assert rows["first name"] in ("Robin Robyn similar", "Robyn Robin similar")
     for command, state in (("merge", "merged"), ("undo", "declined")):
         await patients(command, *decision, "--as", "administrators@example.org")

@@ -76,7 +76,7 @@ async def test_each_answer_says_that_received_files_wait(portal, doctor):
             portal, doctor, asking(first_name, "Nobody" if first_name == "Zed" else "Quillfeather")
         )
         assert browser.title.startswith(title)
-        assert "Ask again in a few minutes" in browser.text
+        assert "search again in a few minutes" in browser.text
 
 
 @pytest.mark.parametrize(
@@ -113,9 +113,9 @@ async def test_a_request_of_another_sender_is_finished_here(portal, doctor):
     await browser.send(click)
     assert "Oxycodone" in browser.text
     assert "Alprazolam" not in browser.text
-    (add,) = [one for one in browser.main.all("button") if one.text == "Add the fills of Marie Quillfeather"]
+    (add,) = [one for one in browser.main.all("button") if one.text == "Add fills for Marie Quillfeather"]
     click["data"][add.get("name")] = [add.get("value")]
-    assert "Opioid with benzodiazepine" in (await browser.send(click)).text
+    assert "Opioid and benzodiazepine overlap" in (await browser.send(click)).text
     await browser.open("/requests/ehr:1")
     assert (await browser.press("Open the report again")).error_at("Why")
     await browser.press("Open the report again", {"Why": "For the chart", "Which report": "The first"})
@@ -201,7 +201,7 @@ async def test_a_clinical_alert_leads_to_the_report(tmp_path):
         browser = await portal.browser(await treats_maria(portal, quantity="180"))
         await browser.open("/to-do")
         assert "Daily MME" in (await browser.follow("Read the alerts")).text
-        assert "90 MME a day" in (await browser.press("Open the report")).text
+        assert "90 MME/day" in (await browser.press("Open the report")).text
 
 
 async def test_a_search_never_counts_for_another_supervisor_than_the_chosen_one(portal, doctor):
@@ -263,7 +263,7 @@ async def test_an_investigator_collects_after_the_approval(portal, doctor):
     await browser.open("/to-do")
     await browser.follow("Collect the report")
     assert "Oxycodone" in (await browser.press("Collect the report")).text
-    assert "only for its case" in browser.text and "discuss" not in browser.text
+    assert "only for the case" in browser.text and "discuss" not in browser.text
     assert "MME" not in browser.text
 
 
@@ -282,7 +282,7 @@ async def test_every_sort_of_user_has_a_to_do_page(portal):
 async def test_an_administrator_and_an_examiner_give_what_their_roles_need(portal, doctor):
     asked = {label: MARIA[label] for label in ("First name", "Last name", "Date of birth")}
     browser = await searched(portal, await portal.person(ADMIN), asked | {"Reason": "A complaint"})
-    assert "Who looked" in browser.text
+    assert "Access history" in browser.text
     await browser.open("/activity")
     await browser.press("Show the fills", {"Prescriber's": doctor.form["dea_number"], "Reason": "An audit"})
     assert "Maria Quillfeather" in browser.text

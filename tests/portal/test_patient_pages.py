@@ -164,7 +164,7 @@ async def test_rule_104_the_copy_names_a_prescriber_and_no_open_investigation(po
     assert f"by {person.name}" in admin.text
     assert portal.counted.rows("SELECT marks FROM dispensations") == [("late",)]
     assert not re.search(f"reported late|New search|for {person.name}", admin.text, re.IGNORECASE)
-    assert doctor.name in admin.text.partition("Who looked")[2]
+    assert doctor.name in admin.text.partition("Access history")[2]
     assert officer.form["last_name"] not in admin.text
     await (await (await admin.open("/requests")).follow("Toby Quil,")).follow("Search again")
     assert (admin.path, admin.value("Last name")) == ("/admin/copy", "Quil")
@@ -204,7 +204,9 @@ async def test_a_list_of_cards_is_loaded_and_ends_none_unnoticed(portal, monkeyp
         "3 valid, 0 expired or revoked. These .* ignored: Name.* File cards.csv Loaded .* Cards 3", admin.text
     )
     assert "I have checked" not in admin.text
-    assert "Nothing was loaded. The list would end 2 of 2" in await load(past, past, past)
+    assert "Nothing was loaded. This list would deactivate or change the date of birth on 2 of 2" in await load(
+        past, past, past
+    )
     assert "Only the first 2 cards" in await load(future, future, past)
     assert "Only a part" in admin.text
     assert not await load(future, future, past, **{"I have checked": True})

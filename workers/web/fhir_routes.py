@@ -29,6 +29,7 @@ from workers.fhir.bundle import Json
 from workers.fhir.question import parse_request
 from workers.fhir.response import as_parameters, outcome_only
 from workers.history_client import HistoryClient, NotAnswered
+from workers.patient_report.wording import with_time_zone
 from workers.web.http_api import HttpApi, on_error, on_http_error, read_body
 
 _BODY_BYTES_MAX: Final = 256 * 1024
@@ -104,6 +105,8 @@ async def _answer_history_request(
             if account.doubt:  # The reason why the user's identifiers do not match exactly one account.
                 return _fhir_response(outcome_only("disallowed", account.doubt))
         return _fhir_response(outcome)
+    if reply.report and policy:
+        reply = reply.model_copy(update={"report": with_time_zone(reply.report, policy.zone)})
     link = page_url("request", reference=reply.request_id) if page_url else ""
     return _fhir_response(as_parameters(reply, _base_url(request), lists_persons=query.lists_persons, link=link))
 

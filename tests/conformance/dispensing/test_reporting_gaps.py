@@ -97,7 +97,10 @@ async def test_a_single_record_that_skips_overdue_days_leaves_a_gap(month):
 
 
 async def test_patient_reports_name_the_days_until_nothing_dispensed_is_recorded(resumed):
-    caution = "EXAMPLE PHARMACY has not reported for June 2 to June 10, 2026. Anything it dispensed then is not in this report."
+    caution = (
+        "EXAMPLE PHARMACY has not reported for June 2 to June 10, 2026. "
+        "Any fills from those dates are not included in this report."
+    )
     report = await resumed.patient_report()
     assert [entry.text for entry in report.cautions if entry.code == "missing_days"] == [caution]
     assert (report.pharmacies[0].reported_to, report.pharmacies[0].resumed_to) == (june(1), june(11))

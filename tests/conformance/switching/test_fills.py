@@ -140,7 +140,7 @@ async def test_rule_93_a_fill_without_a_days_supply_has_no_end(on_sqlite):
     assert [(one.days_early, one.starts_on) for one in report.fills] == [(None, one.sold_on) for one in report.fills]
     assert assessed(report, MME)[0] == "cannot_tell"
     assert not report.summary.mme_is_complete
-    for words in ("Unknown days' supply in fill", "Nothing for certain", "May be active", r"\d\?", "end unknown"):
+    for words in ("supply is unknown for fill", "confirmed to be active", "May be active", r"\d\?", "end date unknown"):
         assert says(report, words), words
     assert not says(report, r"\bearly\b|ended (on )?[a-z]+.\d|\b0 today")
 
@@ -149,7 +149,7 @@ async def test_rule_93_a_fill_without_a_days_supply_has_no_end(on_sqlite):
 async def test_rule_93_a_benzodiazepine_without_a_days_supply_may_meet_a_later_opioid(on_sqlite, opioid_ago, result):
     report = await history_of(on_sqlite, (BENZODIAZEPINE, "", 40), (OPIOID, "5", opioid_ago))
     assert assessed(report, OVERLAP)[0] == result
-    assert says(report, "No day with opioid and benzodiazepine") == (result == "not_reached")
+    assert says(report, "No days with both an opioid and a benzodiazepine") == (result == "not_reached")
 
 
 @pytest.mark.parametrize(

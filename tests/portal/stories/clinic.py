@@ -34,7 +34,7 @@ async def test_a_doctor_does_the_reviews_and_chooses_between_similar_patients(si
     await check(page)
     await press(page, "Open the report")
     await expect(page.get_by_role("heading", level=1)).to_contain_text(f"Maria {last_name}")
-    await expect(page.get_by_text("Could be the same patient: Marie")).to_be_visible()
+    await expect(page.get_by_text("May be the same patient: Marie")).to_be_visible()
     assert last_name not in page.url + await page.title() + str(await page.context.cookies())
     await check(page)
     await press(page, "Reviews due")
@@ -50,8 +50,8 @@ async def test_a_doctor_does_the_reviews_and_chooses_between_similar_patients(si
     await fill(page, {"Patient": "Marie"})
     await press(page, "Show the report")
     await expect(page.get_by_role("heading", level=1)).to_contain_text(f"Marie {last_name}")
-    await press(page, "Add the fills of Maria")
-    await expect(page.get_by_text("Opioid with benzodiazepine").first).to_be_visible()
+    await press(page, "Add fills for Maria")
+    await expect(page.get_by_text("Opioid and benzodiazepine overlap").first).to_be_visible()
 
 
 async def test_a_delegate_searches_until_his_supervisor_removes_him(site):

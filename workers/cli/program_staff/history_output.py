@@ -93,7 +93,7 @@ def _print_summary(summary: str) -> None:
             print_line()
             continue
         text = line.lstrip()
-        print_wrapped(text, indent=line.removesuffix(text), rest=" " * 16)
+        print_wrapped(text, indent=line.removesuffix(text), rest=" " * 22)
     print_line()
 
 

@@ -49,7 +49,7 @@ def show_report(
     response = context.render(
         template,
         "Prescription history",
-        article=embedded.report_article(result, add_form="" if is_reopened else "add"),
+        article=embedded.report_article(result, add_form="" if is_reopened else "add", zone=context.site.settings.zone),
         running_head=embedded.running_head(report),
         nonce=nonce,
         searched=_describe_unmatched_search(report),
