@@ -7,8 +7,8 @@ system, such as a phone call, so an administrator marks it as done. ``handlers/o
 from __future__ import annotations
 
 import json
-from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Sequence
-from dataclasses import asdict, dataclass, field
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Mapping, Sequence
+from dataclasses import asdict, dataclass, field, replace
 from datetime import date, datetime, timedelta
 from functools import cache, wraps
 from typing import TypeVar
@@ -130,6 +130,14 @@ class Section:
     """Return whether the rows take too long for a page. The list ``today`` then shows those of the last email."""
     follow_up: str = ""
     """The name under which administrators mark the rows as done, if the section has follow-ups."""
+    code_descriptions: Mapping[str, str] | None = None
+    """What the email shows in place of the code with which a row's text begins. The stored row keeps the code."""
+
+    def format_email_row(self, entry: DigestEntry) -> str:
+        """Return a row as the email shows it."""
+        code, comma, rest = entry.text.partition(",")
+        description = (self.code_descriptions or {}).get(code, code)
+        return replace(entry, text=f"{description}{comma}{rest}").sentence()
 
 
 _registered: list[Section] = []
@@ -146,6 +154,7 @@ def digest_section(
     about: str = "",
     is_slow: IsSlow | None = None,
     follow_up: str = "",
+    code_descriptions: Mapping[str, str] | None = None,
 ) -> Callable[[Find], Find]:
     """Register a function that loads the rows of a digest section. ``Section`` describes the arguments."""
 
@@ -161,6 +170,7 @@ def digest_section(
             about=about,
             is_slow=is_slow,
             follow_up=follow_up,
+            code_descriptions=code_descriptions,
         )
         _registered.append(section)
         return find
@@ -169,7 +179,14 @@ def digest_section(
 
 
 def follow_up_section(
-    place: int, title: str, to_do: str, *, page: str = "", about: str = "", is_slow: IsSlow | None = None
+    place: int,
+    title: str,
+    to_do: str,
+    *,
+    page: str = "",
+    about: str = "",
+    is_slow: IsSlow | None = None,
+    code_descriptions: Mapping[str, str] | None = None,
 ) -> Callable[[Callable[[DigestContext], Awaitable[Iterable[DigestEntry]]]], Find]:
     """Register a section of follow-ups. The function returns all tasks, and those that are marked as done are left out."""
 
@@ -180,7 +197,16 @@ def follow_up_section(
         async def find(context: DigestContext) -> SectionRows:
             return await open_tasks(context, name, await load_tasks(context))
 
-        return digest_section(place, title, to_do, page=page, about=about, is_slow=is_slow, follow_up=name)(find)
+        return digest_section(
+            place,
+            title,
+            to_do,
+            page=page,
+            about=about,
+            is_slow=is_slow,
+            follow_up=name,
+            code_descriptions=code_descriptions,
+        )(find)
 
     return register
 

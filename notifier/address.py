@@ -21,8 +21,8 @@ _FORBIDDEN_CATEGORIES = frozenset({"Cc", "Cf", "Cs", "Co", "Cn", "Zs", "Zl", "Zp
 """Spaces, and characters that are hidden or control the text. International mailbox names cannot contain them."""
 
 DEFAULT_DISCLAIMER = (
-    "{programme_short} does not warrant that prescription data are correct or complete. Check important entries with the "
-    "pharmacy or prescriber."
+    "The {programme_short} does not warrant that prescription data is accurate or complete. Please verify important "
+    "information with the pharmacy or prescriber."
 )
 """The last line of emails about prescription data (rule 50)."""
 
@@ -37,16 +37,16 @@ def normalize_mailbox(address: str) -> str:
     """
     local, at, domain = address.rpartition("@")
     if not at:
-        raise RecipientRefused("an email address has one @", field="recipient")
+        raise RecipientRefused("an email address must contain an @", field="recipient")
     local = unicodedata.normalize("NFC", local)
     ascii_domain = _normalize_domain(domain)
     for atom in local.split("."):
         if not _ATOM.fullmatch(atom) and not _is_international_atom(atom):
-            raise RecipientRefused("the part before the @ is not one plain mailbox name", field="recipient")
+            raise RecipientRefused("the part before the @ is not a valid mailbox name", field="recipient")
     if len(local.encode()) > 64:
-        raise RecipientRefused("the part before the @ is longer than 64 octets", field="recipient")
+        raise RecipientRefused("the part before the @ is longer than 64 bytes", field="recipient")
     if len(local.encode()) + 1 + len(ascii_domain) > 254:
-        raise RecipientRefused("the address is longer than 254 octets", field="recipient")
+        raise RecipientRefused("the address is longer than 254 bytes", field="recipient")
     return f"{local}@{ascii_domain}"
 
 
@@ -70,7 +70,7 @@ def _normalize_domain(domain: str) -> str:
         ascii_domain = ""
     labels = ascii_domain.split(".")
     if len(labels) < 2 or len(ascii_domain) > 253 or not all(_LABEL.fullmatch(label) for label in labels):
-        raise RecipientRefused("the part after the @ is not a domain name", field="recipient")
+        raise RecipientRefused("the part after the @ is not a valid domain name", field="recipient")
     return ascii_domain
 
 
@@ -123,7 +123,7 @@ class Sender:
                 raise Misconfigured(f"sender.{name} must be one line without control characters")
         for name in ("list_id_domain", "message_id_domain", "language"):
             if not re.fullmatch(r"[A-Za-z0-9.-]+", getattr(self, name) or "none"):
-                raise Misconfigured(f"sender.{name} must be letters, digits, dots and hyphens")
+                raise Misconfigured(f"sender.{name} must contain only letters, digits, periods and hyphens")
         if not re.fullmatch(r"https?://[\x21-\x7e]+", self.portal_url):
-            raise Misconfigured("sender.portal_url must be a web address")
+            raise Misconfigured("sender.portal_url must be a URL")
         page_url_builder(self.portal_url, self.portal_pages)  # Raises if a page's name or address is invalid.

@@ -78,9 +78,9 @@ def _read_template(file: Path) -> Template:
         tables = _parse_attachments(entries.pop("attachments", {}), facts)
         template = Template(name=name, facts=facts, tables=tables, **entries)
     except (OSError, tomllib.TOMLDecodeError, LookupError, TypeError, ValueError) as error:
-        raise Misconfigured(f"notice {name}: notice.toml is wrong: {error}") from error
+        raise Misconfigured(f"email template {name}: notice.toml is invalid: {error}") from error
     if template.audience not in AUDIENCES or template.on_unknown not in ("resend", "hold"):
-        raise Misconfigured(f"notice {name}: audience or on_unknown is none of the known words")
+        raise Misconfigured(f"email template {name}: audience or on_unknown has an invalid value")
     return template
 
 
@@ -92,7 +92,7 @@ def _parse_variable(name: str, shape: object) -> Fact:
     if isinstance(shape, Mapping):
         return Fact(name, "rows", fields=_parse_variables(shape))
     if not isinstance(shape, str) or shape.removesuffix("?") not in SHAPES:
-        raise ValueError(f"the fact {name} has no known shape")
+        raise ValueError(f"the variable {name} has an unknown type")
     return Fact(name, shape.removesuffix("?"), optional=shape.endswith("?"))
 
 

@@ -24,7 +24,16 @@ from messages.files.text import decode_file
 from messages.values.role_titles import role_title
 from notifier.catalog import TEMPLATES, Template
 from notifier.styles import mail_styles
-from notifier.template_variables import ROWS_SHOWN, brief, is_quotable, joined, listed, one_line, short_id
+from notifier.template_variables import (
+    ROWS_SHOWN,
+    brief,
+    is_quotable,
+    joined,
+    listed,
+    one_line,
+    short_id,
+    without_weekday,
+)
 
 _TEMPLATE_ERRORS = (jinja2.TemplateError, ArithmeticError, AttributeError, LookupError, TypeError, ValueError)
 """What a site's own template may raise, because it contains expressions."""
@@ -47,7 +56,7 @@ class Composer:
 
     def __init__(self, overrides: Path | None, *, page: Callable[..., str], **programme: str) -> None:
         if overrides is not None and not overrides.is_dir():
-            raise Misconfigured("the folder of the programme's own email templates does not exist")
+            raise Misconfigured("the folder for the program's custom email templates does not exist")
         self._overrides = overrides
         folders = [TEMPLATES] if overrides is None else [overrides, TEMPLATES]
         loader = _AnyEncodingLoader(folders, encoding="latin-1")
@@ -56,7 +65,12 @@ class Composer:
         for environment in (self._text_environment, self._html_environment):
             environment.globals.update(programme, page=page, rows_shown=ROWS_SHOWN, styles=mail_styles())
             environment.filters.update(
-                brief=brief, joined=joined, listed=listed, short_id=short_id, role_title=role_title
+                brief=brief,
+                joined=joined,
+                listed=listed,
+                short_id=short_id,
+                role_title=role_title,
+                without_weekday=without_weekday,
             )
             environment.tests.update(quotable=is_quotable)
 
@@ -121,7 +135,8 @@ class Composer:
         unknown_names = used_names - allowed_names - set(environment.globals)
         if unknown_names:
             line = min(node.lineno for node in tree.find_all(jinja2.nodes.Name) if node.name in unknown_names)
-            yield f"{path}, line {line}: it uses {', '.join(sorted(unknown_names))}, which is not a fact of the notice"
+            names = ", ".join(sorted(unknown_names))
+            yield f"{path}, line {line}: the template uses {names}, which is not a variable of this email"
 
     def _list_macros(self, environment: jinja2.Environment, layout: str) -> set[str]:
         assert environment.loader is not None
@@ -135,7 +150,7 @@ class Composer:
         for file in sorted(self._overrides.rglob("*.*")):
             replaced = TEMPLATES / file.relative_to(self._overrides)
             if file.suffix == ".toml" or (file.suffix in (".txt", ".html") and not replaced.is_file()):
-                yield f"{file}: it replaces nothing, because there is no such template"
+                yield f"{file}: there is no built-in template with this name to override"
 
 
 def with_inline_styles(page: str) -> str:
@@ -197,10 +212,10 @@ def _create_environment(loader: jinja2.BaseLoader, *, is_html: bool) -> Immutabl
 def _explain_error(error: Exception, file: str) -> Misconfigured:
     """Name the file, the line and the reason. Python's own error texts may contain personal data, so they are left out."""
     if isinstance(error, jinja2.TemplateSyntaxError):
-        return Misconfigured(f"{error.filename}, line {error.lineno}: it does not compile: {error.message}")
+        return Misconfigured(f"{error.filename}, line {error.lineno}: the template has a syntax error: {error.message}")
     reason = one_line(str(error)) if isinstance(error, jinja2.TemplateError) else type(error).__name__
     frames = traceback.extract_tb(error.__traceback__)
     locations = [
         f"{frame.filename}, line {frame.lineno}" for frame in frames if frame.filename.endswith((".txt", ".html"))
     ]
-    return Misconfigured(f"{locations[-1] if locations else file}: it fails: {reason}")
+    return Misconfigured(f"{locations[-1] if locations else file}: the template could not be rendered: {reason}")

@@ -34,8 +34,8 @@ class Stage(Enum):
     CONNECT = "the connection"
     SENDER = "the sender (MAIL)"
     RECIPIENT = "the recipient (RCPT)"
-    DATA = "the announcement of content (DATA)"
-    CONTENT = "the content"
+    DATA = "the DATA command"
+    CONTENT = "the message content"
 
 
 _LOGIN_FAILED = frozenset({454, 530, 534, 535, 538})
@@ -73,8 +73,8 @@ def result_of_reply(stage: Stage, code: int, reply: str) -> SendResult:
     if 500 <= code < 600:
         return _classify_rejection(stage, code, reply)
     if stage is Stage.CONTENT:
-        return Unknown(f"the answer to {stage.value} was none SMTP knows")
-    return Temporary(None, f"the answer to {stage.value} was none SMTP knows")
+        return Unknown(f"the reply to {stage.value} was not a valid SMTP reply")
+    return Temporary(None, f"the reply to {stage.value} was not a valid SMTP reply")
 
 
 def _classify_rejection(stage: Stage, code: int, reply: str) -> Refused | ServerMisconfigured:
@@ -118,7 +118,7 @@ async def deliver(
     """
     needs_utf8 = not mail.recipient.isascii()
     if needs_utf8 and not smtp.supports_extension("smtputf8"):
-        return Refused(553, "the mail server does not take international addresses (SMTPUTF8)")
+        return Refused(553, "the mail server does not support international addresses (SMTPUTF8)")
     options = b" SMTPUTF8 BODY=8BITMIME" if needs_utf8 else b""
     commands = (
         (Stage.SENDER, b"MAIL FROM:<%b>%b" % (mail.sender.encode(), options)),
@@ -132,7 +132,7 @@ async def deliver(
         except (SMTPServerDisconnected, SMTPTimeoutError, SMTPResponseException) as error:
             if may_have_expired and isinstance(error, SMTPServerDisconnected):
                 raise ConnectionExpired from error
-            return Temporary(None, f"no usable answer to {stage.value}")
+            return Temporary(None, f"the mail server sent no valid reply to {stage.value}")
         if may_have_expired and reply.code == 421:  # The server is closing the connection.
             raise ConnectionExpired
         if not _can_continue(stage, reply.code):
@@ -144,16 +144,16 @@ async def deliver(
 async def _send_content(smtp: SMTP, content: bytes, final_seconds: float) -> SendResult:
     protocol = smtp.protocol
     if protocol is None or not protocol.is_connected:
-        return Temporary(None, "the connection was lost before the content went out")
+        return Temporary(None, "the connection was lost before the message was sent")
     protocol.write(
         content.replace(b"\r\n.", b"\r\n..") + b".\r\n"
     )  # Dot stuffing and the end marker (RFC 5321 §4.5.2).
     try:
         reply = await protocol.read_response(timeout=final_seconds)
     except SMTPTimeoutError:
-        return Unknown("no answer to the content in time")
+        return Unknown("the mail server did not confirm the message before the timeout")
     except SMTPServerDisconnected:
-        return Unknown("the connection was lost after the content went out")
+        return Unknown("the connection was lost after the message was sent")
     except SMTPResponseException:
-        return Unknown("the answer to the content could not be read")
+        return Unknown("the mail server's reply to the message could not be read")
     return _result_after_login(Stage.CONTENT, reply.code, reply.message)

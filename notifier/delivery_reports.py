@@ -59,7 +59,7 @@ def parse_delivery_report(content: bytes) -> Sequence[Failure | Invalid] | None:
     try:
         mail = email.message_from_string(content.decode("utf-8-sig", "replace"), policy=email.policy.compat32)
     except RecursionError:
-        return [Invalid("The email has too many parts inside each other.")]
+        return [Invalid("The email has too many nested MIME parts.")]
     if mail.get_content_type() != "multipart/report":
         return None
     status_parts = [part for part in _parts(mail) if part.get_content_subtype() in _STATUS_SUBTYPES]
@@ -67,7 +67,7 @@ def parse_delivery_report(content: bytes) -> Sequence[Failure | Invalid] | None:
         return None
     results = _parse_recipients(mail, status_parts)
     if results is None:
-        return [Invalid("The report names no recipient (Final-Recipient).")]
+        return [Invalid("The delivery report does not specify a recipient (Final-Recipient).")]
     results += _find_structure_errors(mail, status_parts[-1])
     distinct = {result.message_id if isinstance(result, Failure) else result: result for result in results}
     return list(distinct.values())
@@ -96,9 +96,13 @@ def _find_structure_errors(mail: Message, last_status_part: Message) -> Iterator
     """Yield an error if the report is truncated within its recipients, or if another email follows it."""
     is_truncated = any(isinstance(defect, CloseBoundaryNotFoundDefect) for defect in mail.defects)
     if is_truncated and last_status_part is _parts(mail)[-1]:
-        yield Invalid(f"The list of recipients is cut off, or ends after the first {EMAIL_BYTES_READ_MAX:,} bytes.")
+        yield Invalid(
+            f"The list of recipients is truncated, or extends beyond the first {EMAIL_BYTES_READ_MAX:,} bytes."
+        )
     if _NEXT_MAIL.search(mail.epilogue or ""):
-        yield Invalid('Another email follows the report. In an mbox, each must begin with a "From " line.')
+        yield Invalid(
+            'Another email follows the delivery report. In an mbox file, each email must begin with a "From " line.'
+        )
 
 
 def _parts(mail: Message) -> list[Message]:
@@ -127,10 +131,10 @@ def _split_by_recipient(block: Message) -> Iterator[Message]:
 
 def _parse_failure(block: Message, report_id: str, mail: Message) -> Failure | Invalid:
     if not _read_field(block, "Action").lower().startswith("failed"):
-        return Invalid("The report has no known Action for a recipient.")
+        return Invalid("The delivery report has a missing or unknown Action field for a recipient.")
     status = _STATUS.match(_read_field(block, "Status"))
     if status is None or status[0].startswith("2"):
-        return Invalid("The report has no Status of a failure for a recipient.")
+        return Invalid("The delivery report has no failure code in the Status field for a recipient.")
     actual_status = _correct_status(status[0], _read_field(block, "Diagnostic-Code"), mail)
     for name in (
         "Original-Recipient",
@@ -148,7 +152,7 @@ def _parse_failure(block: Message, report_id: str, mail: Message) -> Failure | I
             )
             digest = hashlib.sha256(f"{report_id}\n{address.casefold()}\n{status[0]}".encode())
             return Failure(f"bounce-{digest.hexdigest()[:40]}", bounced)
-    return Invalid("The report has no valid email address in Final-Recipient, or an impossible date.")
+    return Invalid("The delivery report has an invalid date, or an invalid email address in Final-Recipient.")
 
 
 def _correct_status(status: str, diagnostic: str, mail: Message) -> str:

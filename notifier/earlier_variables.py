@@ -73,11 +73,11 @@ def _derive_file_outcome(facts: Facts) -> Facts:
     rejected = sum(counts["with_errors"] for counts in record_counts)
     if rejected:
         status = status_of(total, rejected)
-        text = f"We could not store {rejected} of {total} records."
+        text = f"We rejected {rejected} of {total} records."
     elif any(error["severity"] != "warning" for error in facts.get("faults", ())):
         # No record was rejected, so the error is in a zero report ("nothing dispensed"). It counts as one rejected record.
         status = status_of(total + 1, 1)
-        text = "Please correct the points below."
+        text = "Please correct the errors below."
     else:
         status = "accepted"
         text = "We accepted your file."

@@ -39,7 +39,7 @@ class FolderTransport:
         try:
             await asyncio.to_thread(self._write, name, mail.content)
         except OSError as error:
-            return Temporary(None, f"the mail folder cannot be written: {error.strerror}")
+            return Temporary(None, f"the mail folder is not writable: {error.strerror}")
         return Accepted(f"stored as {name}")
 
     async def probe(self) -> Temporary | ServerMisconfigured | None:
@@ -47,8 +47,8 @@ class FolderTransport:
         try:
             self._create_folder()
         except OSError as error:
-            return ServerMisconfigured(f"the mail folder cannot be made: {error.strerror}")
-        return None if os.access(self._folder, os.W_OK) else ServerMisconfigured("the mail folder cannot be written")
+            return ServerMisconfigured(f"the mail folder cannot be created: {error.strerror}")
+        return None if os.access(self._folder, os.W_OK) else ServerMisconfigured("the mail folder is not writable")
 
     def _create_folder(self) -> None:
         """Make the folder. Only its owner can read it, because emails contain names and links."""

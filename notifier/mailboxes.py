@@ -117,7 +117,7 @@ def open_mailbox(file: Path, *, to_change: bool) -> Iterator[Mailbox]:
         gives_up_at = time.monotonic() + _LOCK_WAIT_SECONDS
         while needs_lock and not _try_lock(file, stream, stack):
             if time.monotonic() >= gives_up_at:
-                raise Transient(f"{file} is locked by another program. It was not read.")
+                raise Transient(f"{file} is locked by another program and could not be read. Try again later.")
             time.sleep(0.05)
         yield Mailbox(stream)
 

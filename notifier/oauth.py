@@ -96,13 +96,13 @@ class TokenCache:
         except (OSError, http.client.HTTPException):
             return Temporary(None, "the token server cannot be reached")
         if status in (408, 429) or status >= 500:
-            return Temporary(None, f"the token server answers {status}")
+            return Temporary(None, f"the token server responded with status {status}")
         if status != 200:
-            return ServerMisconfigured(f"the token server answers {status}{_error_code(body)}")
+            return ServerMisconfigured(f"the token server responded with status {status}{_error_code(body)}")
         try:
             return _TokenResponse.model_validate_json(body)
         except ValidationError:
-            return ServerMisconfigured("the token server's answer has no access token")
+            return ServerMisconfigured("the token server's response does not contain an access token")
 
     def _post(self) -> tuple[int, bytes]:
         """Send the token request, and return the response's status and body."""

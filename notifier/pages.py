@@ -79,9 +79,11 @@ def page_url_builder(portal_url: str, overrides: Mapping[str, str]) -> Callable[
             raise Misconfigured(f"portal_pages: there is no page {name[:60]!r}; the pages are {', '.join(PAGES)}")
         unknown_placeholders = set(_PLACEHOLDER.findall(address)) - set(_PLACEHOLDER.findall(PAGES[name]))
         if not _ADDRESS.fullmatch(address) or unknown_placeholders:
-            raise Misconfigured(f"portal_pages: {name} must be a path like {PAGES[name]}, or an https address")
+            raise Misconfigured(f"portal_pages: {name} must be a path like {PAGES[name]}, or an HTTPS URL")
         if name in SECRET_PAGES and ("{id}" not in address or "#" in address):
-            raise Misconfigured(f"portal_pages: {name} needs {{id}} and must have no #, because the secret follows it")
+            raise Misconfigured(
+                f"portal_pages: {name} must contain {{id}} and must not contain #, because the secret token is appended"
+            )
     addresses = {**PAGES, **overrides}
 
     def page(name: str, **ids: str) -> str:

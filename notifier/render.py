@@ -106,7 +106,9 @@ class Renderer:
             UnknownKind: there is no such notice.
         """
         if name not in self._templates:
-            raise UnknownKind(f"there is no notice {one_line(name)[:60]}", field="name", code="unknown_notice")
+            raise UnknownKind(
+                f"there is no email template named {one_line(name)[:60]}", field="name", code="unknown_notice"
+            )
         return self._templates[name]
 
     @property
@@ -136,7 +138,7 @@ class Renderer:
             except Misconfigured as error:
                 errors[str(error)] = None
         if errors:
-            raise Misconfigured("These email templates are wrong:\n  " + "\n  ".join(errors))
+            raise Misconfigured("The following email templates have errors:\n  " + "\n  ".join(errors))
 
     def preview(self, name: str, facts: Mapping[str, object] | None = None) -> Mail:
         """Render a notice with these facts, or with those of its sample."""

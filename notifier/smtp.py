@@ -74,13 +74,13 @@ class SmtpSettings:
 
     def __post_init__(self) -> None:
         if self.oauth is not None and (self.username is None or self.password is not None):
-            raise errors.Misconfigured("OAuth needs the mailbox in smtp_username, and no smtp_password")
+            raise errors.Misconfigured("OAuth requires the mailbox in smtp_username, and smtp_password must not be set")
         if self.ca_file is not None and self.tls == "none":
             raise errors.Misconfigured(
-                "smtp_ca_file is of no use without TLS, and nothing would be verified: set smtp_tls"
+                "smtp_ca_file has no effect without TLS, so the server would not be verified: set smtp_tls"
             )
         if self.local_hostname is not None and not _EHLO_NAME.fullmatch(self.local_hostname):
-            raise errors.Misconfigured("smtp_local_hostname must be a domain name or an address in brackets")
+            raise errors.Misconfigured("smtp_local_hostname must be a domain name or an IP address in brackets")
 
 
 @dataclass(slots=True)
@@ -128,7 +128,7 @@ class SmtpTransport:
             try:
                 self._context = client_context(self._settings.ca_file)
             except OSError as error:
-                reason = "holds no certificate" if isinstance(error, ssl.SSLError) else "cannot be read"
+                reason = "does not contain a certificate" if isinstance(error, ssl.SSLError) else "cannot be read"
                 raise errors.Misconfigured(f"smtp_ca_file {self._settings.ca_file} {reason}") from error
         if self._settings.oauth is not None:
             self._tokens = TokenCache(self._settings.oauth, self._context, self._settings.connect_seconds)
@@ -260,4 +260,6 @@ def _classify_connect_error(error: SMTPException | OSError) -> Temporary | Serve
     if isinstance(error, OSError | SMTPConnectError | SMTPTimeoutError | SMTPServerDisconnected):
         return Temporary(None, "the mail server cannot be reached")
     # aiosmtplib says that the server does not offer STARTTLS or AUTH.
-    return ServerMisconfigured("the mail server does not offer the TLS or login the settings ask for")
+    return ServerMisconfigured(
+        "the mail server does not support the TLS mode or authentication that the settings require"
+    )

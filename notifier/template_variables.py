@@ -29,6 +29,7 @@ from urllib.parse import urlsplit
 
 from messages.errors import FieldFault, Invalid
 from messages.values import sentences
+from messages.values.date_display import format_date
 from notifier.mime import Attachment
 
 TEXT_CHARS_MAX = 10_000
@@ -145,7 +146,7 @@ def _convert_labeled_line(label: str, value: object, field_path: str) -> str:
 def _format_date(value: object, field_path: str) -> str:
     text = _convert_line(value, field_path)
     try:
-        return f"{date.fromisoformat(text):%A, %B %-d, %Y}"
+        return format_date(date.fromisoformat(text), weekday=True)
     except ValueError:
         return text
 
@@ -156,6 +157,12 @@ def brief(day: str | None) -> str:
         return ""
     parts = day.split(", ")
     return parts[1] if len(parts) == 3 else day
+
+
+def without_weekday(day: str) -> str:
+    """Shorten "Tuesday, December 1, 2026" to "December 1, 2026", for lists and tables. Other text is unchanged."""
+    parts = day.split(", ")
+    return ", ".join(parts[1:]) if len(parts) == 3 else day
 
 
 joined = sentences.join_with_and
@@ -206,13 +213,13 @@ def _convert_row(fact: Fact, item: object, field_path: str, portal_url: str) -> 
 def _convert_link(value: str, field_path: str, portal_url: str) -> str:
     """Return the whole address. A link in a fact can only lead to the portal."""
     if not re.fullmatch(r"[\x21-\x7e]+", value) or "\\" in value:
-        raise _validation_error(field_path, "wrong_shape", "must be a web address in plain ASCII")
+        raise _validation_error(field_path, "wrong_shape", "must be a URL with only ASCII characters")
     if value.startswith("/") and not value.startswith("//"):
         return portal_url.rstrip("/") + value
     link = urlsplit(value)
     portal = urlsplit(portal_url)
     if (link.scheme, link.netloc) != (portal.scheme, portal.netloc):
-        raise _validation_error(field_path, "foreign_link", "must lead to the portal")
+        raise _validation_error(field_path, "foreign_link", "must be a link to the portal")
     return value
 
 

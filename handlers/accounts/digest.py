@@ -22,23 +22,31 @@ from handlers.digest import (
 from store.accounts import credentials, suspensions
 
 _make_entry = partial(DigestEntry, separator=":")
+_ELIGIBILITY_TEXTS = {
+    "employment_ended": "no longer employed",
+    "employment_retired": "retired",
+    "role_given_up": "no longer works in this role",
+}
 
 
-@digest_section(40, "Accounts that may no longer qualify", "Decide if each account stays open.", page="admin_account")
+@digest_section(
+    40, "Users who may no longer be eligible", "Decide whether each account should remain active.", page="admin_account"
+)
 async def eligibility_reports(context: DigestContext) -> SectionRows:
     """Return reported changes that may end an account's eligibility, oldest first (rule 22)."""
     return await collect_rows(
         suspensions.open_eligibility_reports(context.tx),
         lambda report: _make_entry(
-            f"{report.why.replace('_', ' ')}, reported {context.ago(report.reported_at)}", report.account_id
+            f"{_ELIGIBILITY_TEXTS.get(report.why, report.why.replace('_', ' '))}, reported {context.ago(report.reported_at)}",
+            report.account_id,
         ),
     )
 
 
 @digest_section(
     41,
-    "Accounts suspended because a credential expired",
-    "Nothing to do, unless our records are wrong.",
+    "Accounts suspended for an expired license or registration",
+    "No action is needed unless the license or registration records are incorrect.",
     page="admin_account",
     needs_you=False,
 )
@@ -57,7 +65,7 @@ async def expired_credentials(context: DigestContext) -> SectionRows:
 @follow_up_section(
     42,
     "Prescribers without an account",
-    "Remind them to register. Tell the licensing office who has retired.",
+    "Remind these prescribers to register. If any of them have retired, notify the licensing office.",
     about="CSP number",
 )
 async def unregistered_holders(context: DigestContext) -> list[DigestEntry]:
@@ -70,8 +78,8 @@ async def unregistered_holders(context: DigestContext) -> list[DigestEntry]:
 
 @digest_section(
     43,
-    "Changes that users reported",
-    "The account shows whether a new name is still to be confirmed. Other changes matter only if they affect access.",
+    "Profile changes made by users",
+    "Open the account to see whether a name change needs to be confirmed. Other changes need review only if they affect access.",
     page="admin_account",
     needs_you=False,
 )
@@ -88,7 +96,7 @@ def _describe_changed_fields(fields: list[str]) -> str:
     """Summarize the changed profile fields in an account's history.
 
     The history has only the name of most fields, but it also has the new status of the employment or role. For example,
-    ``["job", "phone", "employment: is on leave"]`` becomes ``new job, phone; is on leave``.
+    ``["job", "phone", "employment: is on leave"]`` becomes ``updated job, phone; is on leave``.
     """
     field_names = []
     statuses = []
@@ -98,5 +106,5 @@ def _describe_changed_fields(fields: list[str]) -> str:
             statuses.append(status)
         else:
             field_names.append(name)
-    phrases = [f"new {', '.join(field_names)}"] if field_names else []
+    phrases = [f"updated {', '.join(field_names)}"] if field_names else []
     return "; ".join(phrases + statuses).replace("_", " ")

@@ -25,7 +25,7 @@ from store.operations import sweep_runs
 
 @daily("00:05")
 async def suspensions_ended(context: Context) -> AsyncIterator[None]:
-    """End temporary suspensions whose date has come (rule 20)."""
+    """Lift temporary suspensions that have reached their end date (rule 20)."""
     queued_ids = set[str]()
     async for page in suspensions.expired(context.tx, context.today):
         for suspension in page:
@@ -39,14 +39,12 @@ async def _end_expired_suspensions(context: Context, account_id: str) -> None:
     account = await accounts.get_for_update(context.tx, account_id)
     assert account is not None  # accounts are never deleted
     for cause in await suspensions.expired_causes(context.tx, account_id, context.today):
-        await end_suspension(
-            context, account, cause, "Your suspension was temporary, and it has ended.", actor=CALENDAR_ACTOR
-        )
+        await end_suspension(context, account, cause, "Your temporary suspension has ended.", actor=CALENDAR_ACTOR)
 
 
 @daily("00:15", catches_up=True)
 async def credential_expiry(context: Context) -> AsyncIterator[None]:
-    """Warn of credentials that expire soon. Suspend accounts whose credential has expired (rule 21)."""
+    """Warn users whose credentials will expire soon, and suspend accounts with an expired credential (rule 21)."""
     # After downtime, the warnings of the missed days are sent as well.
     days_to_cover = await sweep_runs.days_since_last_run(context.tx, "credential_expiry", context.today)
     expiry_dates = {
@@ -95,7 +93,7 @@ def _warn_of_expiry(context: Context, holder: CredentialHolder, lapses_on: date)
 
 @daily("05:30")
 async def delegate_roster(context: Context) -> AsyncIterator[None]:
-    """Ask supervisors every 180 days to confirm their list of delegates. Remind them every month (rule 23)."""
+    """Ask supervisors to confirm their delegates every 180 days, and remind them monthly until they do (rule 23)."""
     policy = context.policy
     before = policy.day_begins(context.today - timedelta(days=policy.roster_days - 1))
     async for page in delegates.rosters_unconfirmed(context.tx, before=before):
@@ -124,7 +122,7 @@ def _ask_to_confirm(context: Context, roster: Roster) -> None:
 
 @daily("06:00")
 async def password_expiry(context: Context) -> AsyncIterator[None]:
-    """Warn every day of passwords that expire soon, and write once when a password has expired (rules 33, 35)."""
+    """Remind users daily before their password expires, and notify them once after it has expired (rules 33, 35)."""
     today = context.today
     tomorrow = today + timedelta(days=1)
     warning_horizon = today + timedelta(days=context.policy.password_warning_days)
@@ -147,7 +145,7 @@ async def password_expiry(context: Context) -> AsyncIterator[None]:
 
 @daily("03:45")
 async def factor_seeds(context: Context) -> AsyncIterator[None]:
-    """Encrypt the seeds of second factors to the newest sealing key (rule 122)."""
+    """Re-encrypt MFA secrets with the newest sealing key (rule 122)."""
     async for _ in encrypt_to_newest_key(context):
         yield
 
@@ -157,7 +155,7 @@ _RETENTION = timedelta(days=7)  # for questions about last week
 
 
 async def _old_failures(context: Context) -> int:
-    """Delete failed logins after a week (rule 37)."""
+    """Delete failed sign-in attempts after a week (rule 37)."""
     # Each lock lasts twice as long as the last one. So locks are kept for as long as a password is valid.
     locked_before = context.now - timedelta(days=context.policy.password_days)
     return await logins.delete_old(
@@ -166,7 +164,7 @@ async def _old_failures(context: Context) -> int:
 
 
 async def _old_links(context: Context) -> int:
-    """Delete links for a new password after a week (rule 36)."""
+    """Delete password reset links after a week (rule 36)."""
     return await reset_links.delete_old(context.tx, context.now - _RETENTION, page=_DELETE_BATCH_SIZE)
 
 
@@ -176,7 +174,7 @@ async def _old_entry_links(context: Context) -> int:
 
 
 async def _old_sessions(context: Context) -> int:
-    """Delete sessions whose time is over (rule 120)."""
+    """Delete expired sessions (rule 120)."""
     return await sessions.delete_expired(context.tx, context.now, page=_DELETE_BATCH_SIZE)
 
 

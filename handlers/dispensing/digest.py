@@ -16,6 +16,7 @@ from handlers.dispensing.deadlines import Overdue, list_escalated_dispensers
 from handlers.dispensing.failed_files import merge_failed_files, name_file
 from handlers.drugs.unknown_drugs import unknown_drugs
 from handlers.program.dates import describe_periods, format_count, format_long_date
+from messages.values.date_display import format_date
 from store.dispensing import dispensers, reporting_gaps, submissions
 from store.dispensing.submissions import RegisterRejections, UncorrectedSubmission
 
@@ -24,8 +25,9 @@ _LISTED_DAYS = 30  # `pmp submissions list` shows older ones
 
 @digest_section(
     21,
-    "Records of unregistered pharmacies",
-    "These fills are in no history. Register each pharmacy with its sender, and ask the sender to send the same files again.",
+    "Records rejected from unregistered pharmacies",
+    "These prescriptions do not appear in any patient report. Add each pharmacy and its data submitter to the pharmacy "
+    "registry, and then ask the submitter to resubmit the same files.",
     page="admin_pharmacy",
 )
 async def _records_kept_out(context: DigestContext) -> SectionRows:
@@ -40,8 +42,8 @@ async def _records_kept_out(context: DigestContext) -> SectionRows:
 
 @digest_section(
     22,
-    "Missing reports",
-    "These pharmacies and practitioners did not answer our emails. Call them, or mark them as exempt or closed.",
+    "Overdue submissions",
+    "These dispensers have not responded to email reminders. Call them, or mark them as exempt or closed.",
     page="admin_pharmacy",
 )
 async def dispensers_overdue(context: DigestContext) -> SectionRows:
@@ -52,7 +54,10 @@ async def dispensers_overdue(context: DigestContext) -> SectionRows:
 
 
 @digest_section(
-    23, "Files with uncorrected records", "Our daily reminders did not help. Please call.", page="admin_file"
+    23,
+    "Submissions with uncorrected errors",
+    "These errors were not corrected after daily email reminders. Please call the pharmacy or its data submitter.",
+    page="admin_file",
 )
 async def errors_uncorrected(context: DigestContext) -> SectionRows:
     """Return the open errors that remain after all their reminders (rule 47).
@@ -99,7 +104,10 @@ async def _uncorrected_entries(
 
 
 @digest_section(
-    24, "Reports that reached nobody", "Add a contact address for each sender that may send files.", page="admin_sender"
+    24,
+    "File status reports with no recipient",
+    "Add a contact email address for each authorized data submitter listed here.",
+    page="admin_sender",
 )
 async def reports_to_nobody(context: DigestContext) -> SectionRows:
     """Return the senders that have no address, and whose dispensers have none either (rule 47)."""
@@ -110,8 +118,8 @@ async def reports_to_nobody(context: DigestContext) -> SectionRows:
 
 @digest_section(
     25,
-    "Fills with unknown drugs",
-    "Histories cannot assess these fills. Ask your operator to update the table of drugs.",
+    "Prescriptions with unrecognized drug codes",
+    "These prescriptions cannot be assessed in patient reports. Ask your system operator to update the drug table.",
     needs_you=False,
 )
 async def drugs_unknown(context: DigestContext) -> SectionRows:
@@ -120,7 +128,7 @@ async def drugs_unknown(context: DigestContext) -> SectionRows:
     unknown = await unknown_drugs(context.tx, received_from=context.last_on or last, received_to=last)
     if not unknown.fills:
         return SectionRows()
-    text = f"{format_count(unknown.fills, 'fill')} with {format_count(len(unknown.products), 'unknown code')}"
+    text = f"{format_count(unknown.fills, 'prescription')} with {format_count(len(unknown.products), 'unrecognized drug code')}"
     return first_rows([DigestEntry(text)], unknown.fills)
 
 
@@ -133,17 +141,17 @@ async def _load_pharmacy_names(context: DigestContext, numbers: Collection[str])
 
 
 def _describe_unregistered(context: DigestContext, pharmacy: RegisterRejections, name: str | None) -> DigestEntry:
-    state = "registered now" if pharmacy.is_registered else "not registered"
-    records = f"{format_count(pharmacy.records, 'record')} refused since {format_long_date(pharmacy.reported_on)}"
+    state = "now registered" if pharmacy.is_registered else "not registered"
+    records = f"{format_count(pharmacy.records, 'record')} rejected since {format_date(pharmacy.reported_on)}"
     if context.includes_today:
-        name = name or f"Pharmacy with the number {pharmacy.dispenser}"
-        return DigestEntry(f"{state}; {records}, sent by {pharmacy.sender}", pharmacy.dispenser, name=name)
-    return DigestEntry(f"{pharmacy.dispenser} ({state}), sent by {{by}}: {records}", by=pharmacy.sender)
+        name = name or f"Pharmacy ID {pharmacy.dispenser}"
+        return DigestEntry(f"{state}; {records}, submitted by {pharmacy.sender}", pharmacy.dispenser, name=name)
+    return DigestEntry(f"{pharmacy.dispenser} ({state}), submitted by {{by}}: {records}", by=pharmacy.sender)
 
 
 def _describe_overdue(context: DigestContext, overdue: Overdue) -> DigestEntry:
     contact = ", ".join(filter(None, (overdue.contact_phone, overdue.contact_email)))
-    due = f"report due on {format_long_date(overdue.due_on)}"
+    due = f"submission was due on {format_long_date(overdue.due_on)}"
     if context.includes_today:
         return DigestEntry("; ".join(filter(None, (due, contact))), overdue.number, name=overdue.name)
     return DigestEntry(f"{overdue.name} ({overdue.dispenser}), {contact}: {due}")
@@ -151,27 +159,28 @@ def _describe_overdue(context: DigestContext, overdue: Overdue) -> DigestEntry:
 
 def _describe_uncorrected(context: DigestContext, file: UncorrectedSubmission, name: str | None) -> DigestEntry:
     file_label = file.file_name or file.transaction_control
-    since = format_long_date(file.reported_on)
+    problem = f"{format_count(file.errors, 'record')} awaiting correction since {format_date(file.reported_on)}"
     if context.includes_today:
-        unnamed = f"Pharmacy with the number {file.dispenser}" if file.dispenser else f"A file from {file.sender}"
+        unnamed = f"Pharmacy ID {file.dispenser}" if file.dispenser else f"File from {file.sender}"
         return DigestEntry(
-            f"{format_count(file.errors, 'record')} to correct since {since}", str(file.seq), name=name or unnamed
+            problem,
+            str(file.seq),
+            name=name or unnamed,
         )
-    pharmacy = file.dispenser or "several pharmacies"
-    text = f"{pharmacy}, sent by {{by}}, file {file_label}: {file.errors} to correct since {since}"
-    return DigestEntry(text, by=file.sender)
+    pharmacy = file.dispenser or "Multiple pharmacies"
+    return DigestEntry(f"{pharmacy}, submitted by {{by}}, file {file_label}: {problem}", by=file.sender)
 
 
 async def _describe_unreported(context: DigestContext, error: UncorrectedSubmission, name: str | None) -> DigestEntry:
     if error.problem == "missing_days":
         gaps = await reporting_gaps.load_for_error(context.tx, error.seq, error.dispenser)
-        problem = f"nothing reported for {describe_periods(gap.period for gap in gaps)}"
+        problem = f"no data reported for {describe_periods(gap.period for gap in gaps)}"
     else:
-        problem = f"{name_file(error)} failed on {format_long_date(error.reported_on)} and was not replaced"
+        problem = f"{name_file(error)} failed on {format_date(error.reported_on)} and has not been resubmitted"
     if context.includes_today:
-        return DigestEntry(problem, str(error.seq), name=name or f"A file from {error.sender}")
-    pharmacy = f"{name} ({error.dispenser})" if name else error.dispenser or "Unknown or several pharmacies"
-    return DigestEntry(f"{pharmacy}, sent by {{by}}: {problem}", by=error.sender)
+        return DigestEntry(problem, str(error.seq), name=name or f"File from {error.sender}")
+    pharmacy = f"{name} ({error.dispenser})" if name else error.dispenser or "Unknown or multiple pharmacies"
+    return DigestEntry(f"{pharmacy}, submitted by {{by}}: {problem}", by=error.sender)
 
 
 def _describe_unreachable_sender(context: DigestContext, sender: str, files: int) -> DigestEntry:

@@ -30,7 +30,7 @@ _ROWS_MAX = 5000
 
 @daily("07:00", waits_for_reports=True)
 async def error_reminders(context: Context) -> AsyncIterator[None]:
-    """Send reminders of open errors for a week. Each address gets one email a day (rule 47)."""
+    """Send daily reminders about uncorrected errors for one week, in a single email per address (rule 47)."""
     errors_by_address: dict[str, list[UncorrectedSubmission]] = {}
     spellings: dict[str, str] = {}
     async for page in _load_due_errors(context):
@@ -127,7 +127,7 @@ async def _describe_error(context: Context, error: UncorrectedSubmission) -> dic
     if error.problem == "missing_days":
         gaps = await reporting_gaps.load_for_error(context.tx, error.seq, error.dispenser)
         dates = describe_periods(gap.period for gap in gaps)
-        row["file"] = f"Missing days: {dates}"  # A site's own template may show only this field.
+        row["file"] = f"Unreported dates: {dates}"  # A site's own template may show only this field.
         row["missing_days"] = dates
     elif error.problem == "failed_file":
         reports = await submissions.load_reports(context.tx, [error.seq])
@@ -138,7 +138,7 @@ async def _describe_error(context: Context, error: UncorrectedSubmission) -> dic
 
 @daily("08:00", waits_for_reports=True)
 async def overdue_dispensers(context: Context) -> AsyncIterator[None]:
-    """Email overdue dispensers on the first, third and fifth business day (rule 42)."""
+    """Email overdue dispensers on the first, third and fifth business day after a missed deadline (rule 42)."""
     policy = context.policy
     if not is_business_day(context.today, policy):
         return

@@ -14,14 +14,14 @@ from handlers.rights.subjects import is_same_person
 from store.help_desk import conduct, ticket_targets, tickets
 
 
-@digest_section(70, "Late tickets", "Answer or solve each one, or escalate it.", page="admin_ticket")
+@digest_section(70, "Overdue tickets", "Respond to, resolve, or escalate each ticket.", page="admin_ticket")
 async def tickets_past_target(context: DigestContext) -> SectionRows:
     """Return the targets that were overdue when the day began and are still not met, most overdue first (rule 74)."""
     pages = ticket_targets.iter_missed(context.tx, context.policy.day_begins(context.today))
     return await collect_rows(
         pages,
         lambda target: DigestEntry(
-            f"{target.category}: {target.what} was due on {format_long_date(context.policy.local_date(target.due_at))}",
+            f"{target.category} priority: {target.what} was due on {format_long_date(context.policy.local_date(target.due_at))}",
             target.number,
         ),
     )
@@ -30,7 +30,7 @@ async def tickets_past_target(context: DigestContext) -> SectionRows:
 @digest_section(
     71,
     "New tickets",
-    "Each one needs an answer by its deadline. If you have no support staff, answer it yourself.",
+    "Each ticket needs a response by its deadline. If your program has no help desk staff, please respond yourself.",
     page="admin_ticket",
     needs_you=False,
 )
@@ -38,27 +38,27 @@ async def tickets_opened(context: DigestContext) -> SectionRows:
     """Return the new medium and low tickets that have no answer. There was no email about them (rule 74)."""
     since, until = context.since_last
     opened = await tickets.opened_since(context.tx, since, until)
-    return first_rows([DigestEntry(category, number) for number, category in opened])
+    return first_rows([DigestEntry(f"{category} priority", number) for number, category in opened])
 
 
 @digest_section(
     20,
-    "Open misconduct reports",
-    "Read the open ones. A referred one stays here until its outcome is recorded.",
+    "Open complaints",
+    "Review each open complaint. A referred complaint remains on this list until its outcome is recorded.",
     page="admin_conduct",
 )
 async def conduct_open(context: DigestContext) -> SectionRows:
     """Return the misconduct cases without an outcome, oldest first (rule 25)."""
     cases = [case async for page in conduct.open_cases(context.tx) for case in page]
     return await _build_case_rows(
-        context, [(case.reference, f"{case.state}, reported {context.ago(case.reported_at)}") for case in cases]
+        context, [(case.reference, f"{case.state}, filed {context.ago(case.reported_at)}") for case in cases]
     )
 
 
 @digest_section(
     72,
-    "Closed misconduct reports",
-    "Check that nobody closed a report about themselves.",
+    "Closed complaints",
+    "Verify that no administrator closed a complaint about their own conduct.",
     page="admin_conduct",
     needs_you=False,
 )
@@ -78,5 +78,5 @@ async def _build_case_rows(context: DigestContext, cases: list[tuple[str, str]])
             accused_id, accused_email = await conduct.person_by_reference(context.tx, reference)
             if await is_same_person(context, context.reader, accused_id, accused_email):
                 continue
-        rows.append(DigestEntry(text, reference, name=f"Report {reference}"))
+        rows.append(DigestEntry(text, reference, name=f"Complaint {reference}"))
     return first_rows(rows)

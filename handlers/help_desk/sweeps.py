@@ -22,13 +22,13 @@ from store.messaging import dead_letters
 
 @every(minutes=5, is_for_staff=True)
 async def authorisation_failures(context: Context) -> AsyncIterator[None]:
-    """Open a misconduct case if a sender keeps sending messages that it may not send (rules 25, 61)."""
+    """Open a complaint if a sender repeatedly sends messages that it is not authorized to send (rules 25, 61)."""
     since = context.policy.day_begins(context.today)
     threshold = context.policy.authorisation_failures_max
     for sender, failure_count in (
         await dead_letters.count_unauthorized(context.tx, since=since, minimum=threshold)
     ).items():
-        text = f"{failure_count} messages were not authorized today. Their broker user: {sender}."
+        text = f"The RabbitMQ user {sender} sent {failure_count} unauthorized messages today."
         await change(
             context,
             partial(open_automatic_case, what="unauthorised_use", ground="not_authorised", about=sender, text=text),
@@ -38,7 +38,7 @@ async def authorisation_failures(context: Context) -> AsyncIterator[None]:
 
 @every(minutes=1, is_for_staff=True)
 async def ticket_targets(context: Context) -> AsyncIterator[None]:
-    """Tell administrators, and for critical tickets the person on call, when a target is near or missed."""
+    """Notify administrators, and on-call staff for critical tickets, when a ticket deadline is approaching or missed."""
     async for page in iter_due_notifications(context.tx, context.now):
         administrators = await list_administrator_addresses(context)
         on_call = await list_on_call_addresses(context)

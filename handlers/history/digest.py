@@ -25,6 +25,7 @@ from handlers.digest import (
 )
 from handlers.history.treating import Treating, has_many_looks, untreated_patients
 from handlers.patients.names import name_words
+from handlers.program.dates import format_count
 from messages.history import Criteria
 from store.accounts import accounts
 from store.accounts.accounts import Account
@@ -38,6 +39,13 @@ _USERS_MAX: Final = 5
 """It is unusual if this many users who do not treat a patient get that patient's report."""
 _GUESSES_MAX: Final = 20
 """A user with this many searches without a report in one clock hour may be guessing names."""
+_PATTERN_DESCRIPTIONS: Final = {
+    "guessing": "ran many searches in one hour that did not identify a single patient",
+    "many users for one person": "viewed a patient who was also viewed by many users with no treatment relationship",
+    "no treatment": "viewed an unusually high number of patients with no prescription from this user",
+    "own record": "searched for their own record",
+    "same last name": "searched for a patient with the same last name as their own",
+}
 
 
 @dataclass(slots=True)
@@ -54,13 +62,13 @@ class _Usage:
     """For each patient ID, the users who got the report without treating the patient, and when."""
 
 
-@digest_section(45, "Investigators' requests for histories", "Approve or deny each request.", page="admin_requests")
+@digest_section(45, "Pending law enforcement requests", "Approve or deny each request.", page="admin_requests")
 async def requests_waiting(context: DigestContext) -> SectionRows:
     """Return the investigators' requests that wait for a decision (rule 96)."""
     return await collect_rows(
         requests.page_pending(context.tx),
         lambda request: DigestEntry(
-            f"by {{by}}, asked {context.ago(request.asked_at)}",
+            f"submitted by {{by}} {context.ago(request.asked_at)}",
             request.request_id,
             by=request.requester_id,
             name="Request",
@@ -70,22 +78,28 @@ async def requests_waiting(context: DigestContext) -> SectionRows:
 
 @digest_section(
     46,
-    "Reports that may show two people",
-    "Compare the records. Tell the people apart, or close the report.",
+    "Possible patient mix-ups",
+    "A user flagged a patient report that may combine two different patients. Compare the records, and separate them "
+    "if they belong to different patients. Otherwise, close the item.",
     page="admin_proposal",
-    about="Proposal",
+    about="Possible mix-up",
 )
 async def mixes_reported(context: DigestContext) -> SectionRows:
     """Return the reports in which a user saw two people, until an administrator decides."""
     return await collect_rows(
         proposals.page_mix_ups(context.tx),
         lambda mix_up: DigestEntry(
-            f"reported {context.ago(mix_up.found_at)}", str(mix_up.no), name=f"Proposal {mix_up.no}"
+            f"reported {context.ago(mix_up.found_at)}", str(mix_up.no), name=f"Possible mix-up {mix_up.no}"
         ),
     )
 
 
-@digest_section(53, "Patients who may be one person", "Compare the two. Merge them, or decline.", page="admin_patients")
+@digest_section(
+    53,
+    "Possible patient matches",
+    "Compare each pair of records, and merge them only if they belong to the same patient.",
+    page="admin_patients",
+)
 async def duplicates_found(context: DigestContext) -> SectionRows:
     """Return how many proposals are new since the last digest, and how many wait (rule 117).
 
@@ -93,16 +107,19 @@ async def duplicates_found(context: DigestContext) -> SectionRows:
     """
     waiting, new = await proposals.count_pending(context.tx, *context.since_last)
     number = waiting if context.includes_today else new
-    text = f"{new:,} new, {waiting:,} waiting" if new else f"{waiting:,} waiting"
+    text = f"Review {format_count(waiting, 'possible patient match', 'possible patient matches')}"
+    if new:
+        text += f" ({new:,} new)"
     return first_rows([DigestEntry(text)] if number else [], number)
 
 
 @follow_up_section(
     52,
-    "Unusual use of patients' histories",
-    "Ask these users why they looked.",
+    "Unusual search activity",
+    "Contact these users to confirm the purpose of their searches.",
     page="admin_account",
     is_slow=has_many_looks,
+    code_descriptions=_PATTERN_DESCRIPTIONS,
 )
 async def unusual_use(context: DigestContext) -> list[DigestEntry]:
     """Return each user with an unusual pattern since the last email, and how often (rule 115)."""

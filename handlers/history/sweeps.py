@@ -1,4 +1,4 @@
-"""End what was approved but never collected (rule 97)."""
+"""Expire approved law enforcement requests whose reports were never retrieved (rule 97)."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from store.history import requests
 
 @daily("00:15")
 async def history_expiry(context: Context) -> AsyncIterator[None]:
-    """End approved requests of investigators that were not collected in time."""
+    """Expire approved law enforcement requests whose reports were not retrieved in time."""
     async for page in requests.uncollected(context.tx, today=context.today):
         for no in page:
             await change(context, partial(_expire, no=no))

@@ -22,14 +22,14 @@ from store.measures import figures
 _RECENT_QUARTERS: Final = 2  # most late reports and merges concern these, so they are computed each day
 _OLDER_QUARTER_REFRESH_DAYS: Final = 7
 _MAILING_DAY: Final = 15  # pharmacies have had two weeks to report and correct the quarter's last fills
-_CAVEAT: Final = "Reviews in the program's earlier system may be missing from these figures."
+_CAVEAT: Final = "These statistics may not include PMP reviews completed in the program's previous system."
 
 
 @every(minutes=15, is_for_staff=True)
 async def quarter_figures(context: Context) -> AsyncIterator[None]:
-    """Compute one quarter of the page "Figures", if the setting `figures_page` is on (rule 128).
+    """Compute one quarter for the Statistics page, if the setting `figures_page` is on (rule 128).
 
-    A large quarter takes minutes. With one in each run, the other sweeps get their turn in between.
+    A large quarter can take several minutes, so each run computes only one, and other jobs can run in between.
     """
     quarter = await _find_due_quarter(context) if context.policy.figures_page else None
     if quarter is None:
@@ -60,9 +60,9 @@ async def _find_due_quarter(context: Context) -> Quarter | None:
 
 @daily("08:00", waits_for_reports=True)
 async def prescriber_figures(context: Context) -> AsyncIterator[None]:
-    """Email prescribers their figures on the 15th after a quarter, if the setting `figures_email` is on (rule 128).
+    """Email prescribers their statistics on the 15th day after each quarter, if the setting `figures_email` is on (rule 128).
 
-    If that day is missed, or the figures are not true yet, each later day tries again until the next quarter ends.
+    If that day is missed or the data is still incomplete, the job retries daily until the next quarter ends.
     """
     policy = context.policy
     today = context.today

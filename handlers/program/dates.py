@@ -8,6 +8,7 @@ from datetime import date, datetime, timedelta
 from typing import TypeVar
 
 from handlers.program.policy import Policy
+from messages.values.date_display import format_date, format_datetime
 
 K = TypeVar("K")
 
@@ -45,13 +46,12 @@ def next_help_desk_opening(timestamp: datetime, policy: Policy) -> datetime | No
 
 def format_local_datetime(timestamp: datetime, policy: Policy) -> str:
     """Return a moment as emails show it: ``Monday, June 15, 2026, 11:00 AM EDT``."""
-    local_time = timestamp.astimezone(policy.zone)
-    return f"{format_long_date(local_time)}, {local_time:%-I:%M %p %Z}"
+    return format_datetime(timestamp, policy.zone, weekday=True)
 
 
 def format_long_date(day: date) -> str:
     """Return a day as emails show it: ``Monday, June 15, 2026``."""
-    return f"{day:%A, %B %-d, %Y}"
+    return format_date(day, weekday=True)
 
 
 def describe_periods(periods: Iterable[tuple[date, date]]) -> str:
@@ -63,12 +63,10 @@ def describe_periods(periods: Iterable[tuple[date, date]]) -> str:
 
 
 def _describe_period(first_day: date, last_day: date) -> str:
-    last_text = f"{last_day:%B %-d, %Y}"
+    last_text = format_date(last_day)
     if first_day == last_day:
         return last_text
-    if first_day.year == last_day.year:
-        return f"{first_day:%B %-d} to {last_text}"
-    return f"{first_day:%B %-d, %Y} to {last_text}"
+    return f"{format_date(first_day, year=first_day.year != last_day.year)} to {last_text}"
 
 
 # Durations and counts for display.

@@ -12,20 +12,20 @@ from collections.abc import AsyncIterator, Sequence
 from functools import partial
 
 from handlers.digest import DigestContext, DigestEntry, SectionRows, collect_rows, digest_section, first_rows
-from handlers.program.dates import format_long_date
 from handlers.registration.change_requests import list_requirements_for_user, may_approve
 from handlers.registration.states import Lateness, classify_lateness
+from messages.values.date_display import format_date
 from messages.values.role_titles import role_title
 from store.accounts import accounts, change_requests, numbers
 from store.registration import agencies, registrations
 from store.registration.registrations import WaitingRegistration
 
-_WAITING_SUFFIXES = {"administrator": "", "authorisation": ", for the programme manager"}
+_WAITING_SUFFIXES = {"administrator": "", "authorisation": ", awaiting the program manager's authorization"}
 _CHANGE_LABELS = {
     "role": "new role",
-    "dea_number": "further DEA number",
+    "dea_number": "additional DEA number",
     "address": "new email address",
-    "numbers": "correction of numbers",
+    "numbers": "correction of identifiers",
 }
 
 
@@ -34,7 +34,7 @@ async def _list_waiting_registrations(how_late: Lateness, context: DigestContext
 
     def build_entry(registration: WaitingRegistration) -> DigestEntry:
         days = context.days_since(registration.since)
-        waiting = "waiting since today" if days == "today" else f"waiting {days}"
+        waiting = "pending since today" if days == "today" else f"pending for {days}"
         return DigestEntry(
             f"{role_title(registration.role)}, {waiting}{_WAITING_SUFFIXES[registration.state]}",
             registration.registration_id,
@@ -57,14 +57,14 @@ async def _filter_by_lateness(
         yield matches
 
 
-_DECISION_INSTRUCTIONS = "Approve or reject each one, or ask for what is missing."
+_DECISION_INSTRUCTIONS = "Approve or reject each registration, or request the missing information."
 _registration_section = partial(digest_section, to_do=_DECISION_INSTRUCTIONS, page="admin_registration")
-_registration_section(10, "Registrations overdue for a decision")(partial(_list_waiting_registrations, "overdue"))
-_registration_section(11, "Registrations late for a decision")(partial(_list_waiting_registrations, "late"))
-_registration_section(12, "Registrations waiting for a decision")(partial(_list_waiting_registrations, "in_time"))
+_registration_section(10, "Registrations overdue for review")(partial(_list_waiting_registrations, "overdue"))
+_registration_section(11, "Registrations past the target review date")(partial(_list_waiting_registrations, "late"))
+_registration_section(12, "Pending registrations")(partial(_list_waiting_registrations, "in_time"))
 
 
-@digest_section(13, "Account changes waiting for a decision", "Approve or reject each one.", page="admin_change")
+@digest_section(13, "Pending account changes", "Approve or reject each change request.", page="admin_change")
 async def waiting_changes(context: DigestContext) -> SectionRows:
     """Return the requests that wait for nobody but an administrator, longest first (rule 125)."""
     rows = []
@@ -74,15 +74,15 @@ async def waiting_changes(context: DigestContext) -> SectionRows:
                 continue
             account = await accounts.get(context.tx, request.account_id)
             if account is not None and not await list_requirements_for_user(context, account, request):
-                text = f"{_CHANGE_LABELS[request.what]}, asked {context.ago(request.asked_at)}"
+                text = f"{_CHANGE_LABELS[request.what]}, requested {context.ago(request.asked_at)}"
                 rows.append(DigestEntry(text, request.account_id, separator=":"))
     return first_rows(rows[::-1])  # the query returns the newest first
 
 
 @digest_section(
     30,
-    "Accounts missing from their agency's list",
-    "Ask the agency. Then keep the account open, or close it.",
+    "Users no longer on their agency's staff list",
+    "Check with the agency, and then decide whether to keep or deactivate each account.",
     page="admin_account",
 )
 async def delisted_accounts(context: DigestContext) -> SectionRows:
@@ -90,7 +90,7 @@ async def delisted_accounts(context: DigestContext) -> SectionRows:
     return await collect_rows(
         agencies.delisted_accounts(context.tx),
         lambda account: DigestEntry(
-            f"{account.agency}, not on the list of {format_long_date(account.dropped_on)}", account.account_id
+            f"{account.agency}, not on the staff list dated {format_date(account.dropped_on)}", account.account_id
         ),
     )
 
@@ -98,8 +98,8 @@ async def delisted_accounts(context: DigestContext) -> SectionRows:
 @digest_section(
     31,
     "Accounts that share an NPI or DEA number",
-    "Check whose number it is. Correct or confirm it, or close the other account. "
-    "Until then, health record systems cannot ask with this number.",
+    "Verify who the number belongs to. Then correct or confirm the number, or deactivate the other account. "
+    "Until this is resolved, EHR systems cannot request patient reports using this number.",
     page="admin_account",
 )
 async def shared_numbers(context: DigestContext) -> SectionRows:

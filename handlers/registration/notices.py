@@ -29,10 +29,10 @@ from store.accounts.delegates import SupervisorLink
 from store.registration.registrations import Registration
 
 _FIELD_LABELS = {
-    "phone": "Phone", "specialty": "Specialty", "employer_name": "Employer", "employer_address": "Employer's address",
+    "phone": "Phone", "specialty": "Specialty", "employer_name": "Employer", "employer_address": "Employer address",
     "agency_name": "Agency", "badge_number": "Badge number", "csp_number": "CSP number", "dea_number": "DEA number",
     "npi": "NPI", "license_number": "License number", "license_type": "License type", "ncpdp": "NCPDP number",
-    "institution_dea_number": "Institution's DEA number", "institution_dea_suffix": "DEA suffix",
+    "institution_dea_number": "Institutional DEA number", "institution_dea_suffix": "DEA suffix",
 }  # fmt: skip
 """The labels of the form's fields in emails (rule 14). The date of birth is left out."""
 
@@ -175,7 +175,7 @@ def send_approval(
             "reference": registration.registration_id,
             "decided_on": context.today.isoformat(),
             "particulars": details,
-            "limited_until": "you have completed the 30-minute training in person" if is_limited else None,
+            "limited_until": "you have completed the 30-minute in-person training" if is_limited else None,
         },
         occasion=registration.registration_id,
     )

@@ -32,7 +32,7 @@ from store.registration.registrations import Registration
 
 @daily("05:00")
 async def registration_ageing(context: Context) -> AsyncIterator[None]:
-    """Remind applicants of what is missing. After 30 days without it, their registrations expire (rule 12)."""
+    """Remind applicants of missing items, and expire registrations that are still incomplete after 30 days (rule 12)."""
     policy = context.policy
     # A daily job starts with the clock at midnight. Its changes are dated at the scheduled time instead.
     context.now = datetime.combine(context.today, time(5), tzinfo=policy.zone)
@@ -72,7 +72,8 @@ async def _remind_or_expire(context: Context, registration_id: str) -> None:
     role = context.programme.roles.named(registration.role)
     missing_texts = list_applicant_tasks(await load_progress(context.tx, registration), role)
     if days_waiting >= policy.registration_expiry_days:
-        reason = f"This did not reach us within {policy.registration_expiry_days} days: {'; '.join(missing_texts)}."
+        missing = "".join(f"\n- {text}" for text in missing_texts)
+        reason = f"The following items were still outstanding after {policy.registration_expiry_days} days:{missing}"
         await _expire(context, registration, reason)
         return
     reached_days = [reminder_day for reminder_day in policy.registration_reminder_days if reminder_day <= days_waiting]
@@ -111,7 +112,7 @@ def _remind(context: Context, registration: Registration, missing_texts: list[st
 
 @daily("06:30")
 async def unregistered_prescribers(context: Context) -> AsyncIterator[None]:
-    """Remind holders of a CSP registration to register, if the program wants this (rule 5)."""
+    """Remind prescribers who have a CSP registration but no account to register, if enabled (rule 5)."""
     today = context.today
     if not context.policy.invite_unregistered or today < context.policy.first_day:
         return

@@ -9,29 +9,51 @@ from __future__ import annotations
 from datetime import date, timedelta
 
 from handlers.digest import DigestContext, DigestEntry, follow_up_section, format_times
-from handlers.program.dates import format_count, format_long_date
+from handlers.program.dates import format_count
 from handlers.rights.refused_queries import HARMLESS_REFUSAL_CODES
+from messages.values.date_display import format_date
 from store.patients import alerts
 from store.reviews import reviews, treatments
 
 _MISSED_DAYS = 30
+_DENIAL_DESCRIPTIONS = {
+    "account not active": "searched without an active account",
+    "no active case": "searched without an open case",
+    "no numbers": "requested their own prescribing history without a DEA number or NPI",
+    "no queries": "searched in a role that is not permitted to search",
+    "not a delegate": "searched on behalf of a supervisor without being a delegate",
+    "not an administrator": "requested information that is restricted to administrators",
+    "not approved": "requested a report that was not approved",
+    "not linked": "searched on behalf of someone who is not their supervisor",
+    "not treating": "searched from an EHR in a role that does not treat patients",
+    "number of another": "used another prescriber's identifier",
+    "own account": "tried to audit their own searches",
+    "own fills only": "requested prescriptions other than their own",
+    "request unknown": "tried to open a request that is not theirs",
+    "supervisor missing": "searched without selecting a supervisor",
+    "too many": "exceeded the search limit",
+    "training missing": "searched before completing the required training",
+    "user unclear": "searched with identifiers that match more than one account",
+}
 
 
-@follow_up_section(
-    50, "New alerts about patients", "Read each one. Withdraw those that should not stay.", about="Alert"
-)
+@follow_up_section(50, "New patient alerts", "Review each alert, and remove any that are inappropriate.", about="Alert")
 async def alerts_posted(context: DigestContext) -> list[DigestEntry]:
     """Return the alerts since the last digest that were not withdrawn, without their text (rules 27, 28)."""
     from_at, to_at = context.since_last
     return [
-        DigestEntry("by {by}", alert.alert_id, by=alert.author_id, task=alert.alert_id)
+        DigestEntry("posted by {by}", alert.alert_id, by=alert.author_id, task=alert.alert_id)
         async for page in alerts.page_posted(context.tx, from_at=from_at, to_at=to_at)
         for alert in page
     ]
 
 
 @follow_up_section(
-    51, "Refused patient searches", "Talk to people with many refusals. Report suspected misuse.", page="admin_account"
+    51,
+    "Denied patient searches",
+    "Follow up with users who have many denied searches. File a complaint if you suspect misuse.",
+    page="admin_account",
+    code_descriptions=_DENIAL_DESCRIPTIONS,
 )
 async def queries_refused(context: DigestContext) -> list[DigestEntry]:
     """Return who was refused a patient's record since the last digest, why, and how often (rule 24)."""
@@ -51,10 +73,11 @@ async def queries_refused(context: DigestContext) -> list[DigestEntry]:
 
 @follow_up_section(
     60,
-    "Prescribers with no matching search",
-    f"For prescriptions written in the last {_MISSED_DAYS} days, no matching search was found, or the patient was listed "
-    "but the report was not opened. The prescriber may have searched under a name or birth date that differs from the "
-    "pharmacy's record, so ask before you draw a conclusion. Prescribers cannot see this list.",
+    "Prescribers with no matching PMP search",
+    f"For these prescriptions, written in the last {_MISSED_DAYS} days, no matching search was found, or the patient "
+    "appeared in the search results but the report was not opened. The prescriber may have searched under a name or date "
+    "of birth that differs from the pharmacy's record, so contact the prescriber before drawing any conclusions. "
+    "Prescribers cannot see this list.",
     about="Prescriber",
 )
 async def reviews_missed(context: DigestContext) -> list[DigestEntry]:
@@ -63,7 +86,7 @@ async def reviews_missed(context: DigestContext) -> list[DigestEntry]:
     missed = await treatments.missed_by_prescriber(context.tx, from_on=from_on, to_on=context.today)
     return [
         DigestEntry(
-            f"{format_count(prescription_count, 'prescription')}, last on {format_long_date(date.fromisoformat(last_on))}",
+            f"{format_count(prescription_count, 'prescription')}, most recently on {format_date(date.fromisoformat(last_on))}",
             prescriber,
             task=prescriber,
             newest=last_on,

@@ -25,9 +25,9 @@ from store.reviews.treatments import ReviewCounts
 
 @daily("06:00", catches_up=True)
 async def clinical_alerts(context: Context) -> AsyncIterator[None]:
-    """Email prescribers how many new clinical alerts they have (rule 29).
+    """Email prescribers the number of their new clinical alerts (rule 29).
 
-    The occasion has the day of the newest alert. So alerts of a missed day are sent later, and none is sent twice.
+    The deduplication key includes the date of the newest alert, so alerts from a missed day are sent later, and only once.
     """
     tx = context.tx
     today = context.today
@@ -80,7 +80,7 @@ def _send_alert_digest(
 
 @daily("06:00", catches_up=True)
 async def review_due(context: Context) -> AsyncIterator[None]:
-    """Remind prescribers of due and overdue reviews, on Mondays and on each day when a review is due (rule 55).
+    """Remind prescribers of due and overdue PMP reviews, on Mondays and on each day when a review is due (rule 55).
 
     A reminder that was missed while the site was down is sent on the next run.
     """

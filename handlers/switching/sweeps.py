@@ -17,7 +17,7 @@ from store.switching.invitations import page_queue, remove_if_needless
 # The staff has requested these emails, so they are sent even before the program's first day of operation.
 @daily("08:00", is_for_staff=True)
 async def invitations(context: Context) -> AsyncIterator[None]:
-    """Invite the next imported users, after `pmp import invite` (rule 130)."""
+    """Send the next batch of invitations to imported users, once `pmp import invite` has been run (rule 130)."""
     share = await load_todays_invitees(context)
     for invitee in share or ():
         await change(context, partial(send_invitation, invitee=invitee))

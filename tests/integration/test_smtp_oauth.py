@@ -86,10 +86,10 @@ async def test_an_expired_token_is_not_used(servers):
     [
         (
             (401, {"error": "invalid_client", "error_description": SECRET}),
-            ServerMisconfigured("the token server answers 401 invalid_client"),
+            ServerMisconfigured("the token server responded with status 401 invalid_client"),
         ),
-        ((200, []), ServerMisconfigured("the token server's answer has no access token")),
-        ((503, "later"), Temporary(None, "the token server answers 503")),
+        ((200, []), ServerMisconfigured("the token server's response does not contain an access token")),
+        ((503, "later"), Temporary(None, "the token server responded with status 503")),
     ],
 )
 async def test_without_a_token_no_mail_is_refused(servers, answer, result):

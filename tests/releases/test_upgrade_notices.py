@@ -60,12 +60,12 @@ def test_the_facts_of_every_notice_render_without_a_gap(release, choose):
 @pytest.mark.parametrize(
     ("total", "with_errors", "severity", "opening"),
     [
-        (120, 2, "error", "Partly accepted."),
-        (2, 2, "error", "Not accepted."),
-        (120, 0, "warning", "Accepted, with points to check."),
+        (120, 2, "error", "Partially accepted."),
+        (2, 2, "error", "Rejected."),
+        (120, 0, "warning", "Accepted with warnings."),
         (120, 0, None, "Accepted."),
-        (120, 0, "error", "Partly accepted."),  # a zero report beside the records is wrong
-        (0, 0, "error", "Not accepted."),
+        (120, 0, "error", "Partially accepted."),  # a zero report beside the records is wrong
+        (0, 0, "error", "Rejected."),
     ],
 )
 def test_an_earlier_status_report_tells_the_true_outcome(total, with_errors, severity, opening):
@@ -85,4 +85,4 @@ def test_an_earlier_reminder_leads_to_the_office_of_its_credential(name):
 
 def test_an_earlier_digest_does_not_say_that_nothing_is_to_do():
     seen = earlier("administrators.digest")
-    assert "nothing to do" not in (seen.subject + seen.text + seen.html).lower()
+    assert "no action" not in (seen.subject + seen.text + seen.html).lower()

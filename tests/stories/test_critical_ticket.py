@@ -48,12 +48,12 @@ async def is_opened(system: RunningSystem) -> str:
         subject=f"No result for {UNSPEAKABLE}", description="Nobody can search: every search ends in an error.",
     )  # fmt: skip
     number = str(opened["number"])
-    receipt = await system.reads_one(REQUESTER, f"We have your request – ticket {number}")
-    assert "opens on Monday, March 9, 2026, 8:00 AM EDT" in receipt.text
-    called = await system.reads_one(ON_CALL, f"Critical ticket {number}: please answer now")
+    receipt = await system.reads_one(REQUESTER, f"We received your help desk request – ticket {number}")
+    assert "reopen on Monday, March 9, 2026, 8:00 AM EDT" in receipt.text
+    called = await system.reads_one(ON_CALL, f"Critical ticket {number} needs an immediate response")
     text = " ".join(called.text.split())
     assert "call Bo Pharmacist at 860-555-0123 by Saturday, March 7, 2026, 2:45 AM EST." in text
-    assert "Solve the problem by Saturday, March 7, 2026, 6:15 AM EST." in text
+    assert "The issue must be resolved by Saturday, March 7, 2026, 6:15 AM EST." in text
     return number
 
 
@@ -67,8 +67,8 @@ async def the_response_is_late(system: RunningSystem, number: str) -> None:
     assert shown == {
         minute: [f"{who}: {subject}" for who in (ADMINISTRATOR, ON_CALL)]
         for minute, subject in (
-            (24, f"Ticket {number} needs an answer soon"),
-            (30, f"Late: ticket {number} still needs an answer"),
+            (24, f"Ticket {number} is approaching its response deadline"),
+            (30, f"Overdue: ticket {number} needs a response"),
         )
     }
 
@@ -77,11 +77,11 @@ async def is_answered_and_resolved(system: RunningSystem, number: str) -> None:
     """The email says that there is an answer, but not its text. There is no warning after a solution in time (rules 27, 74)."""
     answer = {"ticket_id": "T-1", "actor": STAFF, "answer": f"We see it too, for {UNSPEAKABLE} and for everyone."}
     await system.portal.does(TicketAnswered, **answer)
-    await system.reads_one(REQUESTER, f"We answered your request – ticket {number}")
+    await system.reads_one(REQUESTER, f"The help desk has replied to ticket {number}")
     await system.day_comes(SATURDAY, time(4, 30))
     assert await system.portal.is_refused(TicketClosed, ticket_id="T-1", actor=STAFF) == "ticket_not_resolved"
     await system.portal.does(TicketResolved, ticket_id="T-1", actor=STAFF, resolution="The index was made anew.")
-    resolved = await system.reads_one(REQUESTER, f"Your request is solved – ticket {number}")
+    resolved = await system.reads_one(REQUESTER, f"Ticket {number} has been resolved")
     assert "Saturday, March 21, 2026" in resolved.text
     for hour in (5, 6, 7):
         await system.day_comes(SATURDAY, time(hour, 30))
@@ -92,18 +92,18 @@ async def a_reply_reopens_it(system: RunningSystem, number: str) -> None:
     """The number and the history stay. The targets are new, and the person on call gets an email (rule 75)."""
     await system.day_comes(SUNDAY, time(10))
     await system.portal.does(TicketReplyReceived, ticket_id="T-1", reply=f"Again, for {UNSPEAKABLE}.")
-    await system.reads_one(REQUESTER, f"We are working on your request again – ticket {number}")
-    called = await system.reads_one(ON_CALL, f"Critical ticket {number}: please answer now")
+    await system.reads_one(REQUESTER, f"Ticket {number} has been reopened")
+    called = await system.reads_one(ON_CALL, f"Critical ticket {number} needs an immediate response")
     assert "by Sunday, March 8, 2026, 10:30 AM EDT." in " ".join(called.text.split())
     await system.day_comes(SUNDAY, time(13, 12))
     subjects = [mail.subject for mail in await system.reads(ON_CALL)]
     assert sorted(subjects) == [
-        f"Late: ticket {number} still needs an answer",
-        f"Ticket {number} needs a solution soon",
+        f"Overdue: ticket {number} needs a response",
+        f"Ticket {number} is approaching its resolution deadline",
     ]
     await system.portal.does(TicketResolved, ticket_id="T-1", actor=STAFF, resolution="Another node had it, too.")
     await system.minutes_pass(8)  # emails about steps leave at every full ten minutes
-    await system.reads_one(REQUESTER, f"Your request is solved – ticket {number}")
+    await system.reads_one(REQUESTER, f"Ticket {number} has been resolved")
     history = system.site.counted.rows("SELECT act FROM ticket_history ORDER BY no")
     assert [act for (act,) in history] == ["opened", "answered", "resolved", "reply_received", "resolved"]
 
@@ -112,12 +112,12 @@ async def is_closed_for_good(system: RunningSystem, number: str) -> None:
     """A reply does not open a closed ticket. An administrator can, but only for fourteen days (rules 74, 75)."""
     await system.day_comes(MONDAY)
     await system.portal.does(TicketClosed, ticket_id="T-1", actor=STAFF)
-    await system.reads_one(REQUESTER, f"Your request is closed – ticket {number}")
+    await system.reads_one(REQUESTER, f"Ticket {number} has been closed")
     assert await system.portal.is_refused(TicketReplyReceived, ticket_id="T-1", reply="Thanks!") == "ticket_closed"
     reopening = {"ticket_id": "T-1", "actor": ADMINISTRATOR, "reason": "It is back."}
     await system.day_comes(date(2026, 3, 23))
     await system.portal.does(TicketReopened, **reopening)
-    await system.reads_one(REQUESTER, f"We are working on your request again – ticket {number}")
+    await system.reads_one(REQUESTER, f"Ticket {number} has been reopened")
     await system.portal.does(TicketResolved, ticket_id="T-1", actor=STAFF, resolution="The last node, too.")
     await system.day_comes(date(2026, 4, 7))
     assert await system.portal.is_refused(TicketReopened, **reopening) == "reopening_over"

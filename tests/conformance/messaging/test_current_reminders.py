@@ -60,7 +60,7 @@ async def test_after_an_outage_a_prescriber_gets_one_reminder_with_current_count
     await practice.treat("ROBIN", due_on=FRIDAY)
     await practice.treat("KIM", due_on=SATURDAY)
     await run_outage(practice, FRIDAY, MONDAY, "review_due")
-    assert await practice.deliver(MONDAY, 14) == ["2 patient reviews overdue"]
+    assert await practice.deliver(MONDAY, 14) == ["2 PMP reviews overdue"]
     assert await practice.states(REVIEW) == ["discarded", "discarded", "sent"]
     assert not await practice.has_mail_held_alert()
 
@@ -68,11 +68,11 @@ async def test_after_an_outage_a_prescriber_gets_one_reminder_with_current_count
 async def test_a_waiting_reminder_is_recounted_and_is_the_only_one_of_its_day(practice):
     await practice.treat("ROBIN", due_on=SATURDAY)
     await run_outage(practice, FRIDAY, SUNDAY, "review_due")
-    assert await practice.deliver(MONDAY, 5) == ["1 patient review overdue"]
+    assert await practice.deliver(MONDAY, 5) == ["1 PMP review overdue"]
     ((facts,),) = await rows(practice.store, f"SELECT facts FROM outbox WHERE name = '{REVIEW}'")
     assert json.loads(facts) == {"name": "Sam Sample DR-1", "due_count": 0, "overdue_count": 1}
     assert await practice.run_days(MONDAY, MONDAY + 7 * DAY, "review_due") == {
-        MONDAY + 7 * DAY: ["1 patient review overdue"]
+        MONDAY + 7 * DAY: ["1 PMP review overdue"]
     }
 
 
@@ -82,7 +82,7 @@ async def test_a_reminder_outlasts_its_deadline_while_nothing_runs(practice):
     practice.server.failure = UNREACHABLE
     await practice.deliver(SATURDAY + 20 * DAY)
     practice.server.failure = None
-    assert await practice.deliver(SATURDAY + 21 * DAY) == ["1 patient review overdue"]
+    assert await practice.deliver(SATURDAY + 21 * DAY) == ["1 PMP review overdue"]
 
 
 async def test_a_true_reminder_that_the_server_keeps_rejecting_alerts_the_operator(practice):
@@ -96,7 +96,7 @@ async def test_a_true_reminder_that_the_server_keeps_rejecting_alerts_the_operat
 
 
 @pytest.mark.parametrize("is_projected", [True, False])
-@pytest.mark.parametrize(("reviewed", "subjects"), [(["ROBIN"], ["1 patient review overdue"]), (["ROBIN", "KIM"], [])])
+@pytest.mark.parametrize(("reviewed", "subjects"), [(["ROBIN"], ["1 PMP review overdue"]), (["ROBIN", "KIM"], [])])
 async def test_reviews_made_while_the_reminder_waits_are_not_counted(practice, reviewed, subjects, is_projected):
     await practice.treat("ROBIN", due_on=FRIDAY)
     await practice.treat("KIM", due_on=FRIDAY)
@@ -134,13 +134,13 @@ async def test_without_an_outage_each_day_has_its_password_warning(practice):
     assert await practice.run_days(SATURDAY, TUESDAY, "password_expiry") == {
         SATURDAY: ["Change your password before June 15"],
         SUNDAY: ["Change your password today"],
-        MONDAY: ["Your password has expired – set a new one"],
+        MONDAY: ["Your password has expired"],
     }
 
 
 @pytest.mark.parametrize(
     ("expires_on", "subject"),
-    [(MONDAY, "Your password has expired – set a new one"), (TUESDAY, "Change your password today")],
+    [(MONDAY, "Your password has expired"), (TUESDAY, "Change your password today")],
 )
 async def test_the_password_warning_of_an_earlier_day_is_not_sent(practice, expires_on, subject):
     await set_password_expiry(practice, expires_on)
@@ -197,9 +197,9 @@ async def test_a_combined_email_loses_only_its_outdated_parts(practice, delivere
     await practice.review("ROBIN")
     await set_password_expiry(practice, FRIDAY + 90 * DAY)
     await run_outage(practice, FRIDAY, delivered_on)
-    assert await practice.deliver(delivered_on, 14) == ["2 things to do in SPMP"]
+    assert await practice.deliver(delivered_on, 14) == ["You have 2 SPMP tasks to complete"]
     (email,) = practice.server.accepted
-    assert "1 new patient safety alert" in email.text
+    assert "1 new clinical alert to review" in email.text
     assert f"{days_left} days left" in email.text
     assert not await practice.has_mail_held_alert()
 

@@ -13,8 +13,8 @@ from tests.helpers.reminders import DAY, Practice
 from tests.unit.handlers.bench import Bench, example_programme
 
 DUE_ON = date(2026, 6, 17)  # a Wednesday
-DUE_SOON = ["1 patient review due soon"]
-OVERDUE = ["1 patient review overdue"]
+DUE_SOON = ["1 PMP review due soon"]
+OVERDUE = ["1 PMP review overdue"]
 
 
 @pytest.fixture
@@ -101,5 +101,5 @@ async def test_a_prescriber_who_ignores_50_long_term_patients_gets_at_most_100_e
     sent = await practice.run_days(first_on, date(2026, 12, 31), "review_due")
     mondays = {date(2026, 1, 5) + week * 7 * DAY for week in range(52)}
     assert sent.keys() == mondays | set(due_dates)
-    assert sent[date(2026, 12, 28)] == ["50 patient reviews overdue"]
+    assert sent[date(2026, 12, 28)] == ["50 PMP reviews overdue"]
     assert sum(len(subjects) for subjects in sent.values()) == 95

@@ -10,13 +10,13 @@ from tests.simulation.model.effects import Parts
 from tests.simulation.model.joining import OURS
 
 RULE_OF = {
-    "Registrations waiting for a decision": "rule 11", "Registrations late for a decision": "rule 11",
-    "Registrations overdue for a decision": "rule 11", "Open misconduct reports": "rule 25",
-    "Accounts that may no longer qualify": "rule 22", "Prescribers without an account": "rule 5",
-    "Late tickets": "rule 74", "Missing reports": "rule 42",
-    "Files with uncorrected records": "rule 47", "New alerts about patients": "rule 28",
-    "Refused patient searches": "rule 24",
-    "Prescribers with no matching search": "rule 51",
+    "Pending registrations": "rule 11", "Registrations past the target review date": "rule 11",
+    "Registrations overdue for review": "rule 11", "Open complaints": "rule 25",
+    "Users who may no longer be eligible": "rule 22", "Prescribers without an account": "rule 5",
+    "Overdue tickets": "rule 74", "Overdue submissions": "rule 42",
+    "Submissions with uncorrected errors": "rule 47", "New patient alerts": "rule 28",
+    "Denied patient searches": "rule 24",
+    "Prescribers with no matching PMP search": "rule 51",
 }  # fmt: skip
 """The headings that are laid beside the system's, and their rules."""
 
@@ -24,7 +24,7 @@ RULE_OF = {
 def listed(of: Parts, today: date) -> dict[str, int]:
     """Return the number of lines under each heading that has some."""
     found = _registrations(of, today) | _help_desk(of, today) | _records(of, today)
-    found["Accounts that may no longer qualify"] = len(of.suspensions.in_question)
+    found["Users who may no longer be eligible"] = len(of.suspensions.in_question)
     found["Prescribers without an account"] = len(of.inviting.without_account(today))
     return {heading: number for heading, number in found.items() if number}
 
@@ -34,9 +34,9 @@ def _registrations(of: Parts, today: date) -> dict[str, int]:
     ours = [one for one in of.joining.book.registrations.values() if one.state not in ENDED and one.state in OURS]
     days = [(today - one.since).days for one in ours]
     return {
-        "Registrations waiting for a decision": sum(number <= 14 for number in days),
-        "Registrations late for a decision": sum(14 < number <= 21 for number in days),
-        "Registrations overdue for a decision": sum(number > 21 for number in days),
+        "Pending registrations": sum(number <= 14 for number in days),
+        "Registrations past the target review date": sum(14 < number <= 21 for number in days),
+        "Registrations overdue for review": sum(number > 21 for number in days),
     }
 
 
@@ -44,8 +44,8 @@ def _help_desk(of: Parts, today: date) -> dict[str, int]:
     midnight = datetime(today.year, today.month, today.day, tzinfo=NEW_YORK)
     targets = [target for ticket in of.desk.tickets.values() for target in ticket.targets]
     return {
-        "Open misconduct reports": sum(state != "closed" for state in of.desk.cases.values()),
-        "Late tickets": sum(one.ended_at is None and one.due_at <= midnight for one in targets),
+        "Open complaints": sum(state != "closed" for state in of.desk.cases.values()),
+        "Overdue tickets": sum(one.ended_at is None and one.due_at <= midnight for one in targets),
     }
 
 
@@ -58,9 +58,9 @@ def _records(of: Parts, today: date) -> dict[str, int]:
     unreported = [problem for problem in reporting.unreported if (today - problem.reported_on).days > 7]
     recent = [line for line in reporting.current_records() if today - timedelta(days=30) <= line.written_on <= today]
     return {
-        "Missing reports": sum(one.days_overdue(today) > 5 for one in reporting.dispensers.values()),
-        "Files with uncorrected records": len(late) + len(unreported),
-        "New alerts about patients": sum(reviewing.posted_on[one] == today - DAY for one in reviewing.alerts),
-        "Refused patient searches": len({(who, why) for day, who, why in reviewing.refusals if day == today - DAY}),
-        "Prescribers with no matching search": len(reviewing.missed(recent)),
+        "Overdue submissions": sum(one.days_overdue(today) > 5 for one in reporting.dispensers.values()),
+        "Submissions with uncorrected errors": len(late) + len(unreported),
+        "New patient alerts": sum(reviewing.posted_on[one] == today - DAY for one in reviewing.alerts),
+        "Denied patient searches": len({(who, why) for day, who, why in reviewing.refusals if day == today - DAY}),
+        "Prescribers with no matching PMP search": len(reviewing.missed(recent)),
     }

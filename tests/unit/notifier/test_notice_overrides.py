@@ -25,7 +25,7 @@ def test_a_file_in_the_folder_replaces_the_one_of_that_name(sender: Sender, tmp_
     folder = override(tmp_path, "account/locked/subject.txt", "Locked: {{ minutes }} min, {{ programme_short }}")
     mail = Renderer(sender, folder).preview("account.locked")
     assert mail.subject == "Locked: 10 min, SPMP"
-    assert b"Someone entered a" in mail.content
+    assert b"after several failed" in mail.content
 
 
 def test_the_layout_can_be_replaced(sender: Sender, tmp_path: Path) -> None:
@@ -37,20 +37,40 @@ def test_the_layout_can_be_replaced(sender: Sender, tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("file", "text", "line", "expected"),
     [
-        ("account/locked/subject.txt", "{{ nobody_gives_this }}", 1, "it uses nobody_gives_this, which is no"),
-        ("account/locked/body.txt", "one\ntwo {{ minuets }}\n", 2, "it uses minuets"),
-        ("account/locked/body.txt", "one\n\n{% if %}", 3, "it does not compile"),
-        ("account/locked/body.txt", "{{ ''.__class__.__mro__ }}", 1, "it fails: access to attribute '__class__'"),
-        ("account/locked/body.txt", "one\n{{ minutes.nothing }}", 2, "it fails: 'int object' has no attribute"),
-        ("account/locked/body.html", "<p>one</p>\n<p>{{ minutes / 0 }}</p>", 2, "it fails: ZeroDivisionError"),
-        ("account/locked/body.html", "<p>\n{{ minutes|no_such }}</p>", 2, "it does not compile: No filter"),
+        (
+            "account/locked/subject.txt",
+            "{{ nobody_gives_this }}",
+            1,
+            "the template uses nobody_gives_this, which is no",
+        ),
+        ("account/locked/body.txt", "one\ntwo {{ minuets }}\n", 2, "the template uses minuets"),
+        ("account/locked/body.txt", "one\n\n{% if %}", 3, "the template has a syntax error"),
+        (
+            "account/locked/body.txt",
+            "{{ ''.__class__.__mro__ }}",
+            1,
+            "the template could not be rendered: access to attribute '__class__'",
+        ),
+        (
+            "account/locked/body.txt",
+            "one\n{{ minutes.nothing }}",
+            2,
+            "the template could not be rendered: 'int object' has no attribute",
+        ),
+        (
+            "account/locked/body.html",
+            "<p>one</p>\n<p>{{ minutes / 0 }}</p>",
+            2,
+            "the template could not be rendered: ZeroDivisionError",
+        ),
+        ("account/locked/body.html", "<p>\n{{ minutes|no_such }}</p>", 2, "the template has a syntax error: No filter"),
         (
             "layout.txt",
             "{% macro details(p) %}{% endmacro %}\n{% include notice %}\n\n{{ nobody }}\n",
             4,
-            "it uses nobody",
+            "the template uses nobody",
         ),
-        ("layout.html", "<p>\n{% include notice %}\n{% endif %}", 3, "it does not compile"),
+        ("layout.html", "<p>\n{% include notice %}\n{% endif %}", 3, "the template has a syntax error"),
     ],
 )
 def test_the_error_names_file_line_and_reason(
@@ -67,8 +87,8 @@ def test_the_error_names_file_line_and_reason(
     ("file", "text", "expected"),
     [
         ("layout.txt", "Hello.", "the line {% include notice %} is missing"),
-        ("account/lockt/body.txt", "Hello.", "it replaces nothing"),
-        ("account/locked/notice.toml", "", "it replaces nothing"),
+        ("account/lockt/body.txt", "Hello.", "there is no built-in template with this name"),
+        ("account/locked/notice.toml", "", "there is no built-in template with this name"),
     ],
 )
 def test_a_useless_file_is_an_error(sender: Sender, tmp_path: Path, file: str, text: str, expected: str) -> None:
@@ -89,7 +109,7 @@ def test_all_mistakes_are_reported_together(sender: Sender, tmp_path: Path) -> N
     with pytest.raises(Misconfigured) as caught:
         Renderer(sender, tmp_path).check()
     first, *rest = str(caught.value).splitlines()
-    assert first == "These email templates are wrong:"
+    assert first == "The following email templates have errors:"
     assert [line.strip().partition(",")[0] for line in rest] == [
         str(tmp_path / "layout.txt"), str(tmp_path / "account/locked/subject.txt"),
         str(tmp_path / "ticket/closed/subject.txt"),
@@ -99,7 +119,7 @@ def test_all_mistakes_are_reported_together(sender: Sender, tmp_path: Path) -> N
 def test_a_template_must_work_without_optional_facts(sender: Sender, tmp_path: Path) -> None:
     """The sample alone would not show this mistake."""
     override(tmp_path, "submission/status_report/subject.txt", "Report: {{ file_name[:20] }}")
-    with pytest.raises(Misconfigured, match=r"subject\.txt, line 1: it fails: TypeError"):
+    with pytest.raises(Misconfigured, match=r"subject\.txt, line 1: the template could not be rendered: TypeError"):
         Renderer(sender, tmp_path).check()
 
 

@@ -98,10 +98,11 @@ def test_a_notice_shows_every_word_of_its_sample_in_both_parts(renderer: Rendere
     html = " ".join(" ".join((*page.words, *links)).split())
     for value in renderer.template(name).sample.values():
         if isinstance(value, str) and not re.fullmatch(
-            r"\d{4}-\d\d-\d\d|/.*|renew_\w+|processed|partly_accepted", value
+            r"\d{4}-\d\d-\d\d|/.*|renew_\w+|processed|partly_accepted|refused", value
         ):
-            assert value in text + str(message["Subject"]), f"{name}: text"
-            assert value in html, f"{name}: html"
+            words = " ".join(value.split())
+            assert words in text + str(message["Subject"]), f"{name}: text"
+            assert words in html, f"{name}: html"
 
 
 @pytest.mark.parametrize("name", NAMES)
@@ -168,11 +169,11 @@ def test_steps_of_a_ticket_become_one_mail_about_the_last(renderer: Renderer) ->
     steps = [Notice(name, "bo@example.org", name, renderer.template(name).sample, PLANNED_AT) for name in names]
     mail = renderer.render_all(steps)
     text = " ".join(part(parsed(mail), "plain").split())
-    assert mail.subject == "Your request is solved – ticket T2026-000042"
+    assert mail.subject == "Ticket T2026-000042 has been resolved"
     assert text.startswith(
-        "Read how we solved it. If it still does not work, reply on that page by Friday, January 16,"
+        "Your ticket has been resolved. If you are still having the problem, please reply on the ticket page by Friday,"
     )
-    assert "https://portal.example.org/tickets/T2026-000042 Before that: - We answered your request" in text
+    assert "https://portal.example.org/tickets/T2026-000042 Earlier updates: - The help desk has replied" in text
     assert renderer.render_all(steps[:1]) == renderer.render(steps[0])
 
 
@@ -184,8 +185,10 @@ def test_missing_reports_of_several_pharmacies_are_one_table(renderer: Renderer)
         for name in ("First Pharmacy", "Second Pharmacy", "Third Pharmacy")
     ]
     mail = renderer.render_all(overdue)
-    assert mail.subject == "Action needed: no reports from 3 pharmacies"
-    assert "Third Pharmacy: no report since Thursday, January 1, 2026." in " ".join(part(parsed(mail), "plain").split())
+    assert mail.subject == "Submissions overdue for 3 pharmacies"
+    assert "Third Pharmacy: submission overdue, starting with Thursday, January 1, 2026." in " ".join(
+        part(parsed(mail), "plain").split()
+    )
 
 
 def test_every_attempt_gives_the_same_bytes(renderer: Renderer, sender: Sender) -> None:
@@ -352,13 +355,13 @@ def test_a_wrong_sender_is_refused_at_start(sender: Sender, field: str, value: s
 @pytest.mark.parametrize(
     ("file_name", "shown"),
     [
-        ("x" * 100 + ".dat", "Action needed: 2 of 120 records not stored – " + "x" * 22 + "..."),
+        ("x" * 100 + ".dat", "Action needed: 2 of 120 records rejected – " + "x" * 24 + "..."),
         (
             "the long name of a file that somebody has written out in words.dat",
-            "not stored – the long name of a...",
+            "rejected – the long name of a file...",
         ),
-        ("Übergröße_日本.dat", "not stored – Übergröße_日本.dat"),
-        ("a.dat\r\nBcc: evil@example.org", "not stored – a.dat Bcc..."),
+        ("Übergröße_日本.dat", "rejected – Übergröße_日本.dat"),
+        ("a.dat\r\nBcc: evil@example.org", "rejected – a.dat Bcc: evil@example.org"),
     ],
 )
 def test_a_long_file_name_is_cut_in_the_subject(renderer: Renderer, file_name: str, shown: str) -> None:

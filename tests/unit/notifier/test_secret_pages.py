@@ -39,7 +39,7 @@ def test_a_secret_link_leads_to_the_sites_own_page(sender, renderer, page, notic
 
 @pytest.mark.parametrize("address", ["/reset", "/#/reset/{id}"])
 def test_an_address_that_would_lose_the_id_or_the_secret_is_refused(sender, address):
-    with pytest.raises(Misconfigured, match="reset needs"):
+    with pytest.raises(Misconfigured, match="reset must contain"):
         replace(sender, portal_pages={"reset": address})
 
 

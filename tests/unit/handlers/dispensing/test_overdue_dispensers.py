@@ -12,6 +12,7 @@ from handlers.dispensing.deadlines import Overdue, list_escalated_dispensers
 from handlers.outcomes import DONE, Defer, Done, Refuse
 from messages.dispensation import DispensationFileSubmitted, DispensationRecordSubmitted
 from messages.dispenser import DispenserClosed, DispenserExemptionDeclared, DispenserExemptionEnded
+from notifier.render import build_preview
 from store.contract import Transaction
 from tests.helpers.asap_writer import write_void, write_zero_report
 from tests.helpers.pharmacy_files import PHARMACY, as_test, dispensing, file, hand_in, json_record, register
@@ -68,8 +69,8 @@ async def test_rule_42_the_administrators_digest_lists_who_stayed_overdue(bench:
     assert await bench.sweep(date(2026, 6, 25), "administrators_digest") == []
     await bench.sweep(date(2026, 6, 26), "administrators_digest")
     assert bench.digest == {
-        "Missing reports (1)": [
-            "EXAMPLE PHARMACY (AB1234563), 860-555-0123, pharmacy@example.org: report due on Wednesday, June 17, 2026"
+        "Overdue submissions (1)": [
+            "EXAMPLE PHARMACY (AB1234563), 860-555-0123, pharmacy@example.org: submission was due on Wednesday, June 17, 2026"
         ]
     }
 
@@ -86,7 +87,7 @@ async def test_rule_42_the_notice_names_the_first_day_not_covered(bench: Bench) 
     await register(bench)
     (notice,) = await bench.sweep(date(2026, 6, 23), "overdue_dispensers")
     assert (notice.facts["missing_from"], notice.facts["due_on"]) == ("2026-06-20", "2026-06-22")
-    assert b"for Saturday, June 20, 2026 and" in bench.written[-1].content
+    assert "starting with Saturday, June 20, 2026." in " ".join(build_preview(bench.written[-1]).text.split())
 
 
 async def test_rule_42_a_reminder_of_a_missed_sweep_is_sent_later(bench: Bench) -> None:

@@ -107,7 +107,7 @@ async def test_rule_96_a_request_of_an_investigator_waits_in_the_list(bench: Ben
     await office.send(ReviewCaseOpened(account_id="KIM", case_number="C-1"))
     await office.defer("KIM", "Robin", "Example", "1980-01-31", request_id="P-1", case_number="C-1")
     listed = await bench.store.read(lambda tx: requests_waiting(digest(office, tx)))
-    assert listed.rows == ("P-1, by KIM, asked 1 day ago",)
+    assert listed.rows == ("P-1, submitted by KIM 1 day ago",)
 
 
 async def test_rule_117_doubtful_patients_are_counted_and_not_named(bench: Bench) -> None:
@@ -122,7 +122,7 @@ async def test_rule_117_doubtful_patients_are_counted_and_not_named(bench: Bench
         )
 
     await bench.store.write(unit)
-    for days, expected in ((1, "1 new, 1 waiting"), (2, "")):
+    for days, expected in ((1, "Review 1 possible patient match (1 new)"), (2, "")):
         today = NOW.date() + timedelta(days=days)
 
         async def sections(tx: Transaction, today: date = today) -> list[str]:

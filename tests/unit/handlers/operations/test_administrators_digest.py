@@ -37,7 +37,11 @@ async def test_rule_11_each_administrator_gets_one_a_day(bench: Bench) -> None:
     await bench.change(DEAD)
     await bench.sweep(TODAY, "administrators_digest")
     assert bench.sent == [("administrators.digest", "a@example.org"), ("administrators.digest", "b@example.org")]
-    assert bench.digest == {"Messages that failed (1)": ["1 of ticket.opened: invalid, the oldest 2 days ago"]}
+    assert bench.digest == {
+        "Messages that could not be processed (1)": [
+            "1 message of type ticket.opened failed with error invalid (oldest: 2 days ago)"
+        ]
+    }
     assert await bench.sweep(TODAY, "administrators_digest") == []
 
 
@@ -47,10 +51,10 @@ async def test_rule_60_it_contains_the_heads_of_the_audit_trail(bench: Bench) ->
     heads = audit.format_heads(await bench.store.read(audit.heads))
     assert await bench.sweep(TODAY, "administrators_digest") == []
     await bench.sweep(TODAY + timedelta(days=6), "administrators_digest")
-    assert bench.digest == {"Heads of the audit trail (1)": [heads]}
+    assert bench.digest == {"Audit trail checkpoint (1)": [heads]}
     await bench.change(DEAD)
     await bench.sweep(TODAY + timedelta(days=7), "administrators_digest")
-    assert bench.digest["Heads of the audit trail"] == [heads]
+    assert bench.digest["Audit trail checkpoint"] == [heads]
     assert heads in build_preview(bench.written[-1]).text
 
 
@@ -85,8 +89,8 @@ async def test_rule_42_r47_missing_reports_and_uncorrected_records_are_listed(be
     await hand_in(bench, file("T1", dispensing("1", DSP09="none")))
     await bench.sweep(date(2026, 6, 30), "administrators_digest")
     assert list(bench.digest) == [
-        "Missing reports (1)",
-        "Files with uncorrected records (1)",
+        "Overdue submissions (1)",
+        "Submissions with uncorrected errors (1)",
     ]
 
 
@@ -96,7 +100,7 @@ async def test_a_long_section_is_shortened(bench: Bench) -> None:
         await bench.change(DEAD.replace("invalid", f"invalid_{number}"))
     await bench.sweep(TODAY, "administrators_digest")
     text = bench.written[-1].content.decode()
-    assert f"Messages that failed ({ROWS_MAX + 7})" in text
+    assert f"Messages that could not be processed ({ROWS_MAX + 7})" in text
     assert "and 7 more" in text
 
 
@@ -108,9 +112,14 @@ async def test_a_heading_counts_things_not_rows(bench: Bench) -> None:
         await bench.send(MailBounced(address=f"bo{number}@example.org", permanence="permanent"))
     await bench.sweep(TODAY, "administrators_digest")
     assert bench.digest == {
-        "Messages that failed (3)": ["3 of ticket.opened: invalid, the oldest 2 days ago"],
-        "Emails that were not sent (3)": ["2 held, the oldest 1 day ago", "1 refused, the oldest 1 day ago"],
-        "Addresses that reject email (3)": ["pharmacies, applicants or former users: 3"],
+        "Messages that could not be processed (3)": [
+            "3 messages of type ticket.opened failed with error invalid (oldest: 2 days ago)"
+        ],
+        "Emails that were not sent (3)": [
+            "2 emails on hold (oldest: 1 day ago)",
+            "1 email rejected (oldest: 1 day ago)",
+        ],
+        "Undeliverable email addresses (3)": ["3 addresses of pharmacies, applicants, or former users"],
     }
 
 
@@ -121,7 +130,7 @@ async def test_rule_11_every_section_says_what_to_do(bench: Bench) -> None:
     await bench.sweep(TODAY, "administrators_digest")
     preview = build_preview(bench.written[-1])
     for shown in (" ".join(preview.text.split()), preview.html):
-        assert "Forward this list to your system operator." in shown
+        assert "Please forward this list to your system operator." in shown
 
 
 def test_every_section_has_its_own_heading_and_place() -> None:
@@ -133,7 +142,7 @@ async def test_rule_22_a_reported_change_is_listed_with_a_link_and_without_its_v
     await open_account(bench.store, "REG-1")
     await bench.send(AccountProfileChanged(account_id="REG-1", last_name="Okafor"))
     await bench.sweep(bench.now.date() + timedelta(days=1), "administrators_digest")
-    assert bench.digest["Changes that users reported (1)"] == ["REG-1: new last name"]
+    assert bench.digest["Profile changes made by users (1)"] == ["REG-1: updated last name"]
     html = build_preview(bench.written[-1]).html
     assert '/admin/accounts/REG-1"' in html
     assert "Okafor" not in html
