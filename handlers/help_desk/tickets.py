@@ -37,7 +37,7 @@ from store.help_desk import ticket_targets, tickets
 from store.help_desk.tickets import Act, Ticket, TicketStep
 
 TICKET_UNKNOWN: Final = Defer("ticket_unknown", "No ticket of this id has been opened.")
-_TARGET_NAMES: Final = {"vendor": "the system's vendor", "state_bureau": "the state's IT bureau"}
+_TARGET_NAMES: Final = {"vendor": "the software vendor", "state_bureau": "the state IT department"}
 _EMAIL_BATCH_INTERVAL: Final = timedelta(minutes=10)
 """Emails about steps are sent on ten-minute boundaries of the clock, so that several steps are combined into one email."""
 

@@ -41,14 +41,14 @@ def _compute_daily_mme(stats: PrescriberFigures) -> Fraction | None:
 def _format_reviews(stats: PrescriberFigures) -> str:
     share = _compute_review_share(stats)
     if share is None:
-        return "None needed"
+        return "None required"
     return f"{stats.reviews_made:,} of {stats.reviews_needed:,} ({percent(share)}%)"
 
 
 def _format_dose(stats: PrescriberFigures) -> str:
     dose = _compute_daily_mme(stats)
     if dose is None:
-        return "Unknown" if stats.not_assessed_fills else "No covered day"
+        return "Unknown" if stats.not_assessed_fills else "No days with an opioid supply"
     return f"{_format_number(dose)} (incomplete)" if stats.not_assessed_fills else _format_number(dose)
 
 
@@ -71,15 +71,15 @@ def _define_count_row(label: str, get_count: Callable[[PrescriberFigures], int])
 
 _EMAIL_ROWS: Final = (
     _EmailRow(
-        "Reviews made in time, of those needed",
+        "Required PMP reviews completed on time",
         get_value=_compute_review_share,
         format_own=_format_reviews,
         format_median=lambda share: f"{percent(share)}%",
     ),
-    _define_count_row("Patients with an opioid", lambda stats: stats.opioid_patients),
+    _define_count_row("Patients who received an opioid", lambda stats: stats.opioid_patients),
     _define_count_row("Opioid fills", lambda stats: stats.opioid_fills),
-    _EmailRow("MME a covered day", get_value=_compute_daily_mme, format_own=_format_dose),
-    _define_count_row("Fills not assessed", lambda stats: stats.not_assessed_fills),
+    _EmailRow("Average MME/day", get_value=_compute_daily_mme, format_own=_format_dose),
+    _define_count_row("Fills that could not be assessed", lambda stats: stats.not_assessed_fills),
 )
 
 

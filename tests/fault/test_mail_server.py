@@ -123,7 +123,7 @@ async def test_a_connection_cut_while_the_hand_over_is_recorded_is_temporary() -
             await writer.wait_closed()
 
         outcome = await transport.send(example_mail(), cut)
-        assert outcome == Temporary(None, "the connection was lost before the content went out")
+        assert outcome == Temporary(None, "the connection was lost before the message was sent")
         assert sink.mails == []
 
 

@@ -83,7 +83,9 @@ class ReportingMonth(Bench):
         """Return the open errors in the administrators' email of a day."""
         if not await self.sweep(june(day), "administrators_digest"):
             return []
-        sections = [rows for title, rows in self.digest.items() if title.startswith("Files with uncorrected records")]
+        sections = [
+            rows for title, rows in self.digest.items() if title.startswith("Submissions with uncorrected errors")
+        ]
         return sections[0] if sections else []
 
     async def read_list(self, name: str, **fields: Any) -> Any:

@@ -125,7 +125,7 @@ async def test_an_international_address_needs_a_server_that_takes_it() -> None:
         assert sink.mails[0].recipient == "jörg@example.org"
     async with MailSink(smtputf8=False) as sink, SmtpTransport(settings(sink)) as transport:
         outcome = await transport.send(example_mail("jörg@example.org"), nothing)
-        assert outcome == Refused(553, "the mail server does not take international addresses (SMTPUTF8)")
+        assert outcome == Refused(553, "the mail server does not support international addresses (SMTPUTF8)")
 
 
 async def test_starttls_with_login(tmp_path: Path) -> None:
@@ -160,7 +160,7 @@ async def test_rule_63_a_site_names_whom_it_trusts_and_how_it_greets(tmp_path: P
 @pytest.mark.parametrize(
     ("wrong", "expected"),
     [
-        ({"smtp_ca_file": "ca.pem"}, "smtp_ca_file is of no use without TLS"),
+        ({"smtp_ca_file": "ca.pem"}, "smtp_ca_file has no effect without TLS"),
         ({"smtp_ca_file": "nowhere.pem", "smtp_tls": "tls"}, "smtp_ca_file nowhere.pem cannot be read"),
         ({"smtp_ca_file": "empty.pem", "smtp_tls": "starttls"}, "smtp_ca_file empty.pem holds no certificate"),
         ({"smtp_local_hostname": "pmp\r\nMAIL FROM:<x@example.org>"}, "smtp_local_hostname must be"),

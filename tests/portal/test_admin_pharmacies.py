@@ -42,7 +42,7 @@ async def test_a_veterinarian_is_added_reports_and_loses_access_when_removed(por
     assert browser.error_at("NPI").startswith("Check the NPI")
     await browser.press("Add pharmacy", {"DEA number": dea.lower(), "NPI": ""})
     assert (browser.title, browser.path) == (VET["Name"], f"/admin/pharmacies/{dea}")
-    welcome = (await portal.mail("Nurse@example.org", "How to report")).text
+    welcome = (await portal.mail("Nurse@example.org", "You are now a reporting contact")).text
     assert ("every 7 days" in welcome, "/reports/how" in welcome) == (True, True)
 
     nurse = await portal.browser()
@@ -90,7 +90,7 @@ async def test_a_missing_report_ends_with_an_exemption_or_a_closing(portal, admi
     assert closed.name in await today(browser), "it still owes the days before"
     await (await browser.follow(closed.name)).follow("Change closing")
     await browser.press("Close pharmacy", {"Stop asking": True})
-    assert "Missing reports" not in await today(browser)
+    assert "Overdue submissions" not in await today(browser)
     assert "Nobody is late" in (await browser.open("/admin/pharmacies?state=late")).text
 
     await (await browser.open(f"/admin/pharmacies/{closed.dea}/change")).press("Save changes")
@@ -129,13 +129,13 @@ async def test_uncorrected_records_are_closed_with_a_reason(portal, admin):
     portal.clock.later(days=9)
     browser = await portal.browser(admin)
     assert "2 open errors" in (await browser.open("/admin/pharmacies?state=errors")).text
-    assert f"{own.name}: 2 records to correct" in await today(browser)
+    assert f"{own.name}: 2 records awaiting correction" in await today(browser)
     await browser.open(next(link.get("href") for link in browser.main.all("a") if "/files/" in link.get("href")))
     assert own.email in browser.text
     await browser.press("Close errors")
     assert browser.error_at("Reason").startswith("Say why")
     await browser.press("Close errors", {"Reason": "Called <i>Sam</i>: never picked up."})
-    assert "Files with uncorrected records" not in await today(browser)
+    assert "Submissions with uncorrected errors" not in await today(browser)
     await browser.open(f"/admin/pharmacies/{own.dea}")
     assert f"Called <i>Sam</i>: never picked up. {admin.email}" in browser.text
     assert own.name not in (await browser.open("/admin/pharmacies?state=errors")).text
@@ -146,10 +146,13 @@ async def test_refused_records_end_with_a_registration_and_the_sender_gets_a_con
     known, browser = await pharmacy(portal), await portal.browser(admin)
     own = Pharmacy(made_up().form["dea_number"], "", "", known.now)
     await submit(portal, own, own.record("1"))
-    await (await browser.open("/admin/today")).follow("Pharmacy with the number")
+    await (await browser.open("/admin/today")).follow("Pharmacy ID")
     if is_real:
         await browser.press("Add pharmacy", VET)
-        assert "refused 1 earlier record " in (await portal.mail("vet@example.org", "How to report")).text
+        assert (
+            "previously rejected 1 record "
+            in (await portal.mail("vet@example.org", "You are now a reporting contact")).text
+        )
     else:
         await (await browser.follow("close the errors")).press("Close errors", {"Reason": "A typing error."})
     assert "unregistered pharmacies" not in await today(browser)

@@ -222,7 +222,7 @@ async def test_an_open_error_fills_in_the_form_that_ends_it(portal):
     assert ("No record waits for a correction" in page.text, page.errors) == (True, [])
 
 
-@pytest.mark.parametrize(("days", "words"), [("10", "We stored the fill of prescription V-17"), ("0", "supply")])
+@pytest.mark.parametrize(("days", "words"), [("10", "The record for prescription V-17 was accepted"), ("0", "supply")])
 async def test_a_slow_workers_result_comes_by_e_mail_and_on_request(portal, practice, monkeypatch, days, words):
     page = await practice.browser.open("/reports/fill")
     process, ask, queue = type(portal.processor).process, portal.broker.ask, []
@@ -254,7 +254,10 @@ async def test_a_slow_workers_result_comes_by_e_mail_and_on_request(portal, prac
 async def test_a_warning_about_a_fill_names_no_file_or_software(portal, practice):
     page = await (await practice.browser.open("/reports/fill")).press(ENTER, practice.answers | {"ZIP code": "123"})
     found = (await page.open("/reports")).text.partition("What we found")[2]
-    for text in (found, " ".join((await portal.mail(practice.vet.email, "Your fill is stored")).text.split())):
+    for text in (
+        found,
+        " ".join((await portal.mail(practice.vet.email, "Your prescription record was accepted")).text.split()),
+    ):
         assert [words for words in ("not one of the US", "file", "software") if words in text] == ["not one of the US"]
 
 
@@ -439,8 +442,12 @@ async def test_each_entry_names_who_entered_it_to_every_contact(portal, practice
     await Practice(portal, practice.vet, await portal.browser(colleague)).withdraw()
     page = await practice.browser.open("/reports")
     assert page.text.index(f"entered by {colleague.email}") < page.text.index(f"entered by {practice.vet.email}")
-    assert f"by {practice.vet.email}" in (await portal.mail(colleague.email, "Your fill is stored")).text
-    assert f"by {colleague.email}" in (await portal.mail(practice.vet.email, "Your fill is withdrawn")).text
+    assert (
+        f"by {practice.vet.email}" in (await portal.mail(colleague.email, "Your prescription record was accepted")).text
+    )
+    assert (
+        f"by {colleague.email}" in (await portal.mail(practice.vet.email, "Your prescription record was voided")).text
+    )
 
 
 async def upload_records(page, own, transaction, *records):

@@ -62,10 +62,14 @@ async def test_no_row_of_today_or_the_daily_e_mail_is_a_bare_id(portal):
     await own.press("Post the alert", {"Concern": "Misuse", "What did": "Lost three times."})
 
     staff = await page_of(portal, admin, "/admin/today")
-    for row in (f"No <b>access ({number})", f"{doctor.name}: new job; is on leave", f"Alert: by {doctor.name}"):
+    for row in (
+        f"No <b>access ({number})",
+        f"{doctor.name}: updated job; is on leave",
+        f"Alert: posted by {doctor.name}",
+    ):
         assert row in staff.text
     assert re.search(
-        rf"Prescribers cannot see this list. {doctor.name}: \d+ prescriptions?, last on \w+day, ", staff.text
+        rf"Prescribers cannot see this list. {doctor.name}: \d+ prescriptions?, most recently on \w+ \d+, ", staff.text
     )
     assert not re.search("[0-9a-f]{32}", staff.text)
     await staff.open(re.search(r'href="(/alerts/posted/\w+)"', staff.response.text)[1])
@@ -76,7 +80,7 @@ async def test_no_row_of_today_or_the_daily_e_mail_is_a_bare_id(portal):
     await portal.catch_up()
     mails = [*await portal.mails(admin.email), *await portal.mails(applicant.email)]
     words = re.sub(r"https://\S+", "", " ".join(mail.text for mail in mails))
-    assert "Registration, Admin" in words and "1 prescriber is named in today's list" in words
+    assert "Registration, Admin" in words and "1 prescriber is listed on the Dashboard" in words
     assert applicant.id[:8] not in words and doctor.form["dea_number"] not in words
     assert not re.search("[0-9a-f]{32}", words)
 

@@ -37,7 +37,7 @@ async def test_a_new_ticket_leads_to_the_register_and_leaves_today_with_its_answ
     staff = await (await portal.browser(await portal.person(ADMIN))).open("/admin/today")
     await (await staff.follow(MARKUP)).press("Send answer", {"Your answer": "We will add you."})
     assert (await staff.follow("Add a pharmacy or practice")).path == "/admin/pharmacies/new"
-    assert "needs an answer" not in (await staff.open("/admin/today")).text
+    assert "needs a response" not in (await staff.open("/admin/today")).text
 
 
 async def test_staff_take_every_step_and_the_requester_reads_only_what_is_meant_for_them(portal):

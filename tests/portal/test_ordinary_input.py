@@ -89,6 +89,6 @@ async def test_a_typing_error_in_a_search_is_no_task_and_opens_no_case(portal):
         assert "Check the year" in treating.error_at("Date of birth")
         await investigating.press("Send the request", patient | {"Case number": "26 0024/A"})
         assert "no open case" in investigating.error_at("Case number")
-    assert "Refused patient searches" not in (await (await portal.browser(chief)).open("/admin/today")).text
+    assert "Denied patient searches" not in (await (await portal.browser(chief)).open("/admin/today")).text
     assert portal.counted.number("SELECT count(*) FROM conduct_cases") == 0
     assert "We have your request" in (await investigating.press("Send the request", {"Case number": "26 0042/A"})).text

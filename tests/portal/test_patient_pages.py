@@ -13,7 +13,7 @@ from workers.portal.pages.administrators import cards
 from workers.scheduler.projection import TreatmentsProjection
 
 WHY = {"How do you know?": "The pharmacy <b>said</b> so."}
-MIXES, PAIRS = "Reports that may show two people", "Patients who may be one person"
+MIXES, PAIRS = "Possible patient mix-ups", "Possible patient matches"
 
 
 async def administrator(portal):
@@ -40,7 +40,7 @@ async def test_a_proposal_is_compared_merged_found_again_and_undone(portal):
     await fills(portal, doctor, "Robert", "Quill", patient={"gender": "M", "middle_name": "LEE"})
     await fills(portal, doctor, "Bob", "Quill", patient={"gender": "M"})
     await compare_patients(portal)
-    await (await admin.open("/admin/today")).follow("1 new, 1 waiting")
+    await (await admin.open("/admin/today")).follow("Review 1 possible patient match (1 new)")
     assert "Quill" not in admin.text
     await admin.follow("Proposal 1")
     assert "Last name Quill Quill Agrees" in admin.text
@@ -81,7 +81,7 @@ async def test_mixed_up_patients_are_told_apart_and_joined_again(portal):
     user = await (await (await portal.browser(doctor)).open("/search")).press("Search", asking("Toby", "Quill"))
     await (await user.follow("Report mixed-up patients")).press("Send", {"What did you notice?": "Not all are his."})
     await compare_patients(portal)
-    await (await admin.open("/admin/today")).follow("Proposal 1")
+    await (await admin.open("/admin/today")).follow("Possible mix-up 1")
     assert "Not all are his." in admin.text
     assert "Differs: ZIP code" in admin.text
     assert not re.search("[0-9a-f]{32}", admin.text)
@@ -130,7 +130,9 @@ async def test_every_proposal_is_on_one_page_and_old_ones_stay_on_today(portal):
         await proposals.propose_match(tx, "b" * 32, "", ["two persons in one report: request P-1"], now=long_ago)
 
     await portal.store.write(propose)
-    admin = await (await (await administrator(portal)).open("/admin/today")).follow("27 waiting")
+    admin = await (await (await administrator(portal)).open("/admin/today")).follow(
+        "Review 27 possible patient matches"
+    )
     listed = re.findall(r"Proposal (\d+)", admin.text)
     listed += re.findall(r"Proposal (\d+)", (await admin.press("Next page")).text)[1:]
     assert list(map(int, listed)) == [28, *sorted(range(1, 28), key=lambda no: (no % 5, no), reverse=True)]

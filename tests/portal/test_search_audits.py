@@ -44,7 +44,7 @@ async def test_a_report_of_misuse_is_investigated_and_leaves_today(portal):
 
     await (await admin.open(case)).press("Close case", {"What did you find?": "Substantiated", "I understand": True})
     today = (await admin.open("/admin/today")).text
-    assert ("Open misconduct reports" in today, "Closed misconduct reports" in today) == (False, True)
+    assert ("Open complaints" in today, "Closed complaints" in today) == (False, True)
 
     colleague = await (await portal.browser(await portal.person(ADMIN))).open("/admin/searches")
     await (await colleague.follow("Searches by one user")).press("Find the user", {"Name": administrator.email})

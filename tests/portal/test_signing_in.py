@@ -47,7 +47,7 @@ async def test_an_applicant_resets_the_password_and_mistakes_keep_the_link(porta
     applicant = await portal.applicant()
     browser = await (await portal.browser()).open("/forgot-password")
     await browser.press("Send the link", {"Email address": applicant.email})
-    link = await portal.link(applicant.email, "Set a new password")
+    link = await portal.link(applicant.email, "Reset your password")
     await browser.open(link)
     await browser.press("Set", {"Link from": link, "New password": NEW, "Confirm": NEW + "x"})
     assert "differ" in browser.error_at("Confirm")
@@ -66,7 +66,7 @@ async def test_a_one_time_link_opens_tickets_and_nothing_else(portal):
     )  # fmt: skip
     browser = await (await portal.browser()).open("/enter")
     await browser.press("Send the link", {"Email address": doctor.email})
-    link = await portal.link(doctor.email, "one-time link")
+    link = await portal.link(doctor.email, "one-time sign-in link")
     await browser.open(link)
     await browser.open(link)
     assert (await browser.press("Continue", {"Link from": link})).path == "/tickets"

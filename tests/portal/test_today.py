@@ -88,10 +88,10 @@ async def test_an_accused_administrator_sees_no_row_of_their_case(portal):
     accused, colleague = await portal.browser(person), await portal.browser(await portal.person(ADMIN))
     for case_id, about in (("1", {"account_id": person.id}), ("2", {"account_email": person.email}), ("3", {})):
         await portal.does(ConductReported, case_id=case_id, what="suspected_misuse", text="Snoops.", **about)
-    assert "Open misconduct reports (1)" in await needs_you(accused)
-    assert "Open misconduct reports (3)" in await needs_you(colleague)
+    assert "Open complaints (1)" in await needs_you(accused)
+    assert "Open complaints (3)" in await needs_you(colleague)
     await portal.does(ConductOutcomeRecorded, case_id="1", actor=ADMINISTRATOR, outcome="unfounded")
-    assert ["Closed misconduct" in await needs_you(browser) for browser in (accused, colleague)] == [False, True]
+    assert ["Closed complaints" in await needs_you(browser) for browser in (accused, colleague)] == [False, True]
 
 
 async def test_a_section_is_read_alone(portal):
@@ -122,7 +122,7 @@ async def test_a_stopped_address_leads_to_its_account(portal):
     doctor, admin = await portal.person(), await portal.browser(await portal.person(ADMIN))
     for address in (doctor.email, "pharmacy@example.org"):
         await portal.does(MailBounced, address=address, permanence="permanent", status="5.1.1")
-    assert "Pharmacies, applicants or former users: 1" in await needs_you(admin)
+    assert "1 address of pharmacies, applicants, or former users" in await needs_you(admin)
     assert (await admin.follow(doctor.name)).path == f"/admin/accounts/{doctor.id}"
 
 

@@ -114,8 +114,8 @@ async def _mails_leave(site):
     mails = [mail_parser.parsed(file.read_bytes()) for file in folder.glob("*.eml")]
     assert {mail["To"] for mail in mails} == {recipient for _, recipient in due}
     text = "\n".join(f"{mail['Subject']}\n{mail.get_body(('plain',)).get_content()}" for mail in mails)
-    assert not re.search(r"\bNone\b|Nothing to do today", text)
-    assert "Action needed: 1 of 2 records not stored" in text
+    assert not re.search(r"\bNone\b|No action needed today", text)
+    assert "Action needed: 1 of 2 records rejected" in text
     for link_id, secret in site.told["links"].values():
         assert f"/{link_id}#{secret}" in text
 

@@ -67,7 +67,9 @@ async def submits(system: RunningSystem, person: Person, *, supervisors: Sequenc
 async def registers(system: RunningSystem, person: Person, *, supervisors: Sequence[str] = ()) -> None:
     """Submit the registration form and open the link in the email."""
     await submits(system, person, supervisors=supervisors)
-    registration_id, token = (await system.reads_one(person.email, "Confirm your email address to register")).link
+    registration_id, token = (
+        await system.reads_one(person.email, "Confirm your email address to continue your registration")
+    ).link
     await system.portal.does(RegistrationEmailVerified, registration_id=registration_id, token=Secret(token))
 
 
@@ -104,4 +106,4 @@ async def joins(system: RunningSystem, person: Person) -> None:
             await shows(system, person, document)
             await is_judged(system, person, document)
     assert (await approves(system, person)).status == "accepted"
-    assert "Your account is ready" in (await system.reads(person.email))[-1].subject
+    assert "Your registration has been approved" in (await system.reads(person.email))[-1].subject

@@ -133,7 +133,7 @@ async def sends_a_file_with_faults(system: RunningSystem, listener: Listener) ->
     assert event == {name: value for name, value in report.items() if name != "faults"}, "the counts, and no record"
     assert (event["transaction"], event["status"], event["faults_total"]) == ("MONDAY-1", "partly_accepted", 2)
     assert counts(event) == {"stored": 2, "with_errors": 2}
-    mail = await system.reads_one(REPORTS, "Action needed: 2 of 4 records not stored – of-the-day.dat")
+    mail = await system.reads_one(REPORTS, "Action needed: 2 of 4 records rejected – of-the-day.dat")
     assert "received on Monday, March 9, 2026, 6:00 PM EDT" in mail.text
     assert "Prescription 700002" in mail.text
     assert "Prescription 700003" in mail.text
@@ -177,7 +177,7 @@ async def own_list(system: RunningSystem, name: str, field: str) -> list[JsonVal
 async def sends_corrections(system: RunningSystem, listener: Listener) -> None:
     """There is one reminder. The corrected records get a clean report, and no other reminder follows (rule 47)."""
     await system.day_comes(date(2026, 3, 10))
-    reminder = await system.reads_one(REPORTS, "2 records still not stored – of-the-day.dat")
+    reminder = await system.reads_one(REPORTS, "2 rejected records to correct – of-the-day.dat")
     assert all(shown in reminder.text for shown in ("700002", "700003", "AB1234563", "Monday, March 9, 2026"))
     assert await own_list(system, "open_errors", "prescription_number") == ["700003", "700002"]
     one = await sends(system, file_of(system, "TUESDAY-1", dispensed("700002", MONDAY)))
@@ -188,7 +188,7 @@ async def sends_corrections(system: RunningSystem, listener: Listener) -> None:
     events = [await listener.hears(), await listener.hears()]
     assert [(event["transaction"], event["faults_total"]) for event in events] == [("TUESDAY-1", 0), ("TUESDAY-2", 0)]
     clean = await system.reads(REPORTS)
-    assert all("There is nothing to do." in mail.text for mail in clean)
+    assert all("No action is needed." in mail.text for mail in clean)
     assert [mail.files for mail in clean] == [{}, {}]
     await system.day_comes(date(2026, 3, 11))
     assert await system.reads(REPORTS, OWNER) == []
@@ -201,7 +201,7 @@ async def falls_silent(system: RunningSystem) -> None:
         mails = await system.reads(OWNER)
         assert len(mails) == reminded, day
         for mail in mails:
-            assert "Action needed: no report for March 10 – Example Pharmacy" in mail.subject
+            assert "Submission overdue for March 10 – Example Pharmacy" in mail.subject
             assert "2026-03-11" in mail.text or "Wednesday, March 11, 2026" in mail.text
     await system.queues_are_read_to_today()
     assert await own_list(system, "missing_days", "missing_from") == ["2026-03-10"]
@@ -222,7 +222,7 @@ async def says_that_there_was_nothing(system: RunningSystem, listener: Listener)
     await system.day_comes(date(2026, 3, 18))
     assert await system.reads(OWNER) == []
     await system.day_comes(date(2026, 3, 19))
-    await system.reads_one(OWNER, "Action needed: no report for March 17")
+    await system.reads_one(OWNER, "Submission overdue for March 17")
 
 
 async def another_gateway_sends_for_it(system: RunningSystem) -> None:
@@ -242,9 +242,9 @@ async def another_gateway_sends_for_it(system: RunningSystem) -> None:
     assert await system.senders[RIVAL].is_refused(DispensationRecordSubmitted, **alone) == "R21"
     assert stored(system) == before
     await system.day_comes(date(2026, 3, 23))
-    await system.reads_one(OWNER, "Action needed: no report")
+    await system.reads_one(OWNER, "Submission overdue")
     assert (await system.senders[GATEWAY].does(DispensationRecordSubmitted, **alone))["verdict"] == "stored"
     await system.day_comes(date(2026, 3, 24))
     # The record was filled on March 19, so the two overdue days before it are still missing.
-    await system.reads_one(OWNER, "Action needed: nothing reported for March 17 to March 18")
+    await system.reads_one(OWNER, "Action needed: no data reported for March 17 to March 18")
     assert stored(system) == before + 1

@@ -90,15 +90,15 @@ async def two_treatments_begin(system: RunningSystem) -> None:
         await reports(system, f"FILE-{number}", fill(ROBIN, number), fill(JULES, number))
     await system.day_comes(system.today + timedelta(days=1))
     digest = (await system.reads(ADMINISTRATOR))[-1]
-    assert "1 prescriber is named in today's list" in digest.text
+    assert "1 prescriber is listed on the Dashboard" in digest.text
 
 
 async def digests(system: RunningSystem) -> Sequence[str]:
     """Return the reminders of reviews that Sam has got since the last look. If another reminder is due, one email lists both."""
     found: list[str] = []
     for mail in await system.reads(SAM.email):
-        is_own = "patient review" in mail.subject
-        found += [mail.subject] if is_own else re.findall(r"\d+ patient reviews? [^:]+(?=:)", mail.text)
+        is_own = "PMP review" in mail.subject
+        found += [mail.subject] if is_own else re.findall(r"\d+ PMP reviews? [^:]+(?=:)", mail.text)
     return found
 
 
@@ -112,7 +112,7 @@ async def is_reminded_on_the_right_days(system: RunningSystem) -> None:
     await digests(system)
     for days_left in (15, 14, 13, 8, 7, 6, 2, 1, 0):
         await system.day_comes(DUE_ON - timedelta(days=days_left))
-        wanted = ["2 patient reviews due soon"] if days_left in (13, 6, 0) else []
+        wanted = ["2 PMP reviews due soon"] if days_left in (13, 6, 0) else []
         assert await digests(system) == wanted, days_left
     assert await reviews_in_the_portal(system) == {ROBIN, JULES}
 
@@ -138,7 +138,7 @@ async def a_delegate_reviews_one(system: RunningSystem) -> None:
     assert await reviews_in_the_portal(system) == {JULES}
     for days in (7, 8, 9):
         await system.day_comes(DUE_ON + timedelta(days=days))
-        assert await digests(system) == (["1 patient review overdue"] if days == 8 else []), days
+        assert await digests(system) == (["1 PMP review overdue"] if days == 8 else []), days
 
 
 async def a_voided_record_ends_the_other(system: RunningSystem) -> None:

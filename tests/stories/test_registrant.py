@@ -57,7 +57,7 @@ async def test_a_dentists_access(settle: Settle) -> None:
 async def registers_and_verifies(system: RunningSystem) -> None:
     """The first link is too old. The second one works once (rule 13)."""
     await submits(system, DANA)
-    received = await system.reads_one(DANA.email, "Confirm your email address to register")
+    received = await system.reads_one(DANA.email, "Confirm your email address to continue your registration")
     assert "Notarized identity-verification form: not yet received" in received.text
     await system.day_comes(date(2026, 3, 5))
     assert await follows(system, received.link) == "link_expired"
@@ -76,14 +76,14 @@ async def follows(system: RunningSystem, link: tuple[str, str]) -> str | None:
 
 async def shows_documents(system: RunningSystem) -> None:
     """The email says what a document lacks. An approval needs both documents (rules 4, 14)."""
-    wanted = await system.reads_one(DANA.email, "Send your documents before")
+    wanted = await system.reads_one(DANA.email, "Submit your registration documents before")
     assert "Copy of a government-issued photo ID: not yet received" in wanted.text
     for document in ("identity_form", "photo_id"):
         await shows(system, DANA, document)
     assert await system.reads(DANA.email) == []
     await is_judged(system, DANA, "photo_id")
     await is_judged(system, DANA, "identity_form", "signature")
-    wanted = await system.reads_one(DANA.email, "Send your documents before")
+    wanted = await system.reads_one(DANA.email, "Submit your registration documents before")
     assert "a signature or the notary's seal is missing" in wanted.text
     assert "photo ID" not in wanted.text
     answer = await approves(system, DANA)
@@ -103,7 +103,7 @@ async def is_asked_and_approved(system: RunningSystem) -> None:
         ApprovalAdministratorDecided, registration_id=DANA.name, decision="want_information",
         administrator=ADMINISTRATOR, question=question,
     )  # fmt: skip
-    assert question in (await system.reads_one(DANA.email, "Answer a question to continue your registration")).text
+    assert question in (await system.reads_one(DANA.email, "More information is needed for your registration")).text
     await system.day_comes(APPROVED_ON)
     digest = await system.reads(ADMINISTRATOR)
     assert all("Dana" not in mail.text for mail in digest), "it waits on the applicant, not on an administrator"
@@ -112,7 +112,7 @@ async def is_asked_and_approved(system: RunningSystem) -> None:
     (waiting,) = await system.portal.reads("registrations", administrator=ADMINISTRATOR)
     assert [(one.question, one.answer) for one in waiting.questions] == [(question, "The one in Hartford.")]
     assert (await approves(system, DANA)).status == "accepted"
-    approved = await system.reads_one(DANA.email, "Your account is ready")
+    approved = await system.reads_one(DANA.email, "Your registration has been approved")
     assert "CSP.Dana" in approved.text
     assert "1980" not in approved.text
     assert await reminder_at_login(system) == (90, False)
@@ -161,7 +161,7 @@ async def chooses_a_new_one(system: RunningSystem) -> None:
     unknown = await system.portal.ask(AccountPasswordResetRequested, address=STRANGER)
     assert known.model_dump(exclude={"message_id"}) == unknown.model_dump(exclude={"message_id"})
     assert await system.reads(STRANGER) == []
-    reset_id, token = (await system.reads_one(DANA.email, "Set a new password")).link
+    reset_id, token = (await system.reads_one(DANA.email, "Reset your password")).link
     link = {"reset_id": reset_id, "token": Secret(token)}
     assert await system.portal.is_refused(AccountPasswordReset, **link, password=Secret("short")) == "password_too_weak"
     assert (
@@ -184,14 +184,14 @@ async def is_suspended_until_a_date(system: RunningSystem) -> None:
         AccountSuspended, account_id=DANA.name, administrator=ADMINISTRATOR, ground="not_cooperating",
         reason="Two letters have not been answered.", until=until,
     )  # fmt: skip
-    shown = await system.reads_one(DANA.email, "Your account is suspended")
+    shown = await system.reads_one(DANA.email, "Your account has been suspended")
     assert "Two letters have not been answered." in shown.text
     assert f"{until:%B} {until.day}, {until.year}" in shown.text
     await system.day_comes(until - timedelta(days=1))
     assert await logs_in(system, RENEWED) == "not_active"
     assert await system.reads(DANA.email) == []
     await system.days_pass_until(until)
-    await system.reads_one(DANA.email, "You can sign in again")
+    await system.reads_one(DANA.email, "Your account has been reinstated")
     assert await logs_in(system, RENEWED) is None
 
 
@@ -203,17 +203,17 @@ async def loses_and_renews_the_csp(system: RunningSystem) -> None:
     for days_left in (30, 14, 7, 1):
         await system.day_comes(lapses_on - timedelta(days=days_left))
         left = "1 day left" if days_left == 1 else f"{days_left} days left"
-        await system.reads_one(DANA.email, f"Renew your controlled-substance registration – {left}")
+        await system.reads_one(DANA.email, f"Renew your controlled substance registration – {left}")
         if days_left > 7:
             await system.days_pass_until(system.today + timedelta(days=1))
             assert await system.reads(DANA.email) == []
     await system.days_pass_until(lapses_on)
-    await system.reads_one(DANA.email, "Renew your controlled-substance registration to sign in")
+    await system.reads_one(DANA.email, "Account suspended: renew your controlled substance registration")
     assert await logs_in(system, RENEWED) == "not_active"
     await system.days_pass_until(lapses_on + timedelta(days=1))
     digest = await system.reads(ADMINISTRATOR)
-    assert "Dana: controlled-substance registration" in digest[-1].text
+    assert "Dana: controlled substance registration" in digest[-1].text
     renewed = await system.portal.does(CredentialChanged, **csp, expires_on=lapses_on + timedelta(days=730))
     assert renewed["accounts_changed"] == 1
-    await system.reads_one(DANA.email, "You can sign in again")
+    await system.reads_one(DANA.email, "Your account has been reinstated")
     assert await logs_in(system, RENEWED) is None

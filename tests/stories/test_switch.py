@@ -66,7 +66,7 @@ async def test_a_state_switches(settle_anywhere, tmp_path):
     assert await system.reads(MAX, "pharmacy@example.org", "oldtown@example.org") == []
     for address in (LEE, MAX):
         await system.portal.does(AccountPasswordResetRequested, address=address)
-        link = re.search(r"/reset/(\w+)#(\S+)", (await system.reads_one(address, "Set a new password")).text)
+        link = re.search(r"/reset/(\w+)#(\S+)", (await system.reads_one(address, "Reset your password")).text)
         await system.portal.does(AccountPasswordReset, reset_id=link[1], token=Secret(link[2]), password=PASSWORD)
     assert await system.portal.is_refused(AccountLoginAttempted, address=MAX, password=PASSWORD) == "not_active"
     lee = (await system.portal.does(AccountLoginAttempted, address=LEE, password=PASSWORD))["account_id"]

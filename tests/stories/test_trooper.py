@@ -54,8 +54,8 @@ async def is_approved_once_listed(system: RunningSystem) -> None:
     of_yesterday = late | {"sent_on": date(2026, 3, 2), "persons": (), "administrator": ADMINISTRATOR}
     assert await system.portal.is_refused(ApprovalAgencyListReceived, **of_yesterday) == "superseded"
     assert (await approves(system, JO)).status == "accepted"
-    approved = await system.reads_one(JO.email, "Your account is ready")
-    assert "Your access is limited until you have completed the 30-minute training in person." in approved.text
+    approved = await system.reads_one(JO.email, "Your registration has been approved")
+    assert "Your access will be limited until you have completed the 30-minute in-person training." in approved.text
 
 
 async def the_agency_lists(system: RunningSystem, *persons: Person) -> None:
@@ -93,10 +93,10 @@ async def asks_without_and_with_a_case(system: RunningSystem) -> None:
     assert await queries(system, case_number=CASE) is None
     await system.portal.does(ReviewCaseClosed, account_id=JO.name, case_number=CASE)
     assert await queries(system, case_number=CASE) == "no_active_case"
-    await system.reads_one(ADMINISTRATOR, "New misconduct report to review")
+    await system.reads_one(ADMINISTRATOR, "New complaint to review")
     digest = await morning_digest(system)
-    assert "Jo, no active case, 3 times" in digest.text
-    assert "Jo, training missing, once" in digest.text
+    assert "Jo, searched without an open case, 3 times" in digest.text
+    assert "Jo, searched before completing the required training, once" in digest.text
     used = system.site.counted.number("SELECT count(*) FROM patient_queries WHERE case_number = ?", CASE)
     assert used == 1
 
@@ -109,11 +109,11 @@ async def morning_digest(system: RunningSystem) -> ReadMail:
 
 async def is_dropped_from_the_list(system: RunningSystem) -> None:
     """The access does not end by itself. The email lists Jo until an administrator decides (rules 8, 20)."""
-    assert "not on the list" not in (await morning_digest(system)).text
+    assert "not on the staff list" not in (await morning_digest(system)).text
     await the_agency_lists(system, MAX)
     for _ in range(2):
-        assert f"Jo, {JO.agency}, not on the list of Thursday, March 5, 2026" in (await morning_digest(system)).text
+        assert f"Jo, {JO.agency}, not on the staff list dated March 5, 2026" in (await morning_digest(system)).text
     await system.portal.does(AccountDeactivated, account_id=JO.name, administrator=ADMINISTRATOR, ground="not_eligible")
-    await system.reads_one(JO.email, "Your account is closed")
+    await system.reads_one(JO.email, "Your account has been deactivated")
     assert await queries(system, case_number=CASE) == "account_not_active"
-    assert "not on the list" not in (await morning_digest(system)).text
+    assert "not on the staff list" not in (await morning_digest(system)).text

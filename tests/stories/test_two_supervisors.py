@@ -47,10 +47,10 @@ async def is_approved_by_one_of_two(system: RunningSystem) -> None:
     """Both supervisors get a question. One approval and the documents are enough (rules 4, 7)."""
     await registers(system, LEE, supervisors=(SAM.email, KIM.email))
     for supervisor in (SAM, KIM):
-        asked = await system.reads_one(supervisor.email, "Approve Lee Helper as your delegate?")
-        assert "Lee Helper wants to look up patient records for you." in asked.text
-    wanted = await system.reads_one(LEE.email, "Send your documents before")
-    assert "We have also asked Sam Surgeon and Kim Keeper to approve you." in wanted.text
+        asked = await system.reads_one(supervisor.email, "Delegate request from Lee Helper")
+        assert "Lee Helper has requested access to search the" in asked.text
+    wanted = await system.reads_one(LEE.email, "Submit your registration documents before")
+    assert "We have also asked Sam Surgeon and Kim Keeper to approve you as a delegate." in wanted.text
     for document in DOCUMENTS:
         await shows(system, LEE, document)
         await is_judged(system, LEE, document)
@@ -61,7 +61,7 @@ async def is_approved_by_one_of_two(system: RunningSystem) -> None:
     assert await decides(system, SAM, "approve") is None
     assert await decides(system, KIM, "approve") == "nothing_asked"
     assert (await approves(system, LEE)).status == "accepted"
-    approved = await system.reads_one(LEE.email, "Your account is ready")
+    approved = await system.reads_one(LEE.email, "Your registration has been approved")
     assert "Sam Surgeon" in approved.text
     assert "Kim Keeper" not in approved.text
 
@@ -98,8 +98,8 @@ async def may_not_act_while_the_supervisor_is_suspended(system: RunningSystem) -
     await system.portal.does(
         AccountSuspended, account_id=SAM.name, administrator=ADMINISTRATOR, ground="agreement_breach", reason=reason
     )
-    assert reason in (await system.reads_one(SAM.email, "Your account is suspended")).text
-    shown = await system.reads_one(LEE.email, "Your access for Sam Surgeon is paused")
+    assert reason in (await system.reads_one(SAM.email, "Your account has been suspended")).text
+    shown = await system.reads_one(LEE.email, "Your delegate access for Sam Surgeon is on hold")
     assert "Sam Surgeon" in shown.text
     assert reason not in shown.text
     assert await reviews(system, LEE, for_whom=SAM) == "not_linked"
@@ -107,9 +107,9 @@ async def may_not_act_while_the_supervisor_is_suspended(system: RunningSystem) -
     assert await system.portal.is_refused(ReviewRequested, **query) == "not_linked"
     await system.day_comes(system.today + timedelta(days=1))
     (digest,) = await system.reads(ADMINISTRATOR)
-    assert "Lee, not linked, once" in digest.text
+    assert "Lee, searched on behalf of someone who is not their supervisor, once" in digest.text
     await system.portal.does(AccountReinstated, account_id=SAM.name, administrator=ADMINISTRATOR)
-    await system.reads_one(SAM.email, "You can sign in again")
+    await system.reads_one(SAM.email, "Your account has been reinstated")
     assert (await system.portal.does(ReviewRequested, **query))["patient_id"]
 
 
@@ -137,7 +137,7 @@ async def the_roster_is_confirmed(system: RunningSystem) -> None:
 
 async def rosters_asked_for(system: RunningSystem) -> list[str]:
     """Return the requests to confirm the list that Sam got since the last call. Kim gets none."""
-    assert not [mail for mail in await system.reads(KIM.email) if "list of delegates" in mail.subject]
-    mails = [mail for mail in await system.reads(SAM.email) if "list of delegates" in mail.subject]
-    assert all("It has 1 name." in mail.text for mail in mails)
+    assert not [mail for mail in await system.reads(KIM.email) if "Confirm your delegates" in mail.subject]
+    mails = [mail for mail in await system.reads(SAM.email) if "Confirm your delegates" in mail.subject]
+    assert all("You have 1 delegate." in mail.text for mail in mails)
     return [mail.text for mail in mails]

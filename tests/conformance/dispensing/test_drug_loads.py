@@ -182,7 +182,9 @@ async def test_the_daily_e_mail_counts_fills_with_unknown_drugs(store):
         day = SimpleNamespace(tx=tx, today=NOW.date() + timedelta(days=days), last_on=None)
         return await drugs_unknown(day)
 
-    assert await store.read(lambda tx: section(tx, 1)) == SectionRows(("2 fills with 1 unknown code",), 2)
+    assert await store.read(lambda tx: section(tx, 1)) == SectionRows(
+        ("2 prescriptions with 1 unrecognized drug code",), 2
+    )
     assert await store.read(lambda tx: section(tx, 2)) == SectionRows()
 
 

@@ -43,7 +43,9 @@ async def test_a_failed_file_gets_seven_reminders_and_then_reaches_administrator
             assert month.sent == [("submission.error_reminder", CONTACT)]
     assert reminded_on == [3, 4, 5, 6, 7, 8, 9]
     assert await month.listed_errors(9) == []
-    expected = f"EXAMPLE PHARMACY ({DEA}), sent by vendor: file C1 failed on Tuesday, June 2, 2026 and was not replaced"
+    expected = (
+        f"EXAMPLE PHARMACY ({DEA}), submitted by vendor: file C1 failed on June 2, 2026 and has not been resubmitted"
+    )
     assert await month.listed_errors(10) == [expected]
     assert await month.listed_errors(100) == [expected]
     (own_error,) = await month.read_list("open_errors", address=CONTACT)

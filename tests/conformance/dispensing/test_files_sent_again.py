@@ -26,7 +26,7 @@ from tests.unit.handlers.bench import Bench, example_programme
 
 OLD, NEW = "AB1234563", "AS1234563"
 NEWCOMER = {"PHA01": "1245319599", "PHA02": "0700012", "PHA03": NEW, "PHA04": "SAMPLE PHARMACY"}
-SECTION = "Records of unregistered pharmacies (1)"
+SECTION = "Records rejected from unregistered pharmacies (1)"
 
 
 @pytest.fixture
@@ -181,9 +181,9 @@ async def test_staff_see_an_unregistered_pharmacy_until_its_records_are_stored(b
     body = both([dispensing("1")], [dispensing("2"), dispensing("3")])
     await hand_in(bench, body, sender="chain")
     (row,) = await listed(1)
-    assert row.startswith(f"{NEW} (not registered), sent by chain: 2 records")
+    assert row.startswith(f"{NEW} (not registered), submitted by chain: 2 records")
     await register_newcomer(bench)
-    assert "registered now" in (await listed(2))[0]
+    assert "now registered" in (await listed(2))[0]
     await hand_in(bench, body, sender="chain")
     assert await listed(3) is None
 

@@ -68,9 +68,9 @@ async def test_a_gap_gets_seven_reminders_and_then_stays_on_the_administrators_l
     reminded_on = [day for day in range(12, 24) if await resumed.remind(day)]
     assert reminded_on == [13, 14, 15, 16, 17, 18, 19]
     assert {mail.recipient for mail in resumed.written[-2:]} == {CONTACT, "files@example.org"}
-    assert b"nothing reported for June 2 to June 10, 2026" in resumed.written[-1].content
+    assert b"no data reported for June 2 to June 10, 2026" in resumed.written[-1].content
     assert await resumed.listed_errors(19) == []
-    expected = [f"EXAMPLE PHARMACY ({DEA}), sent by gateway: nothing reported for June 2 to June 10, 2026"]
+    expected = [f"EXAMPLE PHARMACY ({DEA}), submitted by gateway: no data reported for June 2 to June 10, 2026"]
     assert await resumed.listed_errors(20) == expected
     assert await resumed.listed_errors(120) == expected
 

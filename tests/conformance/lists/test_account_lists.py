@@ -80,12 +80,12 @@ async def test_users_see_only_their_own_account_and_administrators_learn_of_a_ch
         assert await refused(office, name, administrator="bo@example.org") == "not_an_administrator"
     mails = await rows(office.store, "SELECT count(*) FROM outbox")
     today = {one.title: one for one in (await read(office, "today", **STAFF)).items}
-    assert [(one.reference, one.name, one.text) for one in today["Changes that users reported"].rows] == [
-        ("BO", "Sam O’Brien", "new job, phone"),
+    assert [(one.reference, one.name, one.text) for one in today["Profile changes made by users"].rows] == [
+        ("BO", "Sam O’Brien", "updated job, phone"),
         ("KIM", "Sam Miller", "has retired"),
     ]
-    assert today["Accounts that may no longer qualify"].page == "admin_account"
-    assert today["Registrations overdue for a decision"].rows[0].name == "Sam Sample JO"
+    assert today["Users who may no longer be eligible"].page == "admin_account"
+    assert today["Registrations overdue for review"].rows[0].name == "Sam Sample JO"
     assert (await seen(office, "KIM")).in_question == "employment_retired"
     assert await rows(office.store, "SELECT count(*) FROM outbox") == mails
 

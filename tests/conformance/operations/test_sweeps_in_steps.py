@@ -172,7 +172,7 @@ async def test_a_sweep_that_writes_by_itself_runs_in_one_transaction(store):
 async def test_with_many_requests_the_list_today_shows_the_unusual_use_of_the_last_digest(store):
     async def unusual_use():
         listed = await store.read(lambda tx: today(Context(tx=tx, programme=PROGRAMME, now=NOW), ()))
-        (section,) = (one for one in listed if one.title.startswith("Unusual use"))
+        (section,) = (one for one in listed if one.title.startswith("Unusual search activity"))
         return section
 
     await fill(store, USERS, requests=1200)

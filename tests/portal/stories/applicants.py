@@ -59,7 +59,7 @@ async def test_an_applicant_resets_her_password_and_uploads_the_form(site):
     for box in await page.get_by_label(re.compile("password", re.IGNORECASE)).all():
         await box.fill(dana.password)
     await press(page, "Set the password")
-    await page.goto(await site.link(dana.email, "Send your documents"))
+    await page.goto(await site.link(dana.email, "Submit your registration documents"))
     await sign_in(page, dana)
     await press(page, "Print the identity form")
     await expect(page.get_by_text("Sample.")).to_be_visible()
@@ -78,7 +78,7 @@ async def test_an_applicant_resets_her_password_and_uploads_the_form(site):
 async def test_an_administrator_asks_for_corrections_and_approves(site):
     dana = await site.applicant("Dentist")
     own, page = await site.browser(dana), await site.browser(await site.person(ADMIN))
-    await own.goto(await site.link(dana.email, "Send your documents"))
+    await own.goto(await site.link(dana.email, "Submit your registration documents"))
     await fill(own, {"File": FORM})
     await press(own, "Upload")
 
@@ -101,7 +101,7 @@ async def test_an_administrator_asks_for_corrections_and_approves(site):
     await fill(page, {"Your question": "Is your employer Elm Dental?"})
     await press(page, "Send question")
 
-    await own.goto(await site.link(dana.email, "Send your documents"))
+    await own.goto(await site.link(dana.email, "Submit your registration documents"))
     await expect(own.get_by_text("seal is missing")).to_be_visible()
     await fill(own, {"File": ("signed.pdf", FORM[1] + b" with a seal")})
     await press(own, "Upload")

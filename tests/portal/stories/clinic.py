@@ -30,7 +30,7 @@ async def test_a_doctor_does_the_reviews_and_chooses_between_similar_patients(si
             await asyncio.sleep(0.1)
     due_on = site.today - timedelta(days=3)  # today's sweep may have run before she had an account
     assert (await site.pmp("sweep", "review_due", "--on", due_on.isoformat()))[0] == 0
-    page = await signed_in_at(site, await site.link(doctor.email, "patient review"), doctor)
+    page = await signed_in_at(site, await site.link(doctor.email, "PMP review"), doctor)
     await check(page)
     await press(page, "Open the report")
     await expect(page.get_by_role("heading", level=1)).to_contain_text(f"Maria {last_name}")

@@ -99,8 +99,8 @@ async def test_a_veterinarian_with_only_the_address_enters_corrects_and_withdraw
     await check(page)
     await press(page, "Withdraw the fill")
     await expect(heading).to_have_text("We withdrew the fill")
-    for outcome in ("stored", "corrected", "withdrawn"):
-        await site.mail(own.email, f"Your fill is {outcome}")
+    for outcome in ("accepted", "corrected", "voided"):
+        await site.mail(own.email, f"Your prescription record was {outcome}")
 
 
 async def test_the_form_for_one_fill_asks_only_what_applies(site):

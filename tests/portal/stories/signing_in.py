@@ -48,7 +48,7 @@ async def test_4_a_user_resets_and_changes_the_password_and_accepts_new_terms(si
     assert await ask_for_reset(page, f"nobody.{doctor.email}") == await ask_for_reset(page, doctor.email)
     await check(page)
 
-    link, plain = await site.link(doctor.email, "Set a new password"), await site.browser(java_script_enabled=False)
+    link, plain = await site.link(doctor.email, "Reset your password"), await site.browser(java_script_enabled=False)
     await plain.goto(link)
     await set_password(plain, NEW, **{"Link from the email": link})
     await shows(plain, "Your password is changed")
@@ -103,7 +103,7 @@ async def test_12_a_user_adds_a_second_factor(site):
     await check(page)
 
     await ask_for_reset(page, doctor.email)
-    await page.goto(await site.link(doctor.email, "Set a new password"))
+    await page.goto(await site.link(doctor.email, "Reset your password"))
     await set_password(page, NEW)
     await sign_in(page, doctor, NEW)
     await enter(recovery_codes[0])

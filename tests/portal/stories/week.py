@@ -64,7 +64,7 @@ async def _users(site, page, come_in):
     """Monday: a dentist registers, and a resident has graduated."""
     dentist, resident = await site.applicant("Dentist"), await site.person(RESIDENT, institution_dea_suffix="R12")
     applicant, graduate, numbers = await site.reader(dentist), await site.reader(resident), made_up().form
-    await applicant.open(await site.link(dentist.email, "Send your documents"))
+    await applicant.open(await site.link(dentist.email, "Submit your registration documents"))
     for _ in ("identity form", "photo ID"):
         await applicant.press("Upload", {"File": SCAN})
     await (await graduate.open("/account/role")).press("Continue", {"New role": PRESCRIBER})
@@ -95,7 +95,7 @@ async def _pharmacies(site, page, come_in, late, careless):
     await _send(site, new, new.record("1"))
 
     await come_in()
-    await press(page, "Pharmacy with the number")
+    await press(page, "Pharmacy ID")
     await fill(page, {"Name": new.name, "Type": "Pharmacy", "Email address": new.email})
     await check_as_shown(page)
     await press(page, "Add pharmacy")
@@ -134,7 +134,7 @@ async def _patients(site, page, come_in, doctor):
     await _from_today(page, "Proposal")
     await _decide(page, "Tell them apart")
     await expect(page.locator("main")).to_contain_text("Told apart")
-    await _from_today(page, "1 new, 1 waiting")
+    await _from_today(page, "Review 1 possible patient match (1 new)")
     await press(page, "Proposal")
     await check_as_shown(page)
     await _decide(page, "Merge the records")
@@ -200,7 +200,7 @@ async def _calls(site, page, come_in):
 
     await come_in()
     await check_as_shown(page)
-    for section in ("Refused patient searches", "Parts of the system that fail"):
+    for section in ("Denied patient searches", "Failing system components"):
         await press(page, "Mark as done")
         await expect(page.get_by_role("heading", level=1)).to_have_text(section)
         for box in await page.get_by_role("checkbox").all():

@@ -65,7 +65,7 @@ async def test_rule_47_a_reminder_says_what_is_wrong_and_until_when(bench: Bench
     await hand_in(bench, file("T2", dispensing("700222")))
     await bench.sweep(TODAY + timedelta(days=1), "error_reminders")
     email = build_preview(bench.written[-1])
-    assert email.subject == "Action needed: 1 record still not stored – file T1"
+    assert email.subject == "Action needed: 1 rejected record to correct – file T1"
     for part in (" ".join(email.text.split()), email.html):
         assert "Monday, June 15, 2026" in part
         assert "Monday, June 22, 2026" in part
@@ -80,7 +80,7 @@ async def test_rule_47_one_morning_brings_one_reminder_of_all_files(bench: Bench
         await hand_in(bench, file(f"T{number}", dispensing(f"{number}", DSP09="none")))
     (reminder,) = await bench.sweep(TODAY + timedelta(days=1), "error_reminders")
     assert reminder.facts["errors"] == 3
-    assert len(build_preview(bench.written[-1]).text.split("first reported")) == 4
+    assert len(build_preview(bench.written[-1]).text.split("first notified")) == 4
 
 
 async def test_rule_61_a_submitter_gets_no_reminder_if_it_may_no_longer_send(bench: Bench) -> None:
@@ -101,7 +101,7 @@ async def test_rule_61_a_submitter_gets_no_reminder_if_it_may_no_longer_send(ben
     await register(bench, dea="AS1234563", npi=None, ncpdp=None, submitters=("other",))
     assert await reminded(bench, 7) == []
     first, *_ = await bench.sweep(TODAY + timedelta(days=8), "administrators_digest")
-    assert "2 to correct" in str(first.facts["sections"])
+    assert "2 records awaiting correction" in str(first.facts["sections"])
 
 
 @pytest.mark.parametrize(("numbers", "is_told"), [({"unregistered_submitter": "warn"}, [1]), ({}, [])])
@@ -130,8 +130,8 @@ async def test_rule_47_the_administrators_digest_lists_what_was_not_corrected(be
     assert await bench.sweep(TODAY + timedelta(days=7), "administrators_digest") == []
     await bench.sweep(TODAY + timedelta(days=8), "administrators_digest")
     assert bench.digest == {
-        "Files with uncorrected records (1)": [
-            "AB1234563, sent by gateway, file T1: 1 to correct since Monday, June 15, 2026"
+        "Submissions with uncorrected errors (1)": [
+            "AB1234563, submitted by gateway, file T1: 1 record awaiting correction since June 15, 2026"
         ]
     }
 

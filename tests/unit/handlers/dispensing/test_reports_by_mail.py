@@ -39,15 +39,15 @@ async def text_of(bench: Bench, body: bytes) -> tuple[str, str]:
 def counted(text: str) -> dict[str, int]:
     """Return the counts of a report without zeros."""
     names = (
-        "Records in total",
+        "Total records",
         "New",
-        "Changed",
-        "Withdrawn",
-        "Withdrawals of unknown records",
-        "Sent before, not stored again",
-        "Not stored",
+        "Revised",
+        "Voided",
+        "Voids with no matching record",
+        "Duplicates (previously submitted)",
+        "Rejected",
     )
-    found = {name: re.findall(rf"{name}: (\d+)", text) for name in names}
+    found = {name: re.findall(rf"{re.escape(name)}: (\d+)", text) for name in names}
     return {name: int(numbers[0]) for name, numbers in found.items() if numbers}
 
 
@@ -78,7 +78,7 @@ async def test_rule_47_zero_reports_of_many_pharmacies_are_confirmed_in_one_mail
     assert preview.subject == "Zero report accepted – example.dat"
     assert " ".join(preview.text.split()).count("Friday, June 12, 2026 to Sunday, June 14, 2026") == 25
     assert preview.html.count("Friday, June 12, 2026 to Sunday, June 14, 2026") == 25
-    assert "The list shows 25 pharmacies. The attached file pharmacies.csv has all 200." in " ".join(
+    assert "Only 25 pharmacies are shown. The attached file pharmacies.csv lists all 200." in " ".join(
         preview.text.split()
     )
     head, *rows = attached(bench)["pharmacies.csv"]
@@ -95,7 +95,7 @@ async def test_rule_47_a_zero_report_of_one_day_and_pharmacy_needs_no_file(bench
     )
     assert preview.subject == "Zero report accepted – example.dat"
     assert "DEA AB1234563 · NCPDP 0700004 · NPI 1234567893: Sunday, June 14," in preview.text
-    assert "received on Monday, June 15, 2026, 11:00 AM EDT" in preview.text
+    assert "received on Monday, June 15, 2026, 11:00 AM EDT" in " ".join(preview.text.split())
     assert attached(bench) == {}
     assert max(map(len, preview.text.splitlines())) <= 76
 
@@ -119,21 +119,21 @@ async def test_rule_47_many_pharmacies_are_counted_together_and_one_line_each(be
         [(one, [dispensing(f"{at}", **(BAD if at == 29 else {}))]) for at, one in enumerate(pharmacies(30))],
     )  # fmt: skip
     (preview,) = await emails_about(bench, body, file_name="")
-    assert preview.subject == "Action needed: 1 of 30 records not stored – file T1"
+    assert preview.subject == "Action needed: 1 of 30 records rejected – file T1"
     text = " ".join(preview.text.split())
-    assert "All 30 pharmacies New: 29 Not stored: 1 Records in total: 30" in text
-    lines = re.findall(r"NCPDP (\d+) · NPI \d+: 1 record(, 1 not stored)?", text)
-    assert (len(lines), lines[0]) == (25, ("7000029", ", 1 not stored"))
-    assert "The list shows 25 pharmacies. The attached file pharmacies.csv has all 30." in text
+    assert "All 30 pharmacies New: 29 Rejected: 1 Total records: 30" in text
+    lines = re.findall(r"NCPDP (\d+) · NPI \d+: 1 record(, 1 rejected)?", text)
+    assert (len(lines), lines[0]) == (25, ("7000029", ", 1 rejected"))
+    assert "Only 25 pharmacies are shown. The attached file pharmacies.csv lists all 30." in text
     assert len(attached(bench)["pharmacies.csv"]) == 31
 
 
 async def test_check_f14_a_test_file_is_never_said_to_be_stored(bench: Bench) -> None:
     subject, text = await text_of(bench, as_test(file("T1", dispensing("1"), dispensing("2", **BAD))))
-    assert subject == "Test file checked: 1 error – example.dat"
-    assert "We checked your test file and stored nothing." in text
-    assert "Without errors: 1 With errors: 1 Records in total: 2 " in text
-    assert not re.search("New:|Sent before|Withdrawals", text)
+    assert subject == "Test file results: 1 error – example.dat"
+    assert "We checked your test file. Because it was a test, its records were not added" in text
+    assert "Without errors: 1 With errors: 1 Total records: 2 " in text
+    assert not re.search("New:|Duplicates|Voids", text)
 
 
 async def test_rule_49_a_void_of_a_whole_transaction_says_how_many_were_withdrawn(bench: Bench) -> None:
@@ -142,36 +142,37 @@ async def test_rule_49_a_void_of_a_whole_transaction_says_how_many_were_withdraw
     await emails_about(bench, file("T2", dispensing("3")))
     await emails_about(bench, file("T3", dispensing("2", "02"), dispensing("3", "02")))
     for of, told_first, says in (
-        ("T1", "1 record withdrawn – file T1", "As you asked, we withdrew the records of file T1."),
-        ("T2", "No records withdrawn – file T2", "The records of file T2 were withdrawn before."),
+        ("T1", "1 record voided – file T1", "As you requested, the records in file T1 have been voided."),
+        ("T2", "No records voided – file T2", "The records in file T2 had already been voided."),
     ):
         subject, text = await text_of(bench, write_void("4.2B", of, CREATED))
         assert subject == told_first
         assert says in text
-        assert "Records in total" not in text
+        assert "Total records" not in text
         assert await emails_about(bench, write_void("4.2B", of, CREATED)) == []
 
 
 async def test_rule_49_a_void_of_an_unknown_transaction_counts_no_record(bench: Bench) -> None:
     """The email says what happens if the transaction still arrives."""
     subject, text = await text_of(bench, write_void("4.2B", "T9", CREATED))
-    assert subject == "Nothing withdrawn – file T9 is unknown"
-    assert "We have no file T9 from you. If an older file with this number still comes" in text
-    assert "Records in total" not in text
+    assert subject == "No records voided – file T9 was not found"
+    assert "We have not received a file from you with transaction control number T9." in text
+    assert "If an older file with this number arrives later" in text
+    assert "Total records" not in text
 
 
 async def test_check_f11_the_mail_says_that_only_the_number_is_wrong(bench: Bench) -> None:
     await emails_about(bench, file("T1", dispensing("1")))
     subject, text = await text_of(bench, file("T1", dispensing("2"), dispensing("3")))
-    assert subject == "Action needed: file number T1 was used before"
-    assert "Send this file again under a new number. Your earlier file is unchanged." in text
+    assert subject == "Action needed: duplicate transaction control number T1"
+    assert "Please resubmit this file with a new transaction control number. Your earlier file is not affected." in text
     assert "Export the report again, so that it gets a new number." in text
     assert not re.search("could not use|Correct it", text)
 
 
 @pytest.mark.parametrize(("body", "says"), [
     (file("T1", dispensing("1", **BAD)), "The record is not accepted: correct it and send it again."),
-    (file("T1", dispensing("1")).replace(b"TT*T1", b"TT*T2"), "Not stored"),
+    (file("T1", dispensing("1")).replace(b"TT*T1", b"TT*T2"), "File rejected"),
 ])  # fmt: skip
 async def test_rule_46_nothing_stored_is_said_first(bench: Bench, body: bytes, says: str) -> None:
     """For a failed file, and if every record has an error."""
@@ -188,7 +189,7 @@ async def test_rule_47_errors_are_listed_before_any_number_of_warnings(bench: Be
     body = file("T1", *(dispensing(f"{number}", PAT16="1") for number in range(150)), last)
     (preview,) = await emails_about(bench, body)
     text = " ".join(preview.text.split())
-    assert "The list shows 100 of 151 points. Warnings are left out first." in text
+    assert "Only 100 of the 151 errors and warnings are shown. Errors take priority over warnings." in text
     assert "Prescription last, filled on June 12" in text
     assert sum(row[2] == "last" for row in attached(bench)["faults.csv"]) == 1
     assert len(attached(bench)["faults.csv"]) == 101
@@ -202,9 +203,9 @@ async def test_rule_47_a_fault_names_its_pharmacy_where_there_are_many(bench: Be
     both = [(PHARMACY, [dispensing("1", **BAD)]), (by_ncpdp, [dispensing("1", **BAD), late, unknown])]
     (preview,) = await emails_about(bench, write_transaction("4.2B", "T1", CREATED, both))
     text = " ".join(preview.text.split())
-    assert "Prescription 1, filled on June 12, DEA AB1234563: " in text
-    assert "Prescription 1, filled on June 12, NCPDP 0700012: " in text
-    assert "1<br>June 12<br>DEA AB1234563" in preview.html
+    assert "Prescription 1, filled on June 12, 2026, DEA AB1234563: " in text
+    assert "Prescription 1, filled on June 12, 2026, NCPDP 0700012: " in text
+    assert "1<br>June 12, 2026<br>DEA AB1234563" in preview.html
     header, *rows = attached(bench)["faults.csv"]
     named = [(row["check"], row["pharmacy"]) for row in (dict(zip(header, row, strict=True)) for row in rows)]
     assert named == [
@@ -212,4 +213,4 @@ async def test_rule_47_a_fault_names_its_pharmacy_where_there_are_many(bench: Be
         ("R29", "NCPDP 0700012"),
     ]  # fmt: skip
     _, alone = await text_of(bench, file("T2", dispensing("9", **BAD)))
-    assert "Prescription 9, filled on June 12: " in alone
+    assert "Prescription 9, filled on June 12, 2026: " in alone

@@ -19,7 +19,7 @@ async def test_rule_47_a_duplicate_with_a_warning_is_not_said_to_be_stored(bench
     await hand_in(bench, file("T2", dispensing("1", DSP05="20260601", DSP03="20260601")))
     report = last(bench)
     counts = [" ".join(line.split()) for line in report.text.splitlines()]
-    assert "Sent before, not stored again: 1" in counts
+    assert "Duplicates (previously submitted): 1" in counts
     assert "This report was due by Tuesday, June 2, 2026. There is nothing to correct." in " ".join(report.text.split())
     assert "is stored" not in report.text + report.html
     assert "Stored with" not in report.text + report.html
@@ -34,7 +34,7 @@ async def test_check_f11_another_file_with_a_used_number_causes_a_mail(bench: Be
     assert report["verdict"] == "failed"
     assert bench.sent == [("submission.failed", "files@example.org")]
     text = " ".join(last(bench).text.split())
-    assert "Send this file again under a new number." in text
+    assert "Please resubmit this file with a new transaction control number." in text
     assert "We already have a different file with the same file number." in text
     assert "Segment 1, TH02 (Transaction Control Number): this number was used before" in text
 
@@ -63,5 +63,5 @@ async def test_rule_47_a_reminder_has_the_newer_fault_and_the_first_day(bench: B
     await hand_in(bench, file("T2", dispensing("1", DSP09="none")))
     await bench.sweep(bench.now.date() + timedelta(days=1), "error_reminders")
     text = " ".join(last(bench).text.split())
-    assert "file T2, AB1234563: 1 record, first reported to you on Monday, June 15, 2026." in text
-    assert "Prescription 1, filled on June 12: " in text
+    assert "file T2, AB1234563: 1 rejected record. We first notified you on Monday, June 15, 2026." in text
+    assert "Prescription 1, filled on June 12, 2026: " in text

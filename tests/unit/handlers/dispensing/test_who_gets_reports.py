@@ -62,8 +62,8 @@ async def test_rule_47_the_digest_lists_senders_whose_reports_reached_nobody(ben
     await hand_in(bench, file("T9", dispensing("9")))
     await bench.sweep(bench.today + timedelta(days=1), "administrators_digest")
     assert bench.digest == {
-        "Reports that reached nobody (1)": ["new: 3 files"],
-        "Fills with unknown drugs (4)": ["4 fills with 1 unknown code"],
+        "File status reports with no recipient (1)": ["new: 3 files"],
+        "Prescriptions with unrecognized drug codes (4)": ["4 prescriptions with 1 unrecognized drug code"],
     }
 
 

@@ -70,7 +70,7 @@ async def test_rule_61_a_void_leaves_records_of_dispensers_that_the_sender_lost(
     await register(bench, dea=OTHER["PHA03"], npi=OTHER["PHA01"], ncpdp=None, submitters=("other",))
     report = await hand_in(bench, write_void("4.2B", "T1", CREATED))
     assert report["voided"] == 1
-    assert "Partly withdrawn." in " ".join(build_preview(bench.written[-1]).text.split())
+    assert "Partially voided." in " ".join(build_preview(bench.written[-1]).text.split())
     assert faults(report) == [("R21", "error", None)]
     assert await kept(bench, "prescription_number, state") == [("1", "voided"), ("2", "active")]
     assert await bench.sweep(date(2026, 6, 16), "error_reminders") == []

@@ -51,7 +51,7 @@ def test_there_is_no_comparison_without_eleven_of_a_specialty(peers, specialty):
 def test_a_figure_that_does_not_apply_is_in_no_median():
     idle = replace(OWN, reviews_needed=0, reviews_made=0, opioid_patients=0, opioid_days=0, mme=Decimal(0))
     own, medians = last_of([OWN] * 11 + [idle] * 11)
-    assert own == ["None needed", "0", "2", "No covered day", "0"]
+    assert own == ["None required", "0", "2", "No days with an opioid supply", "0"]
     assert medians == ["50%", "0.5", "2", "93.5", "0"]
     assert last_of([OWN] * 10 + [idle])[1] == [None, "1", "2", None, "0"]
 

@@ -80,7 +80,7 @@ async def test_rule_8_the_list_of_another_agency_counts_only_if_an_administrator
 @pytest.mark.parametrize("role", LAW_ENFORCEMENT)
 async def test_rule_8_access_is_limited_until_the_training(bench: Bench, role: str) -> None:
     await bench.open_account(email=JO, role=role)
-    assert bench.mails[0].facts["limited_until"] == "you have completed the 30-minute training in person"
+    assert bench.mails[0].facts["limited_until"] == "you have completed the 30-minute in-person training"
     assert [dict(event.facts)["access"] for event in bench.events] == ["limited"]
     assert not await _is_full(bench, role)
     assert await bench.send(_training()) == DONE
@@ -120,8 +120,8 @@ async def test_rule_8_a_new_list_replaces_the_old_one(bench: Bench) -> None:
     assert await _state(bench, "REG-2") == "agency_list"
     assert await _dropped(bench) == [DelistedAccount("REG-1", "Example Police", date(2026, 6, 20))]
     await bench.sweep(bench.today, "administrators_digest")
-    assert bench.digest["Accounts missing from their agency's list (1)"] == [
-        "REG-1, Example Police, not on the list of Saturday, June 20, 2026"
+    assert bench.digest["Users no longer on their agency's staff list (1)"] == [
+        "REG-1, Example Police, not on the staff list dated June 20, 2026"
     ]
     await bench.send(agency_list(JO, sent_on=bench.today, agency="Other Police"))
     assert await _dropped(bench) == []

@@ -52,7 +52,7 @@ async def test_rule_14_the_approval_email_has_a_copy_of_the_form(bench: Bench) -
     assert bench.sent == [("registration.approved", "robin@example.org")]
     assert bench.mails[0].facts["particulars"] == [
         ["Name", "Robin Example"], ["Role", "Pharmacist"], ["Email", "robin@example.org"], ["Phone", "860-555-0123"],
-        ["Employer", "Example Practice"], ["Employer's address", "1 Example Street, Hartford, CT"],
+        ["Employer", "Example Practice"], ["Employer address", "1 Example Street, Hartford, CT"],
         ["DEA number", "AB1234563"], ["License number", "PCT.0012345"],
     ]  # fmt: skip
     assert "1980" not in bench.written[-1].content.decode()

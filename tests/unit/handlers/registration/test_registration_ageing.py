@@ -38,8 +38,10 @@ async def test_rule_12_two_reminders_then_the_registration_expires(bench: Bench)
     assert await bench.sweep(bench.today + timedelta(days=30), NAME)
     assert bench.sent == [("registration.expired", "robin@example.org")]
     assert bench.mails[0].facts["why"] == (
-        "This did not reach us within 30 days: Confirmation of the email address; Notarized identity-verification form: "
-        "not yet received; Copy of a government-issued photo ID: not yet received."
+        "The following items were still outstanding after 30 days:\n"
+        "- Confirmation of the email address\n"
+        "- Notarized identity-verification form: not yet received\n"
+        "- Copy of a government-issued photo ID: not yet received"
     )
     assert [(event.name, dict(event.facts)) for event in bench.events] == [
         ("registration.expired", {"registration_id": "REG-1"})
@@ -72,7 +74,10 @@ async def test_rule_12_a_registration_expires_thirty_days_after_a_question(bench
     assert await bench.send(question) == DONE
     assert await days_with_email(bench, bench.today, 1, 7, 14, 29) == [7, 14]
     assert await days_with_email(bench, bench.today, 30) == [30]
-    assert bench.mails[0].facts["why"] == "This did not reach us within 30 days: Your answer to our question."
+    assert (
+        bench.mails[0].facts["why"]
+        == "The following items were still outstanding after 30 days:\n- Your answer to our question"
+    )
 
 
 @pytest.mark.parametrize("is_accepted", [False, True])
@@ -142,11 +147,13 @@ async def test_rule_11_the_digest_has_a_section_for_late_and_overdue_registratio
         bench.now += timedelta(days=7)
     await bench.sweep(bench.today - timedelta(days=6), "administrators_digest")
     assert bench.digest == {
-        "Registrations overdue for a decision (1)": ["REG-0, Pharmacist, waiting 22 days"],
-        "Registrations late for a decision (1)": ["REG-1, Admin, waiting 15 days, for the programme manager"],
-        "Registrations waiting for a decision (2)": [
-            "REG-2, Admin, waiting 8 days, for the programme manager",
-            "REG-3, Admin, waiting 1 day, for the programme manager",
+        "Registrations overdue for review (1)": ["REG-0, Pharmacist, pending for 22 days"],
+        "Registrations past the target review date (1)": [
+            "REG-1, Admin, pending for 15 days, awaiting the program manager's authorization"
+        ],
+        "Pending registrations (2)": [
+            "REG-2, Admin, pending for 8 days, awaiting the program manager's authorization",
+            "REG-3, Admin, pending for 1 day, awaiting the program manager's authorization",
         ],
     }
 

@@ -45,7 +45,7 @@ def maildir(tmp_path):
 def test_a_maildir_and_a_pipe_give_the_same_message(pmp, published, maildir, monkeypatch):
     code, out, errors = pmp("mail", "bounce", str(maildir), "--delete", "--json")
     assert (code, json.loads(out)) == (1, {"published": 1, "without_failure": 1, "not_reports": 1, "unreadable": 1})
-    assert "damaged: The report has no Status" in errors
+    assert "damaged: The delivery report has no failure code in the Status" in errors
     assert {file.name for file in maildir.glob("*/*")} == {"damaged", "reply", "unfinished"}
     monkeypatch.setattr("sys.stdin", io.TextIOWrapper(io.BytesIO(REPORT)))
     assert pmp("mail", "bounce", "-")[0] == 0
@@ -98,7 +98,7 @@ def test_an_mbox_keeps_what_was_not_understood(pmp, published, mbox):
     mbox.write_bytes(mbox_of(ADA, large, damaged, BO, REPLY))
     code, _, errors = pmp("mail", "bounce", str(mbox), "--delete")
     assert (code, addresses(published)) == (1, ["ada", "bo"])
-    assert "email 3: The report has no Status" in errors
+    assert "email 3: The delivery report has no failure code in the Status" in errors
     assert mbox.read_bytes() == mbox_of(large, damaged, REPLY)
 
 

@@ -235,8 +235,10 @@ def test_a_wrong_template_of_the_site_is_told_before_anything_begins(
         file.write_text(text)
     code, _, err = pmp(*argv)
     assert code == 78
-    assert "own/account/locked/body.txt, line 2: it uses minuets, which is not a fact of the notice" in err
-    assert "own/account/suspended/body.txt, line 1: it does not compile" in err
+    assert (
+        "own/account/locked/body.txt, line 2: the template uses minuets, which is not a variable of this email" in err
+    )
+    assert "own/account/suspended/body.txt, line 1: the template has a syntax error" in err
 
 
 def test_a_notice_is_looked_at(site: Path, pmp: Pmp, monkeypatch: pytest.MonkeyPatch) -> None:

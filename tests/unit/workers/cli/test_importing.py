@@ -264,7 +264,7 @@ async def first_sign_in(state):
     await state.invites(1)
     browser = await (await portal.browser()).open(await portal.link(address, "Set a password"))
     await browser.press("Send the link", {"Email address": address})
-    await browser.open(link := await portal.link(address, "Set a new password"))
+    await browser.open(link := await portal.link(address, "Reset your password"))
     await browser.press("Set", {"Link from": link, "New password": password, "Confirm": password})
     await browser.press("Sign in", {"Email address": address, "Password": password})
     await browser.press("Add the app", {"Code": generate_code(key_of(browser), portal.clock())})

@@ -123,10 +123,10 @@ def told_by_mail(name: str, subject: str, text: str) -> tuple[str, str]:
     if name == "submission.zero_report":
         return "accepted", ""
     if name == "submission.failed":
-        assert text.startswith("Not stored.")
+        assert text.startswith("File rejected.")
         return "refused", "file_failed"
-    if subject.startswith("Test file checked"):
-        assert "We checked your test file and stored nothing." in text
+    if subject.startswith("Test file results"):
+        assert "We checked your test file. Because it was a test, its records were not added" in text
         return "accepted", "test_file"
     codes = {
         "All 2 records are accepted.": "",
@@ -135,5 +135,5 @@ def told_by_mail(name: str, subject: str, text: str) -> tuple[str, str]:
         "The zero report does not count: correct it and send it again.": "zero_report_refused",
     }
     (code,) = [code for sentence, code in codes.items() if sentence in text]
-    statuses = {"Accepted": "accepted", "Partly accepted": "partly_accepted", "Not accepted": "refused"}
+    statuses = {"Accepted": "accepted", "Partially accepted": "partly_accepted", "Rejected": "refused"}
     return statuses[text.partition(".")[0]], code

@@ -143,7 +143,7 @@ async def test_a_failing_template_stops_only_its_own_mail(bench: Bench, tmp_path
     await sender.run_once()
     assert bench.states() == ["refused", "sent"]
     ((reply,), _) = bench.counted.rows("SELECT reply FROM outbox ORDER BY no")
-    assert reply == f"not sent: {subject}, line 1: it fails: ZeroDivisionError"
+    assert reply == f"not sent: {subject}, line 1: the template could not be rendered: ZeroDivisionError"
 
 
 async def test_a_mail_is_given_up_after_its_deadline(bench: Bench) -> None:
@@ -288,7 +288,7 @@ async def test_several_reminders_to_one_person_become_one_mail(bench: Bench) -> 
     await bench.store.write(lambda tx: outbox.stage_all(tx, staged, bench.now))
     assert await bench.sender().run_once() == 4
     assert sorted(bench.carrier.subjects) == [
-        "2 things to do in SPMP", "Change your password before December 1", "Your account is locked for 10 minutes",
+        "Change your password before December 1", "You have 2 SPMP tasks to complete", "Your account is locked for 10 minutes",
     ]  # fmt: skip
     assert bench.states() == ["sent"] * 4
 
@@ -301,5 +301,5 @@ async def test_a_reminder_that_cannot_be_rendered_does_not_stop_the_others(bench
     ]
     await bench.store.write(lambda tx: outbox.stage_all(tx, staged, bench.now))
     await bench.sender().run_once()
-    assert bench.carrier.subjects == ["1 new patient safety alert"]
+    assert bench.carrier.subjects == ["1 new clinical alert to review"]
     assert bench.states() == ["sent", "refused"]
