@@ -1,4 +1,4 @@
-# Alarms for Prometheus. The console and docs/operations/runbook.md explain each need and its first steps.
+# Alerting rules for Prometheus. The console and docs/operations/runbook.md have troubleshooting steps for each alert.
 groups:
   - name: pmp
     rules:
@@ -8,18 +8,18 @@ groups:
         labels:
           severity: '{{ if eq $labels.urgency "now" }}critical{{ else }}warning{{ end }}'
         annotations:
-          summary: 'PMP: {{ $labels.need }}. Open the console: pmp console'
+          summary: 'PMP operator alert {{ $labels.need }} is active. Run `pmp console` for details and troubleshooting steps.'
       - alert: PmpIsSilent
         expr: absent(pmp_need)
         for: 5m
         labels:
           severity: critical
         annotations:
-          summary: 'Nobody reports what needs a person. Is the role `pmp web` running, and does its database answer?'
+          summary: 'No PMP alert metrics are being reported. Check that `pmp web` is running and can reach its database.'
       - alert: PmpProcessIsDown
         expr: up{job="pmp"} == 0
         for: 2m
         labels:
           severity: critical
         annotations:
-          summary: 'The process at {{ $labels.instance }} does not answer.'
+          summary: 'The process at {{ $labels.instance }} is not responding.'

@@ -2,7 +2,7 @@
 rule_files: [rules.yml]
 evaluation_interval: 1m
 tests:
-  - name: A need fires after a minute, and its urgency decides the severity
+  - name: An operator alert fires after a minute, and its urgency decides the severity
     interval: 1m
     input_series:
       - series: 'pmp_need{need="mail_stands_still",urgency="now"}'
@@ -16,10 +16,10 @@ tests:
         alertname: PmpNeedsAPerson
         exp_alerts:
           - exp_labels: {need: mail_stands_still, urgency: now, severity: critical}
-            exp_annotations: {summary: 'PMP: mail_stands_still. Open the console: pmp console'}
+            exp_annotations: {summary: 'PMP operator alert mail_stands_still is active. Run `pmp console` for details and troubleshooting steps.'}
           - exp_labels: {need: failures, urgency: today, severity: warning}
-            exp_annotations: {summary: 'PMP: failures. Open the console: pmp console'}
-  - name: Silence fires, because it is no good news
+            exp_annotations: {summary: 'PMP operator alert failures is active. Run `pmp console` for details and troubleshooting steps.'}
+  - name: Missing metrics fire an alert
     interval: 1m
     input_series:
       - series: 'up{job="pmp",instance="app1:9464"}'
@@ -30,9 +30,9 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical}
             exp_annotations:
-              summary: 'Nobody reports what needs a person. Is the role `pmp web` running, and does its database answer?'
+              summary: 'No PMP alert metrics are being reported. Check that `pmp web` is running and can reach its database.'
       - eval_time: 7m
         alertname: PmpProcessIsDown
         exp_alerts:
           - exp_labels: {job: pmp, instance: 'app1:9464', severity: critical}
-            exp_annotations: {summary: 'The process at app1:9464 does not answer.'}
+            exp_annotations: {summary: 'The process at app1:9464 is not responding.'}

@@ -57,6 +57,25 @@ def build_server_exit_key(server: str) -> AlertKey:
     return AlertKey("server_fails", f"{_ENDED} {server}")
 
 
+_COMPONENT_LABELS: Final = {
+    "sweep ": "scheduled job ",
+    "mark of ": "checkpoint of ",
+    "small turns of ": "small batches of ",
+    "uploads_wait ": "unsent uploads on ",
+    "uploads_unfinished ": "unfinished uploads on ",
+}
+"""The words that people read in place of the beginning of a stored name."""
+
+
+def describe_component(text: str) -> str:
+    """Return the stored name of a failure for display."""
+    name = text.removeprefix("service ")
+    for prefix, label in _COMPONENT_LABELS.items():
+        if name.startswith(prefix):
+            return label + name.removeprefix(prefix)
+    return text
+
+
 def parse_alert_key(text: str) -> AlertKey:
     """Return the identity of a failure from its stored text."""
     description, separator, machine = text.rpartition(" on ")

@@ -55,7 +55,11 @@ async def restore_address(context: HandlerContext[MailAddressRestored]) -> Done:
     """Allow email to an address again. Store who decided it and why."""
     message = context.message
     if not await bounces.restore(context.tx, message.address, context.now):
-        raise Refuse("address_not_marked", "No bounce has marked this address.", field="address")
+        raise Refuse(
+            "address_not_marked",
+            "This email address is not suppressed, so there is nothing to restore.",
+            field="address",
+        )
     restored = Bounce(message.address, "restored", context.now, context.seq, actor=message.actor, text=message.reason)
     await bounces.record(context.tx, restored)
     return DONE

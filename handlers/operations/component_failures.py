@@ -77,7 +77,7 @@ def _find_crash_loop(key: AlertKey, failures: Sequence[Failure], now: datetime) 
         return None
     return Failure(
         part=key.text,
-        error=f"{newest.error.removesuffix('.')} (in {len(series)} processes in a row)",
+        error=f"{newest.error.removesuffix('.')} (in {len(series)} consecutive processes)",
         failures=sum(failure.failures for failure in series),
         since_at=min(failure.since_at for failure in series),
         last_at=newest.last_at,

@@ -9,17 +9,21 @@ permanently.
 from __future__ import annotations
 
 from handlers.digest import DigestContext, DigestEntry, SectionRows, digest_section, first_rows, follow_up_section
+from handlers.operations.alert_keys import describe_component
 from handlers.operations.component_failures import select_current
+from handlers.operations.operator_alerts import HELD_STATES
+from handlers.program.dates import format_count
+from messages.values.date_display import format_date
 from store.contract import format_db_timestamp
 from store.messaging import bounces
 from store.operations import audit, failures, flow, overview
 from store.operations.failures import Failure
 from store.operations.overview import FailureGroup, OutboxCount
 
-_FORWARD = "Forward this list to your system operator."
+_FORWARD = "Please forward this list to your system operator."
 
 
-@follow_up_section(80, "Messages that failed", _FORWARD)
+@follow_up_section(80, "Messages that could not be processed", _FORWARD)
 async def dead_letters(context: DigestContext) -> list[DigestEntry]:
     """Return the open dead letters by cause."""
     _, period_end = context.since_last
@@ -37,8 +41,8 @@ async def mails_not_left(context: DigestContext) -> list[DigestEntry]:
 
 @follow_up_section(
     82,
-    "Addresses that reject email",
-    "Call these people, and correct their addresses. Your system operator has the whole list, and can restore an address.",
+    "Undeliverable email addresses",
+    "Call these users to correct their email addresses. Your system operator has the full list and can restore an address.",
     page="admin_account",
 )
 async def addresses_marked(context: DigestContext) -> list[DigestEntry]:
@@ -50,23 +54,31 @@ async def addresses_marked(context: DigestContext) -> list[DigestEntry]:
     other_bounce_times = []
     for account_id, bounced_at in await bounces.list_suppressed_with_accounts(context.tx):
         if account_id:
-            entries.append(DigestEntry("gets no email", reference=account_id, task=account_id, newest=bounced_at))
+            entries.append(
+                DigestEntry(
+                    "emails to this user are bouncing", reference=account_id, task=account_id, newest=bounced_at
+                )
+            )
         else:
             other_bounce_times.append(bounced_at)
     if other_bounce_times:
         count = len(other_bounce_times)
-        text = f"pharmacies, applicants or former users: {count}"
+        text = f"Addresses of pharmacies, applicants or former users: {count}"
         entries.append(DigestEntry(text, task="(others)", newest=max(other_bounce_times), number=count))
     return entries
 
 
 def _describe_cause(cause: FailureGroup, context: DigestContext) -> DigestEntry:
-    text = f"{cause.count} of {cause.kind}: {cause.code}, the oldest {_format_age(cause, context)}"
+    text = (
+        f"{format_count(cause.count, f'{cause.kind} message')} failed with {cause.code} (oldest: "
+        f"{_format_age(cause, context)})"
+    )
     return DigestEntry(text, task=cause.cause, newest=format_db_timestamp(cause.newest_at), number=cause.count)
 
 
 def _describe_unsent_emails(emails: OutboxCount, context: DigestContext) -> DigestEntry:
-    text = f"{emails.count} {emails.state}, the oldest {_format_age(emails, context)}"
+    state_label, _ = HELD_STATES[emails.state]
+    text = f"{format_count(emails.count, 'email')} {state_label} (oldest: {_format_age(emails, context)})"
     return DigestEntry(text, task=emails.state, newest=emails.newest_at, number=emails.count)
 
 
@@ -74,7 +86,7 @@ def _format_age(group: FailureGroup | OutboxCount, context: DigestContext) -> st
     return context.ago(group.oldest_at) if group.oldest_at else "today"
 
 
-@follow_up_section(79, "Parts of the system that fail", _FORWARD)
+@follow_up_section(79, "Failing system components", _FORWARD)
 async def failing(context: DigestContext) -> list[DigestEntry]:
     """Return the components that are failing now."""
     since, _ = context.since_last
@@ -84,15 +96,19 @@ async def failing(context: DigestContext) -> list[DigestEntry]:
 
 
 def _describe_failure(failure: Failure, context: DigestContext) -> DigestEntry:
-    since = context.policy.local_date(failure.since_at).isoformat()
-    text = f"{failure.part}: {failure.error}, {failure.failures} times since {since}"
+    since = format_date(context.policy.local_date(failure.since_at))
+    text = (
+        f"{describe_component(failure.part)}: {failure.error.removesuffix('.')} "
+        f"({format_count(failure.failures, 'failure')} since {since})"
+    )
     return DigestEntry(text, task=failure.part, newest=format_db_timestamp(failure.since_at))
 
 
 @digest_section(
     99,
-    "Heads of the audit trail",
-    "Keep this email. With this line, your system operator can prove that no older entry was removed or changed.",
+    "Audit trail checkpoint",
+    "Please keep this email. Your system operator can use the code below to verify that no earlier audit trail entry "
+    "has been changed or removed.",
     needs_you=False,
     is_listed=False,
 )

@@ -20,11 +20,17 @@ async def complete_follow_ups(context: HandlerContext[ApprovalFollowedUp]) -> Do
     """Mark the tasks as done. Administrators cannot do that with a task about their own account."""
     message = context.message
     if not any(section.follow_up == message.section for section in sections()):
-        raise Refuse("section_unknown", "No section of the list has tasks under this name.", field="section")
+        raise Refuse(
+            "section_unknown", "There is no task section with this name. Check the section name.", field="section"
+        )
     own_accounts = await addresses.list_accounts(context.tx, message.administrator)
     task_subjects = {task.key.partition(" ")[0] for task in message.tasks}
     if any(account.account_id in task_subjects for account in own_accounts):
-        raise Refuse("own_account", "Nobody decides on their own account.", field="tasks")
+        raise Refuse(
+            "own_account",
+            "You cannot complete a task about your own account. Please ask another administrator.",
+            field="tasks",
+        )
     for task in message.tasks:
         await follow_ups.record(
             context.tx, message.section, task.key, task.newest, by=message.administrator, now=context.now

@@ -18,11 +18,12 @@ from typing import Final
 
 from handlers.operations import bounces, component_failures, recoverability
 from handlers.operations.alert_help import HELP, Urgency
-from handlers.operations.alert_keys import COMPONENT_FAILS, parse_alert_key
+from handlers.operations.alert_keys import COMPONENT_FAILS, describe_component, parse_alert_key
 from handlers.program.dates import format_age, format_count
 from handlers.program.policy import Policy
 from handlers.sweeps import AnySweep, IntervalSweep, sweeps
 from messages.message import kinds
+from messages.values.date_display import format_date
 from store.contract import Transaction
 from store.dispensing import drugs
 from store.messaging.outbox import ALL_RECIPIENTS_SUFFIX
@@ -86,11 +87,11 @@ _EFFECTS_OF_NO_WRITES: Final = frozenset(
         "events_stand_still",
     }
 )
-_CHANNEL_LABELS = {"mail": "email", "event": "event", "answer": "answer"}
-_HELD_STATES: Final = {
-    "held": ("held", "It may have arrived. Sending it twice could do harm."),
-    "refused": ("refused", "The mail server or the broker does not accept it."),
-    "unknown": ("in doubt", "It may have arrived."),
+_CHANNEL_LABELS = {"mail": ("email", "emails"), "event": ("event", "events"), "answer": ("reply", "replies")}
+HELD_STATES: Final = {
+    "held": ("on hold", "The message may already have been delivered, so resending it could create a duplicate."),
+    "refused": ("rejected", "The mail server or RabbitMQ did not accept the message, or the address is suppressed."),
+    "unknown": ("unconfirmed", "Delivery was not confirmed, but the message may have arrived."),
 }
 """The outbox states that require an operator's decision, each with its label and explanation."""
 
@@ -152,9 +153,11 @@ def _check_consumers(status: Status, pauses: Sequence[Pause], _: Policy) -> Iter
     if _list_failing_subjects(status, "clock_wrong"):
         return  # The times of heartbeats cannot be trusted then.
     workers = [process for process in status.processes if "worker" in process.roles]
-    advice = "Start a worker. If it ends at once, its last line names the wrong setting."
+    advice = "Start a worker. If it exits immediately, the last line of its output identifies the incorrect setting."
     if not workers:
-        yield OperatorAlert("nobody_consumes", "now", "No worker runs, so no message is handled", advice, "pmp worker")
+        yield OperatorAlert(
+            "nobody_consumes", "now", "No worker is running, so messages are not being processed", advice, "pmp worker"
+        )
         return
     explained_queues = _list_paused_components(pauses) | _list_failing_subjects(status, "queue_stalled")
     queues = workers[0].queues  # The newest worker comes first, and it knows the queues of the current release.
@@ -167,7 +170,7 @@ def _check_consumers(status: Status, pauses: Sequence[Pause], _: Policy) -> Iter
         return
     longest_idle_first = sorted(idle_since, key=lambda queue: (idle_since[queue], queue))
     names = "any queue" if len(idle_since) == len(queues) else ", ".join(longest_idle_first)
-    text = f"No worker reads {names} for {format_age(min(idle_since.values()), status.seen_at)}"
+    text = f"No worker has consumed from {names} for {format_age(min(idle_since.values()), status.seen_at)}"
     yield OperatorAlert("nobody_consumes", "now", text, advice, "pmp doctor")
 
 
@@ -201,7 +204,7 @@ def _check_reported_failures(status: Status, _: Sequence[Pause], __: Policy) -> 
         earliest[parse_alert_key(failure.part).alert, failure.error] = failure
     for (name, text), failure in earliest.items():
         if name not in covered_elsewhere:
-            detail = f"This began {format_age(failure.since_at, status.seen_at)} ago."
+            detail = f"The problem started {format_age(failure.since_at, status.seen_at)} ago."
             yield OperatorAlert(name, HELP[name].urgency, text, detail, HELP[name].command)
 
 
@@ -212,12 +215,15 @@ def _check_intake(status: Status, _: Sequence[Pause], __: Policy) -> Iterator[Op
         key = parse_alert_key(failure.part)
         earliest[key.alert, key.subject] = failure
     for (name, _check), failure in earliest.items():
-        since = f"This began {format_age(failure.since_at, status.seen_at)} ago."
+        since = f"The problem started {format_age(failure.since_at, status.seen_at)} ago."
         if name == "queues_unchecked":
-            detail = f"{since} Only RabbitMQ's management API can tell, and it is not set or does not say."
+            detail = (
+                f"{since} Checking the queue size requires RabbitMQ's management API, which is not configured or did "
+                "not report it."
+            )
             yield OperatorAlert(name, "today", failure.error, detail, "pmp doctor")
         elif name == "intake_blocked":
-            yield OperatorAlert(name, "now", failure.error, f"{since} Senders may be turned away.", "pmp doctor")
+            yield OperatorAlert(name, "now", failure.error, f"{since} Incoming messages may be rejected.", "pmp doctor")
 
 
 def _check_outbox(status: Status, pauses: Sequence[Pause], _: Policy) -> Iterator[OperatorAlert]:
@@ -227,8 +233,12 @@ def _check_outbox(status: Status, pauses: Sequence[Pause], _: Policy) -> Iterato
     is_all_mail_refused = status.last_reply.endswith(ALL_RECIPIENTS_SUFFIX)
     if is_all_mail_refused and "mail" not in explained_services:
         smtp_code = status.last_reply[:3]
-        detail = f"It answers {smtp_code} for every recipient. The emails stay due."
-        yield OperatorAlert("mail_stands_still", "now", "The mail server refuses all emails", detail, "pmp outbox list")
+        detail = (
+            f"The server is returning {smtp_code} for every recipient. The emails remain queued and will be retried."
+        )
+        yield OperatorAlert(
+            "mail_stands_still", "now", "The mail server is rejecting all emails", detail, "pmp outbox list"
+        )
         explained_services.add("mail")
     if "mail" in _list_failing_subjects(status, "disk_full"):
         explained_services.add("mail")
@@ -238,10 +248,10 @@ def _check_outbox(status: Status, pauses: Sequence[Pause], _: Policy) -> Iterato
         if group.oldest_at is None or service in explained_services or not _is_stalled(group, status):
             continue
         name = "mail_stands_still" if is_mail else "events_stand_still"
-        label = _CHANNEL_LABELS[group.channel].capitalize()
+        plural = _CHANNEL_LABELS[group.channel][1]
         text = (
-            f"{label}s are not sent: {format_capped_count(group.count)} due, "
-            f"the oldest for {format_age(group.oldest_at, status.seen_at)}"
+            f"{plural.capitalize()} are not being sent: {format_capped_count(group.count)} pending, the oldest for "
+            f"{format_age(group.oldest_at, status.seen_at)}"
         )
         yield OperatorAlert(name, "now", text, _explain_stalled_outbox(status, group.channel), "pmp outbox list")
 
@@ -262,19 +272,23 @@ def _explain_stalled_outbox(status: Status, channel: str) -> str:
     """Return the likely reason. Only the code of an SMTP reply is shown, because its text may contain an address."""
     relays = [process for process in list_running_processes(status) if "relay" in process.roles]
     if not relays:
-        return "No relay runs. Start one."
+        return "No relay process is running. Start a relay."
     if channel == "mail" and (code := re.match(r"[2-5]\d\d\b", status.last_reply)):
-        return f"The mail server answers {code[0]}."
-    return "A relay runs, but nothing leaves. See its log."
+        return f"The mail server is returning {code[0]}."
+    return "A relay process is running but is not sending anything. Check its log."
 
 
 def _check_retries(status: Status, pauses: Sequence[Pause], _: Policy) -> Iterator[OperatorAlert]:
     since = status.overdue_since
     are_retries_paused = "waiting" in _list_paused_components(pauses)
     if since is not None and status.seen_at - since > _RETRY_LATE and not are_retries_paused:
-        text = f"Waiting messages are {format_age(since, status.seen_at)} late"
+        text = f"Message retries are {format_age(since, status.seen_at)} overdue"
         yield OperatorAlert(
-            "retries_overdue", "now", text, "Relays run retries and replays. Does one run?", "pmp relay"
+            "retries_overdue",
+            "now",
+            text,
+            "Retries and replays are run by the relay process. Check that a relay is running.",
+            "pmp relay",
         )
 
 
@@ -285,10 +299,14 @@ def _check_backlog(status: Status, pauses: Sequence[Pause], _: Policy) -> Iterat
         return
     oldest_at = backlogs[0].oldest_at  # The sender with the oldest submission comes first.
     if status.seen_at - oldest_at > _BACKLOG_LATE:
-        submissions = format_count(sum(backlog.count for backlog in backlogs), "report")
-        text = f"Received, but not processed: {submissions}, the oldest for {format_age(oldest_at, status.seen_at)}"
+        submissions = format_count(sum(backlog.count for backlog in backlogs), "submission")
+        text = f"{submissions} received but not yet processed, the oldest for {format_age(oldest_at, status.seen_at)}"
         yield OperatorAlert(
-            "backlog_late", "today", text, "Histories lack their records. Is the number falling?", "pmp status"
+            "backlog_late",
+            "today",
+            text,
+            "Patient reports do not include these records yet. Check that the backlog is shrinking.",
+            "pmp status",
         )
 
 
@@ -317,12 +335,12 @@ def _check_sweeps(status: Status, pauses: Sequence[Pause], policy: Policy) -> It
     late = list_late_sweeps(status, pauses, policy)
     if not late:
         return
-    text = f"{late[0]} is late" if len(late) == 1 else f"{len(late)} sweeps are late"
+    text = f"The scheduled job {late[0]} is overdue" if len(late) == 1 else f"{len(late)} scheduled jobs are overdue"
     if any("scheduler" in process.roles for process in list_running_processes(status)):
-        detail = f"A scheduler runs. See its log for {', '.join(late[:3])}."
+        detail = f"A scheduler is running. Check its log for {', '.join(late[:3])}."
         yield OperatorAlert("sweep_missed", "now", text, detail, f"pmp sweep {late[0]}")
     else:
-        yield OperatorAlert("sweep_missed", "now", text, "No scheduler runs. Start one.", "pmp scheduler")
+        yield OperatorAlert("sweep_missed", "now", text, "No scheduler is running. Start a scheduler.", "pmp scheduler")
 
 
 def _check_components(status: Status, _: Sequence[Pause], __: Policy) -> Iterator[OperatorAlert]:
@@ -330,15 +348,24 @@ def _check_components(status: Status, _: Sequence[Pause], __: Policy) -> Iterato
         is_lasting = status.seen_at - failure.since_at >= _RETRY_LATE
         if is_lasting and parse_alert_key(failure.part).alert == COMPONENT_FAILS:
             frequency = f"{format_count(failure.failures, 'time')} in {format_age(failure.since_at, status.seen_at)}"
-            detail = f"{failure.error}, {frequency}. It is tried again. The log has more."
-            yield OperatorAlert(COMPONENT_FAILS, "now", f"This part fails: {failure.part}", detail, "pmp status")
+            detail = (
+                f"{failure.error.removesuffix('.')} ({frequency}). It will be retried automatically. "
+                "See the log for details."
+            )
+            yield OperatorAlert(
+                COMPONENT_FAILS,
+                "now",
+                f"A component is failing: {describe_component(failure.part)}",
+                detail,
+                "pmp status",
+            )
 
 
 def _check_uploads(status: Status, _: Sequence[Pause], __: Policy) -> Iterator[OperatorAlert]:
     for failure in status.troubles:
         key = parse_alert_key(failure.part)
         if key.alert in _UPLOAD_ALERTS:
-            detail = f"They are on the SFTP server {key.subject}. Their senders may believe that they have reported."
+            detail = f"The files are on the SFTP server {key.subject}. Their senders may believe that the files were submitted."
             yield OperatorAlert(key.alert, _UPLOAD_ALERTS[key.alert], failure.error, detail, "pmp sftp --waiting")
 
 
@@ -348,12 +375,18 @@ def _check_integrity(status: Status, _: Sequence[Pause], __: Policy) -> Iterator
         return
     since = format_age(status.proof.ended_at, status.seen_at)
     if status.proof.faults:
-        text = f"The last proof found {format_count(status.proof.faults, 'fault')}, {since} ago"
-        yield OperatorAlert("proof_failed", "now", text, "Change nothing. First copy the database.", "pmp prove")
-    elif status.seen_at - status.proof.ended_at > _INTEGRITY_CHECK_LATE:
-        text = f"Nothing was proved for {since}"
+        text = f"The last integrity check found {format_count(status.proof.faults, 'error')} ({since} ago)"
         yield OperatorAlert(
-            "proof_failed", "now", text, "The scheduler does this every night at 2:00. Do it now.", "pmp prove"
+            "proof_failed", "now", text, "Back up the database before you make any changes.", "pmp prove"
+        )
+    elif status.seen_at - status.proof.ended_at > _INTEGRITY_CHECK_LATE:
+        text = f"No integrity check has been completed for {since}"
+        yield OperatorAlert(
+            "proof_failed",
+            "now",
+            text,
+            "The scheduler normally runs this check every night at 2:00 AM. Run it manually now.",
+            "pmp prove",
         )
 
 
@@ -380,8 +413,8 @@ def _check_failed_messages(status: Status, _: Sequence[Pause], __: Policy) -> It
 def _describe_dead_letters(groups: Sequence[FailureGroup], now: datetime) -> OperatorAlert:
     count = sum(group.count for group in groups)
     oldest_at = min(group.oldest_at for group in groups)
-    text = f"{format_count(count, 'message')} failed, the oldest {format_age(oldest_at, now)} ago"
-    detail = "Find the cause. Then replay or discard them."
+    text = f"{format_count(count, 'message')} failed (oldest: {format_age(oldest_at, now)} ago)"
+    detail = "Find the cause, then replay or discard the dead letters."
     cause_id = groups[0].cause if len(groups) == 1 else ""
     return OperatorAlert("failures", "today", text, detail, "pmp dead-letters list", about=cause_id)
 
@@ -396,10 +429,10 @@ def _describe_many_failures(
         clauses.append(f"{dead.count:,} {sanitize_kind(dead.kind)} messages failed")
     if retried:
         noun = "more" if dead else f"{sanitize_kind(retried.kind)} messages"
-        clauses.append(f"{retried.count:,} {noun} fail and are tried again")
+        clauses.append(f"{retried.count:,} {noun} are failing and being retried")
     code_location = f"{example.place}. " if example.place else ""
     first_at = min(group.first_at for group in (dead, retried) if group)
-    detail = f"{example.text} {code_location}The first one {format_age(first_at, now)} ago."
+    detail = f"{example.text} {code_location}The first failure was {format_age(first_at, now)} ago."
     return OperatorAlert(
         "many_failures", "now", ", and ".join(clauses), detail, "pmp dead-letters list", about=cause_id
     )
@@ -407,11 +440,10 @@ def _describe_many_failures(
 
 def _check_held_messages(status: Status, _: Sequence[Pause], __: Policy) -> Iterator[OperatorAlert]:
     for group in status.outbox:
-        if group.state in _HELD_STATES:
-            state_label, detail = _HELD_STATES[group.state]
-            noun = _CHANNEL_LABELS[group.channel]
-            noun_and_verb = f"{noun}s are" if group.count > 1 else f"{noun} is"
-            text = f"{format_capped_count(group.count)} {noun_and_verb} {state_label}"
+        if group.state in HELD_STATES:
+            state_label, detail = HELD_STATES[group.state]
+            singular, plural = _CHANNEL_LABELS[group.channel]
+            text = f"{format_capped_count(group.count)} {plural if group.count > 1 else singular} {state_label}"
             yield OperatorAlert(
                 "mail_held", "today", text, detail, f"pmp outbox list --state {group.state}", about=group.state
             )
@@ -420,12 +452,12 @@ def _check_held_messages(status: Status, _: Sequence[Pause], __: Policy) -> Iter
 def _check_pauses(status: Status, pauses: Sequence[Pause], _: Policy) -> Iterator[OperatorAlert]:
     for pause in pauses:
         if status.seen_at - pause.since_at > _LONG_PAUSE:
-            text = f"{pause.part} is paused for {format_age(pause.since_at, status.seen_at)}"
+            text = f"{pause.part} has been paused for {format_age(pause.since_at, status.seen_at)}"
             yield OperatorAlert(
                 "paused",
                 "today",
                 text,
-                "Resume it, or write down why not.",
+                "Resume it, or document why it needs to stay paused.",
                 f"pmp resume {pause.part} --why TEXT",
                 pause.part,
             )
@@ -443,36 +475,50 @@ def _check_drug_table(
     # A correction does not make an old directory new.
     newest = loaded.get("directory") or loaded.get("operator")
     if "earlier" in loaded and "directory" not in loaded:
-        detail = "That release left out products whose schedule the FDA had not filled in. Load the directory again."
-        yield OperatorAlert("drugs_stale", "today", "The table of drugs is from an earlier release", detail, command)
+        detail = (
+            "That release skipped products for which the FDA listed no DEA schedule. Reload the FDA's NDC Directory."
+        )
+        yield OperatorAlert("drugs_stale", "today", "The drug table was loaded by an earlier release", detail, command)
     elif newest is None:
-        text = "The table of drugs has only examples" if loaded else "The table of drugs is empty"
-        detail = "Histories cannot assess other drugs, and their fills make no review due. Load the FDA's directory."
+        text = "The drug table contains only sample data" if loaded else "The drug table is empty"
+        detail = (
+            "Patient reports cannot assess drugs that are not in the table, and fills of those drugs do not trigger "
+            "PMP reviews. Load the FDA's NDC Directory."
+        )
         yield OperatorAlert("drugs_missing", "today", text, detail, command)
     elif now - newest > timedelta(days=policy.drug_table_days_max):
-        text = f"The table of drugs is {format_age(newest, now)} old"
-        yield OperatorAlert("drugs_stale", "today", text, "Newer products are unknown drugs in histories.", command)
+        text = f"The drug table is {format_age(newest, now)} old"
+        yield OperatorAlert(
+            "drugs_stale", "today", text, "Newer products will appear as unknown drugs in patient reports.", command
+        )
 
 
 def _check_bounces(recipients_by_status: Mapping[str, int]) -> Iterator[OperatorAlert]:
     for code, number in recipients_by_status.items():
-        text = f"Emails to {format_capped_count(number)} recipients came back with the status {code}"
-        detail = "They did not arrive. So many point to our sender or a mail server, so no address was stopped."
+        text = f"Emails to {format_capped_count(number)} recipients bounced with status {code}"
+        detail = (
+            "These emails were not delivered. This many bounces suggests a problem with the sending domain or a mail "
+            "server, so no addresses were suppressed."
+        )
         yield OperatorAlert("bounces_for_site", "today", text, detail, "pmp mail test ADDRESS", code)
 
 
 def _check_future_runs(last_on: date | None) -> Iterator[OperatorAlert]:
     if last_on is not None:
-        detail = "Either the clock is behind, or it was ahead and sweeps have acted early."
+        detail = "Either the clock is behind now, or it was ahead and scheduled jobs ran early."
         yield OperatorAlert(
-            "clock_wrong", "now", f"Sweeps have run for {last_on}, which has not come", detail, "timedatectl"
+            "clock_wrong",
+            "now",
+            f"Scheduled jobs have run for a future date ({format_date(last_on)})",
+            detail,
+            "timedatectl",
         )
 
 
 def _check_recovery(findings: Sequence[journal.RecoveryFinding]) -> Iterator[OperatorAlert]:
     if findings:
         detail = " ".join(finding.text for finding in findings)
-        yield OperatorAlert("recovery_incomplete", "now", "The recovery is incomplete", detail, "pmp status")
+        yield OperatorAlert("recovery_incomplete", "now", "Database recovery is incomplete", detail, "pmp status")
 
 
 CHECKS: tuple[Callable[[Status, Sequence[Pause], Policy], Iterator[OperatorAlert]], ...] = (

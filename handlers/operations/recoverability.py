@@ -15,7 +15,7 @@ from store.recovery.coverage import Coverage
 _JOURNAL_RETENTION = timedelta(days=7)
 _FIRST_BACKUP_GRACE = timedelta(days=2)
 """A nightly backup gets two chances after the first start with a journal, and after an upgrade."""
-_BACK_UP = "Make a new backup now."
+_BACK_UP = "Create a new backup now."
 
 
 class Risk(NamedTuple):
@@ -28,8 +28,9 @@ class Risk(NamedTuple):
 
 DELETED: Final = Risk(
     "journal_incomplete",
-    "The journal was deleted, so nothing after a backup can be recovered",
-    "Declare it again, restart all processes, and make a new backup. Or run `pmp backup --give-up-journal`.",
+    "The journal was deleted, so changes made after a backup cannot be recovered",
+    "Declare the journal again, restart all processes, and create a new backup. "
+    "To run without a journal instead, run `pmp backup --give-up-journal`.",
 )
 
 
@@ -42,7 +43,7 @@ def find_worst_risk(coverage: Coverage, now: datetime) -> Risk | None:
         return DELETED
     if coverage.has_gap:
         detail = f"RabbitMQ lost power, or the journal was deleted and declared again. {_BACK_UP}"
-        return Risk("journal_incomplete", "The journal lacks change records that came after the last backup", detail)
+        return Risk("journal_incomplete", "The journal is missing change records from after the last backup", detail)
     text = _explain_old_backup(coverage, now)
     return Risk("backup_too_old", text, f"A recovery would be incomplete. {_BACK_UP}") if text else None
 
@@ -55,11 +56,14 @@ def _explain_old_backup(coverage: Coverage, now: datetime) -> str | None:
     # A time far in the future comes from a wrong clock, and must not silence the alert.
     if backup is None:
         is_late = abs(now - since) > _FIRST_BACKUP_GRACE
-        return "No backup was made since the journal began, or since the last upgrade" if is_late else None
+        return "No backup has been made since the journal was enabled or since the last upgrade" if is_late else None
     if backup.is_outgrown:
-        return "The journal has reached its limit, and dropped what came after the last backup"
+        return "The journal has reached its size limit and dropped changes made after the last backup"
     if backup.made_at - now > _JOURNAL_RETENTION:
-        return "The last backup has a date in the future, so its age is unknown"
+        return "The last backup is dated in the future, so its age is unknown"
     if now - backup.made_at > _JOURNAL_RETENTION:
-        return f"The last backup is {format_age(backup.made_at, now)} old, and the journal keeps {_JOURNAL_RETENTION.days} days"
+        return (
+            f"The last backup is {format_age(backup.made_at, now)} old, but the journal keeps only "
+            f"{_JOURNAL_RETENTION.days} days"
+        )
     return None

@@ -27,7 +27,7 @@ from store.operations.flow import Process
 
 @daily("07:00", is_for_staff=True)
 async def administrators_digest(context: Context) -> AsyncIterator[None]:
-    """Email the administrators what waits for them, what is late and what failed (rule 11)."""
+    """Send the administrators' daily email, which lists pending tasks, overdue items and failures (rule 11)."""
     last_digest_on = await sweep_runs.find_previous_run_date(context.tx, "administrators_digest", context.today)
     digest = DigestContext(tx=context.tx, programme=context.programme, now=context.now, last_on=last_digest_on)
     email_sections: list[JsonValue] = []
@@ -74,7 +74,7 @@ _ROWS_PER_STEP = 500
 
 
 async def _delete_sent(context: Context) -> int:
-    """Delete the texts of old emails, events and answers."""
+    """Delete the content of old emails, events and replies."""
     return await retention.delete_sent(
         context.tx, _start_of_day(context, context.policy.outbox_days), page=_ROWS_PER_STEP
     )
@@ -88,19 +88,19 @@ async def _delete_messages(context: Context) -> int:
 
 
 async def _delete_refused(context: Context) -> int:
-    """Delete old refused messages."""
+    """Delete old rejected messages."""
     return await retention.delete_refused(
         context.tx, _start_of_day(context, context.policy.refused_days), page=_ROWS_PER_STEP
     )
 
 
 async def _delete_sealings(context: Context) -> int:
-    """Delete how old HTTP requests were sealed. The inbox no longer recognizes their messages."""
+    """Delete the encryption records of old HTTP requests. The inbox no longer recognizes their messages."""
     return await sealings.delete_old(context.tx, _start_of_day(context, context.policy.inbox_days), page=_ROWS_PER_STEP)
 
 
 async def _erase_reports(context: Context) -> int:
-    """Erase stored history reports after their retention period (rule 112)."""
+    """Erase stored patient reports after their retention period (rule 112)."""
     days = ceil(context.policy.report_years * 365.25)
     return await retention.erase_reports(context.tx, _start_of_day(context, days), page=_ROWS_PER_STEP)
 
@@ -126,7 +126,7 @@ _SOLVED_BY_STARTING = frozenset(
 
 @every(minutes=1, is_for_staff=True)
 async def operators_on_call(context: Context) -> AsyncIterator[None]:
-    """Email the operators on call what needs them at once."""
+    """Email the on-call operators when an urgent alert fires and when it is resolved."""
     if context.programme.operators_on_call:
         snapshot = await operator_alerts.take_snapshot(context.tx, context.policy, context.now)
         urgent_alerts = [alert for alert in snapshot.needs if alert.urgency == "now"]

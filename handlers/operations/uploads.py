@@ -30,8 +30,10 @@ async def record_server_failures(context: HandlerContext[DispensationUploadsDela
         return f"On {server}: {error}" if error else None
 
     errors = {
-        AlertKey("uploads_wait", server): describe_uploads(message.complete_files, "not sent"),
-        AlertKey("uploads_unfinished", server): describe_uploads(message.unfinished_files, "not renamed"),
+        AlertKey("uploads_wait", server): describe_uploads(message.complete_files, "not forwarded for processing"),
+        AlertKey("uploads_unfinished", server): describe_uploads(
+            message.unfinished_files, "left with a temporary file name"
+        ),
         AlertKey("disk_full", server): describe_failure(message.disk_fault),
         AlertKey("server_fails", server): describe_failure(message.server_fault),
         build_server_exit_key(server): describe_failure(message.end_cause),

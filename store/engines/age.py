@@ -25,7 +25,7 @@ async def refuse_older_store(tx: Transaction) -> None:
     """
     applied = await applied_migrations(tx)
     if any(name not in applied for name, _ in migrations("sqlite")):  # both engines have the same names
-        raise Misconfigured("The database is from an older release. Make a backup, then run `pmp migrate`.")
+        raise Misconfigured("The database is from an older release. Create a backup, then run `pmp migrate`.")
 
 
 async def refuse_newer_store(tx: Transaction) -> None:
@@ -40,7 +40,7 @@ async def refuse_newer_store(tx: Transaction) -> None:
     own_version = metadata.version("pmp")
     if row is not None and _parse_version(own_version) < _parse_version(row["version"]):
         raise Misconfigured(
-            f"The database needs pmp {row['version']} or later, and this is {own_version}. "
+            f"The database requires pmp {row['version']} or later, but this is {own_version}. "
             "Install that release, or restore the backup from before the upgrade."
         )
 

@@ -97,27 +97,30 @@ _UNAVAILABLE = (
     asyncpg.InternalClientError,  # The server ended the session, or no host accepts writes because of a failover.
 )
 
-_LOGIN_REFUSED = "refuses the login in PMP_STORE: check user, password, database and its rights"
-_TOO_SLOW = "ended a statement because it took too long"
-_ALLOW_UNVERIFIED = "PMP_UNVERIFIED_HOSTS allows a host without verified TLS."
+_LOGIN_REFUSED = "rejected the credentials in PMP_STORE: check the user, password, database name and privileges"
+_TOO_SLOW = "canceled a statement because it timed out"
+_ALLOW_UNVERIFIED = "To allow a host without verified TLS, add it to PMP_UNVERIFIED_HOSTS."
 _REASONS = (
     (_LOGIN_ERRORS, _LOGIN_REFUSED),
-    (asyncpg.TooManyConnectionsError, "has no free connection"),
+    (asyncpg.TooManyConnectionsError, "has no connections available"),
     (
         (asyncpg.AdminShutdownError, asyncpg.CrashShutdownError, asyncpg.CannotConnectNowError),
-        "is shutting down or starting",
+        "is shutting down or starting up",
     ),
     (
         (asyncpg.ReadOnlySQLTransactionError, asyncpg.TargetServerAttributeNotMatched),
-        "accepts no writes: it is a standby, or a failover is under way",
+        "is not accepting writes: it is a standby, or a failover is in progress",
     ),
     (asyncpg.DiskFullError, "has no space left on its disk"),
-    (asyncpg.LockNotAvailableError, "works, but another session has locked rows that we need"),
-    (asyncpg.ObjectNotInPrerequisiteStateError, "works, but the database is closed to connections or to this change"),
+    (asyncpg.LockNotAvailableError, "is running, but another session has locked the required rows"),
+    (
+        asyncpg.ObjectNotInPrerequisiteStateError,
+        "is running, but the database is not accepting connections or does not allow this change",
+    ),
     (asyncpg.QueryCanceledError, _TOO_SLOW),
-    (asyncpg.IdleInTransactionSessionTimeoutError, "ended our transaction because it was idle for too long"),
-    (ssl.SSLError, "does not agree on TLS, or its certificate is not trusted"),
-    ((OSError, TimeoutError, asyncpg.PostgresConnectionError), "cannot be reached, or does not answer in time"),
+    (asyncpg.IdleInTransactionSessionTimeoutError, "terminated the transaction because it was idle for too long"),
+    (ssl.SSLError, "failed the TLS handshake, or its certificate is not trusted"),
+    ((OSError, TimeoutError, asyncpg.PostgresConnectionError), "is unreachable or is not responding in time"),
 )
 
 
@@ -232,7 +235,7 @@ class PostgresStore:
                     commit_timer = asyncio.get_running_loop().call_later(_COMMIT_SECONDS, connection.terminate)
             except asyncpg.LockNotAvailableError:
                 writer = await connection.fetchrow(_LONGEST_WRITER)
-                raise StoreAway(f"{self._server} works, but {_describe_lock(writer)}") from None
+                raise StoreAway(f"{self._server} is running, but {_describe_lock(writer)}") from None
             except (asyncpg.PostgresConnectionError, asyncpg.ReadOnlySQLTransactionError):
                 # The other connections lead to the same lost or read-only server. New ones can reach the new primary.
                 await self._pool.expire_connections()
@@ -275,7 +278,7 @@ class PostgresStore:
                     await connection.execute("INSERT INTO migrations (name) VALUES ($1)", name)
         except (asyncpg.InsufficientPrivilegeError, asyncpg.InvalidSchemaNameError):
             raise Misconfigured(
-                "The PostgreSQL user in PMP_STORE has no right to create tables, or to change them as their owner."
+                "The PostgreSQL user in PMP_STORE does not have permission to create tables, or to alter them as their owner."
             ) from None
         return [name for name, _ in pending]
 
@@ -310,15 +313,15 @@ async def open_postgres(url: str, *, connections: int = 10, tls: ssl.SSLContext 
         raise Misconfigured(f"PostgreSQL {_LOGIN_REFUSED} ({type(error).__name__}).") from None
     except ConnectionError as error:
         if "rejected SSL" in str(error):
-            raise Misconfigured(f"{server} offers no TLS (rule 63). {_ALLOW_UNVERIFIED}") from None
+            raise Misconfigured(f"{server} does not support TLS (rule 63). {_ALLOW_UNVERIFIED}") from None
         raise _build_unavailable_error(error, server) from error
     except ssl.SSLCertVerificationError as error:  # before ValueError, because it is a subclass
         raise Misconfigured(
             f"This machine does not trust the certificate of {server}: {explain_certificate_error(error)}. "
-            f"sslrootcert=FILE in PMP_STORE names an authority of your own. {_ALLOW_UNVERIFIED}"
+            f"To use your own certificate authority, add sslrootcert=FILE to PMP_STORE. {_ALLOW_UNVERIFIED}"
         ) from None
     except ValueError:  # asyncpg raises this for an invalid address
-        raise Misconfigured("PMP_STORE is not a valid address of a PostgreSQL database.") from None
+        raise Misconfigured("PMP_STORE is not a valid PostgreSQL connection URL.") from None
     except _UNAVAILABLE as error:
         raise _build_unavailable_error(error, server) from error
     return PostgresStore(pool, server, may_stage=may_stage)
@@ -386,12 +389,14 @@ def _session_settings(url: str) -> dict[str, str]:
 
 
 def _describe_lock(writer: Mapping[str, Any] | None) -> str:
-    """Name the session with the oldest open change. It is most likely the one with the lock that we need."""
-    text = "another session has locked rows that we need."
+    """Name the session with the oldest open write transaction. It is most likely the one with the lock that we need."""
+    text = "another session has locked the required rows."
     if writer is None:  # it has just ended, or belongs to another user
         return f"{text} See pg_stat_activity."
     where = f"{writer['machine'] or 'the same machine'}, {writer['application_name']}, process {writer['pid']}"
-    return f"{text} The oldest open change is from {where}: {writer['state']}, open for {writer['seconds']} s."
+    return (
+        f"{text} The oldest open write transaction is from {where}: {writer['state']}, open for {writer['seconds']} s."
+    )
 
 
 async def _run_to_end(work: Awaitable[T], server: str) -> T:
@@ -410,7 +415,7 @@ async def _translate_errors(work: Awaitable[T], server: str) -> T:
         return await work
     except asyncpg.IntegrityConstraintViolationError as error:
         # The text of the driver's error contains values.
-        raise Conflict(f"PostgreSQL refused a key: {error.constraint_name}.") from None
+        raise Conflict(f"PostgreSQL reported a constraint violation: {error.constraint_name}.") from None
     except _UNAVAILABLE as error:
         if isinstance(error, OSError) and not _is_from_driver(error):
             raise
@@ -424,7 +429,7 @@ def _is_from_driver(error: Exception) -> bool:
 
 def _build_unavailable_error(error: Exception, server: str) -> StoreAway:
     matching_reasons = (reason for error_types, reason in _REASONS if isinstance(error, error_types))
-    reason = next(matching_reasons, "cannot work now")
+    reason = next(matching_reasons, "is unavailable")
     detail = explain_certificate_error(error) or type(error).__name__
     error_class = StoreFull if isinstance(error, asyncpg.DiskFullError) else StoreAway
     return error_class(f"{server} {reason} ({detail}).")

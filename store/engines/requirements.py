@@ -20,10 +20,10 @@ if TYPE_CHECKING:
 
 _SQLITE_OLDEST = (3, 38)  # for the operator ->>
 _POSTGRES_OLDEST = 12  # for generated columns and tcp_user_timeout
-_TOO_OLD = f"is too old. PMP Workers needs PostgreSQL {_POSTGRES_OLDEST} or newer."
+_TOO_OLD = f"is too old. PMP Workers requires PostgreSQL {_POSTGRES_OLDEST} or newer."
 _POOLER = (
-    "is a connection pooler, such as PgBouncer, that does not pass on synchronous_commit and our time limits. "
-    "Put the address of PostgreSQL itself into PMP_STORE."
+    "is a connection pooler, such as PgBouncer, that does not pass through synchronous_commit and the timeout "
+    "settings. Set PMP_STORE to connect to PostgreSQL directly."
 )
 JOURNAL_RIGHTS = (
     "The PostgreSQL user in PMP_STORE lacks a right that the journal needs: to create and drop triggers on all tables, and "
@@ -75,8 +75,8 @@ def refuse_old_sqlite() -> None:
         installed = ".".join(map(str, sqlite3.sqlite_version_info))
         oldest = ".".join(map(str, _SQLITE_OLDEST))
         raise Misconfigured(
-            f"This Python has SQLite {installed}, but PMP Workers needs {oldest} or newer. "
-            "Use a Python with a newer SQLite, or put a PostgreSQL database into PMP_STORE."
+            f"This Python installation has SQLite {installed}, but PMP Workers requires {oldest} or newer. "
+            "Use a Python installation with a newer SQLite, or set PMP_STORE to a PostgreSQL database."
         )
 
 
@@ -120,7 +120,7 @@ def _refuse_unsupported_value(name: str, value: str) -> None:
     if value.lower() not in allowed:
         otherwise = f", or set it to {' or '.join(allowed)}" if allowed else ""
         raise Misconfigured(
-            f"The PostgreSQL driver cannot do what {name} in PMP_STORE demands. Remove it{otherwise}. "
+            f"The PostgreSQL driver does not support this use of {name} in PMP_STORE. Remove it{otherwise}. "
             "sslmode=verify-full encrypts the connection and verifies the server."
         )
 
@@ -152,7 +152,8 @@ async def check_postgres(connection: asyncpg.Connection[Any], server: str) -> bo
         raise Misconfigured(f"{server} {_POOLER}")
     if properties["encoding"] != "UTF8":
         raise Misconfigured(
-            f"The database in PMP_STORE has the encoding {properties['encoding']}, but names need UTF8. Create one with "
+            f"The database in PMP_STORE has the encoding {properties['encoding']}, but UTF8 is required. "
+            "Create a new database with "
             "`createdb --template=template0 --encoding=UTF8`, and move any data there with pg_dump."
         )
     return bool(properties["has_temporary"])
@@ -162,8 +163,8 @@ async def refuse_unwritable(connection: asyncpg.Connection[Any], server: str) ->
     """Refuse a database that this user cannot write to. Commands that only read do not ask."""
     if await connection.fetchval("SELECT current_setting('transaction_read_only')::bool"):
         raise Misconfigured(
-            f"{server} accepts no writes: it is a standby, or default_transaction_read_only is on. Name the primary in "
-            "PMP_STORE. If the address moves in a failover, add target_session_attrs=read-write."
+            f"{server} is not accepting writes: it is a standby, or default_transaction_read_only is on. Specify the primary in "
+            "PMP_STORE. If the address changes during a failover, add target_session_attrs=read-write."
         )
     # Each of our tables has a statement named "count.TABLE".
     tables = [name.removeprefix("count.") for name in statements("postgres") if name.startswith("count.")]
@@ -171,5 +172,6 @@ async def refuse_unwritable(connection: asyncpg.Connection[Any], server: str) ->
     if inaccessible:
         more = f" and {len(inaccessible) - 1} more" if len(inaccessible) > 1 else ""
         raise Misconfigured(
-            f"The PostgreSQL user in PMP_STORE may not read and write the table {inaccessible[0]}{more}. Make it their owner."
+            "The PostgreSQL user in PMP_STORE does not have permission to read and write the table "
+            f"{inaccessible[0]}{more}. Make that user the owner of the tables."
         )

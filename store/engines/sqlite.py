@@ -237,7 +237,7 @@ async def _in_thread(connection: aiosqlite.Connection, work: Callable[[sqlite3.C
             await task
         raise
     except sqlite3.IntegrityError as error:
-        raise Conflict(f"SQLite refused a key: {error.sqlite_errorname}.") from None
+        raise Conflict(f"SQLite reported a constraint violation: {error.sqlite_errorname}.") from None
     except (sqlite3.DatabaseError, ValueError) as error:
         translated = _translate_error(error)
         if translated is None:
@@ -248,7 +248,7 @@ async def _in_thread(connection: aiosqlite.Connection, work: Callable[[sqlite3.C
 def _translate_error(error: sqlite3.DatabaseError | ValueError) -> PmpError | None:
     """Return our error for an error of SQLite. Return None if it is a bug."""
     if str(error) in _CLOSED:
-        return StoreAway("SQLite cannot work now: it is closed.")
+        return StoreAway("SQLite is unavailable: the connection is closed.")
     name = getattr(error, "sqlite_errorname", "")
     primary_code = getattr(error, "sqlite_errorcode", sqlite3.SQLITE_ERROR) & _PRIMARY_CODE_MASK
     if primary_code in _DAMAGED:
@@ -257,7 +257,7 @@ def _translate_error(error: sqlite3.DatabaseError | ValueError) -> PmpError | No
         return StoreFull(f"SQLite has no space left on its disk ({name}).")
     if primary_code in _UNAVAILABLE:
         reason = " (another process has locked the file)" if primary_code == sqlite3.SQLITE_BUSY else ""
-        return StoreAway(f"SQLite cannot work now: {name}{reason}.")
+        return StoreAway(f"SQLite is unavailable: {name}{reason}.")
     return None
 
 
@@ -303,7 +303,7 @@ def _prepare_reader(connection: sqlite3.Connection) -> None:
 def _copy(connection: sqlite3.Connection, file: Path) -> None:
     """Write a consistent snapshot to a new file. The file gets its final name only when it is complete and synced to disk."""
     if file.exists():
-        raise FileExistsError("The file exists already.")
+        raise FileExistsError("The file already exists.")
     partial_file = file.with_name(f"{file.name}.part")
     partial_file.unlink(missing_ok=True)
     _make_private(partial_file)

@@ -41,11 +41,13 @@ async def _decide_withholding(
     """Return None if the email may be sent. Compare it with the others about its alert to its recipient, newest first."""
     rows = await tx.rows("outbox.alerts_to", destination=mail.destination, pattern=f"{key['alert_prefix']}%")
     if any(row["no"] > mail.no for row in rows):
-        return SendingOutcome(mail.no, "discarded", mail.attempts, now, "not sent: it is no longer true")
+        return SendingOutcome(mail.no, "discarded", mail.attempts, now, "not sent: the alert has already been resolved")
     previous = next((row for row in rows if row["no"] not in leased_numbers), None)
     if previous is not None and previous["state"] in _IN_FLIGHT_STATES:
-        return SendingOutcome(mail.no, "due", mail.attempts, now + _WAIT, "delayed: the email before it is on its way")
+        return SendingOutcome(
+            mail.no, "due", mail.attempts, now + _WAIT, "delayed: the previous email is still being sent"
+        )
     last_sent_key = next((row["key"] for row in rows if row["state"] in ("sent", "held")), "")
     if key["state"] == "over" and not last_sent_key.startswith(f"{key['alert_prefix']}now:"):
-        return SendingOutcome(mail.no, "discarded", mail.attempts, now, "not sent: its alert was not sent")
+        return SendingOutcome(mail.no, "discarded", mail.attempts, now, "not sent: the original alert was never sent")
     return None

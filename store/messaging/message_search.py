@@ -131,7 +131,7 @@ async def _search_inbox(tx: Transaction, search: Search, *, before: int | None, 
     if before is not None:
         last_shown = await message_history.get(tx, before)
         if last_shown is None:
-            raise WrongFilter("before", "There is no message with this number. Start again from the first page.")
+            raise WrongFilter("before", "There is no message with this number. Please start again from the first page.")
         end = min(end, (last_shown["received_at"], before))
 
     before_at, before_seq = end

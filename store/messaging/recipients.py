@@ -94,14 +94,14 @@ async def _withhold_by_recipient(
     outcomes: list[SendingOutcome] = []
     for recipient, mail in non_urgent:
         if recipient in suppressed:
-            reason = "not sent: earlier emails to this address came back"
+            reason = "not sent: earlier emails to this address bounced"
             outcomes.append(SendingOutcome(mail.no, "refused", mail.attempts, now, reason))
             continue
         key = recipient, mail.name
         delay_hours = counts[key] // rules.per_hour
         counts[key] += 1
         if delay_hours:
-            reason = f"delayed: {rules.per_hour} emails of one notice an hour to one recipient"
+            reason = f"delayed: limit of {rules.per_hour} emails of this type per recipient per hour reached"
             due_at = recent[key].oldest_at + delay_hours * _HOUR
             outcomes.append(SendingOutcome(mail.no, "due", mail.attempts, due_at, reason))
     return outcomes

@@ -136,7 +136,9 @@ async def append(tx: Transaction, entries: Sequence[AuditEntry], *, now: datetim
         # Lock a chain that no other transaction is extending, or else wait for one.
         head = await tx.row("audit.take_head") or await tx.row("audit.wait_for_head")
         if head is None:
-            raise StoreAway("The audit trail cannot continue: the table audit_heads is empty. See `pmp audit verify`.")
+            raise StoreAway(
+                "The audit trail cannot be written because the table audit_heads is empty. Run `pmp audit verify`."
+            )
         await _extend_chain(tx, head, entries, head["key_id"], now=now, keys=keys)
 
 
@@ -301,7 +303,7 @@ class _ChainVerifier:
         if (row["act"], row["outcome"]) == (_KEY_BEGINS, "done"):  # a message may have such a kind, but is never done
             self._switch_key(position, row["record"])
         if position != self.place + 1:
-            self._report_break(self.place + 1, f"{position - self.place - 1} rows are missing before place {position}")
+            self._report_break(self.place + 1, f"{position - self.place - 1} rows are missing before entry {position}")
         elif self.key_ids[-1] not in self.keys.lost and row["hash"] != self._compute_hash(row):
             self._report_break(position, "the row was changed, or the row before it was replaced")
         if not row["hash"].startswith(self.expected.pop(position, "")):
@@ -314,9 +316,9 @@ class _ChainVerifier:
         if head is None:
             self._report_break(self.place, "the head of the chain is missing from the database")
         elif (head["place"], head["hash"]) != (self.place, self.last):
-            self._report_break(self.place, "the chain does not end at its head: rows were cut off or added")
+            self._report_break(self.place, "the chain does not end at its head: rows were removed or added")
         if self.place and self.key_ids[-1] != self.keys.first_id:
-            text = f"the chain does not end with the key in use ({self.keys.first_id!r}): rows were cut off"
+            text = f"the chain does not end with the key in use ({self.keys.first_id!r}): rows were removed"
             self._report_break(self.place, f"{text}, or no worker has started since the key was changed")
         for missing in sorted(self.expected):
             self._report_break(missing, "the row of an expected head is missing")
@@ -327,10 +329,10 @@ class _ChainVerifier:
         key_id = ids_by_record.get(record)
         if key_id is None:
             self._report_break(
-                place, f"the {record} is not in PMP_AUDIT_KEYS: the rows from here on cannot be verified"
+                place, f"the {record} is not in PMP_AUDIT_KEYS: this row and later rows cannot be verified"
             )
         elif key_id in self.key_ids:
-            self._report_break(place, f"the {record} begins a second time")
+            self._report_break(place, f"the {record} is introduced a second time")
         else:
             self.key_ids.append(key_id)
 

@@ -56,7 +56,7 @@ class Missing(NamedTuple):
     def __str__(self) -> str:
         """Return the table and the message or act that added the row."""
         if self.entry is None:
-            return f"{self.table} ({self.number} in all)"
+            return f"{self.table} ({self.number} in total)"
         return f"{self.table} ({self.entry['message_id'] or self.entry['act']})"
 
 

@@ -18,14 +18,14 @@ Outcome = Literal[
 ]
 
 OUTCOME_LABELS: Final[Mapping[Outcome, str]] = {
-    "done": "Done",
-    "refused": "Refused",
+    "done": "Processed",
+    "refused": "Rejected",
     "failed": "Failed",
-    "waiting": "Had to wait",
-    "lost": "Lost",
+    "waiting": "Deferred",
+    "lost": "Interrupted",
     "begun": "No outcome yet",
-    "redelivered": "Delivered again",
-    "given_up": "Given up",
+    "redelivered": "Redelivered",
+    "given_up": "Abandoned",
     "replayed": "Replayed",
     "not_recorded": "Not recorded",
 }
@@ -33,12 +33,16 @@ OUTCOME_LABELS: Final[Mapping[Outcome, str]] = {
 
 _BETWEEN_ATTEMPTS = ("redelivered", "given_up", "replayed")
 _CAUSES = {
-    "begun": "It is running, or its process has ended and no other has taken it yet.",
-    "lost": "It began and stored no outcome: its process ended, or lost its turn or its connection.",
-    "redelivered": "An earlier delivery stored no outcome, as after a crash or a lost connection. "
-    "Whether an attempt had begun is not known.",
-    "not_recorded": "Earlier attempts, if there were any, are not recorded. "
-    "A release before 0.4.0 handled this message, or its retention period is over.",
+    "begun": "The attempt is still running, or its process exited and no other process has picked up the message yet.",
+    "lost": "The attempt started, but no outcome was saved. Its process exited, or lost its lease or its connection.",
+    "redelivered": (
+        "No outcome was saved for an earlier delivery, possibly because of a crash or a lost connection. "
+        "It is not known whether processing had started."
+    ),
+    "not_recorded": (
+        "Earlier attempts, if any, were not recorded. "
+        "This message was processed by a release before 0.4.0, or its retention period has ended."
+    ),
 }
 
 
@@ -110,14 +114,16 @@ def _read_logged_attempt(row: Row) -> PastAttempt:
 
 def _read_dead_letter(dead_letter: Row) -> Iterator[PastAttempt]:
     has_run = dead_letter["origin"] == "process" and dead_letter["code"] != "ends_the_process"
-    cause = f"{_format_cause(dead_letter)} It became dead letter {dead_letter['no']}."
+    cause = f"{_format_cause(dead_letter)} The message was saved as dead letter {dead_letter['no']}."
     yield PastAttempt(parse_timestamp(dead_letter["died_at"]), "failed" if has_run else "given_up", cause)
     if dead_letter["state"] == "replayed":
-        yield PastAttempt(parse_timestamp(dead_letter["resolved_at"]), "replayed", f"By {dead_letter['resolved_by']}.")
+        yield PastAttempt(
+            parse_timestamp(dead_letter["resolved_at"]), "replayed", f"Replayed by {dead_letter['resolved_by']}."
+        )
 
 
 def _format_cause(row: Row) -> str:
-    code_location = f" Place: {row['place']}." if row["place"] else ""
+    code_location = f" Code location: {row['place']}." if row["place"] else ""
     return f"{row['text']} ({row['code']}){code_location}"
 
 

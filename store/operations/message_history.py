@@ -11,6 +11,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import datetime
 
+from messages.values.date_display import format_datetime
 from store.contract import Row, Transaction, parse_timestamp
 from store.fields import read
 from store.operations import unprocessed
@@ -63,8 +64,8 @@ async def trace_in_backlog(tx: Transaction, message_id: str) -> tuple[MessageHis
     histories = []
     for message in await unprocessed.find_by_message_id(tx, message_id):
         text = (
-            f"{message.kind}, {message.body_bytes} bytes, from {message.sender}. Not processed yet: it is in the backlog. "
-            f"Earlier messages of this sender: {message.ahead:,}. Attempts begun: {message.attempts}."
+            f"{message.kind}, {message.body_bytes} bytes, from {message.sender}. It is in the backlog, not yet processed. "
+            f"Messages ahead of it from this sender: {message.ahead:,}. Attempts started: {message.attempts}."
         )
         events = (Event(message.received_at, "received", text),)
         histories.append(
@@ -120,15 +121,15 @@ async def build_history(tx: Transaction, message: Row) -> MessageHistory:
 
 def _describe_dead_letter(row: Row) -> Event:
     field = f", field {row['field']}" if row["field"] else ""
-    code_location = f" Place: {row['place']}." if row["place"] else ""
+    code_location = f" Code location: {row['place']}." if row["place"] else ""
     text = f"dead letter {row['no']}: {row['text']} ({row['code']}{field}) Attempts: {row['attempts']}.{code_location}"
     return Event(parse_timestamp(row["died_at"]), "dead", text)
 
 
 def _describe_deferral(row: Row) -> Event:
-    due_at = f"{parse_timestamp(row['due_at']):%Y-%m-%d %H:%M} UTC"
-    gives_up_at = f"{parse_timestamp(row['gives_up_at']):%Y-%m-%d %H:%M} UTC"
-    text = f"{row['text']} ({row['code']}) Attempts: {row['attempts']}. Next try: {due_at}. Last try: {gives_up_at}."
+    due_at = format_datetime(parse_timestamp(row["due_at"]))
+    gives_up_at = format_datetime(parse_timestamp(row["gives_up_at"]))
+    text = f"{row['text']} ({row['code']}) Attempts: {row['attempts']}. Next attempt: {due_at}. Final attempt: {gives_up_at}."
     return Event(parse_timestamp(row["deferred_at"]), "deferred", text)
 
 

@@ -186,24 +186,26 @@ class _Rule(NamedTuple):
 
 _VIOLATIONS: Mapping[str, _Rule] = MappingProxyType(
     {
-        "state_unknown": _Rule("message", "has a state that does not exist"),
-        "waiting_not_deferred": _Rule("message", "is waiting, but no retry is planned"),
-        "deferred_not_waiting": _Rule("message", "has a planned retry, although it is finished"),
+        "state_unknown": _Rule("message", "has an invalid state"),
+        "waiting_not_deferred": _Rule("message", "is pending, but no retry is scheduled"),
+        "deferred_not_waiting": _Rule("message", "has a scheduled retry even though it is complete"),
         "deferred_orphan": _Rule("waiting message", "is not in the inbox"),
         "dead_without_letter": _Rule("message", "failed, but has no open dead letter"),
-        "letter_not_dead": _Rule("dead letter", "is open, although its message did not fail"),
-        "letter_twice": _Rule("dead letter", "is a second open one for the same message"),
+        "letter_not_dead": _Rule("dead letter", "is unresolved even though its message did not fail"),
+        "letter_twice": _Rule("dead letter", "duplicates another unresolved dead letter for the same message"),
         "letter_orphan": _Rule("dead letter", "belongs to a message that is not in the inbox"),
-        "discarded_without_letter": _Rule("message", "is discarded, but no dead letter says by whom and why"),
+        "discarded_without_letter": _Rule(
+            "message", "was discarded, but no dead letter records who discarded it and why"
+        ),
         "outbox_orphan": _Rule("outgoing message", "belongs to a message that is not in the inbox"),
-        "backlog_without_body": _Rule("stored message", "waits for its turn, but its body is missing"),
-        "not_in_trail": _Rule("message", "is finished, but the audit trail does not mention it"),
+        "backlog_without_body": _Rule("stored message", "is in the backlog, but its body is missing"),
+        "not_in_trail": _Rule("message", "is complete, but is missing from the audit trail"),
         "only_in_trail": _Rule("message", "is in the audit trail, but not in the database"),
-        "only_in_trail_refused": _Rule("message", "was refused and is in the audit trail, but not in the database"),
-        "row_missing": _Rule("table", "has lost or changed a row that the audit trail names"),
+        "only_in_trail_refused": _Rule("message", "was rejected and is in the audit trail, but not in the database"),
+        "row_missing": _Rule("table", "has a missing or modified row that is recorded in the audit trail"),
         "write_unknown": _Rule(
             "statement",
-            "is in the audit trail, but this release does not know it and cannot check its rows",
+            "is in the audit trail, but this release does not recognize it and cannot check its rows",
         ),
     }
 )
@@ -339,7 +341,7 @@ async def _check_audited_rows(tx: Transaction, keys: AuditKeys, examples_max: in
     missing_rows = [problem for problem in problems if isinstance(problem, effects.Missing)]
     violations = []
     if unknown_writes:
-        examples = tuple(f"statement {write.name} ({write.number} in all)" for write in unknown_writes[:examples_max])
+        examples = tuple(f"statement {write.name} ({write.number} in total)" for write in unknown_writes[:examples_max])
         violations.append(
             Violation("write_unknown", _VIOLATIONS["write_unknown"].problem, len(unknown_writes), examples)
         )

@@ -11,7 +11,7 @@ from store.contract import Transaction, format_db_timestamp
 from store.fields import read
 from store.operations.audit import Operator, record_operator_action
 
-RELAYS: Final = {"mail": "all emails", "publish": "all events and answers", "waiting": "all retries and replays"}
+RELAYS: Final = {"mail": "all emails", "publish": "all events and replies", "waiting": "all retries and replays"}
 """The services of relays that can be paused."""
 
 

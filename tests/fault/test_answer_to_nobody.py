@@ -31,8 +31,8 @@ class Bytes(str):
 
 LONG = Bytes(b"\xe9" * 255)  # escaped it is longer than AMQP takes
 GROWN = Bytes("é".encode() * 127 + b"\xff")  # escaped it has few letters, and too many bytes
-OURS = "reply_to names a queue of the workers"
-FOREIGN = "reply_to names a queue of another user. Its name must begin with the sender's user name and a dot"
+OURS = "reply_to refers to one of the workers' queues"
+FOREIGN = "reply_to refers to another user's queue. The queue name must begin with the sender's username and a period"
 
 
 async def published(site: Site, name: str, *, reply_to: str, message_id: str = "", correlation_id: str = "") -> None:

@@ -63,7 +63,9 @@ async def test_bulk_work_is_done_apart_and_shows_in_logs_metrics_and_health(file
         assert (await gateway.ask(example_ticket("meanwhile"))).status == "accepted"
         await gateway.publish(report("second"))
         await until(lambda: site.counted.number(FILLS) == 2, "a new process has stored the file")
-    assert [line["reason"] for line in site.logged("check_failed")] == ["It ended by signal 9, and is started again."]
+    assert [line["reason"] for line in site.logged("check_failed")] == [
+        "The process was terminated by signal 9 and is being restarted."
+    ]
     await until(lambda: health("ready").status_code == 200, "the health check passes")
     await until(
         lambda: not site.counted.number("SELECT count(*) FROM troubles WHERE ended_at IS NULL"), "the failure has ended"

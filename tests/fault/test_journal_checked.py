@@ -95,7 +95,7 @@ async def test_a_power_cut_is_found_also_behind_later_notes(checked, rabbitmq, i
         await checked.work()
     if is_mark_lost:
         code, said = await checked.site.pmp("prove")
-        assert (code, "lacks change records" in said) == (1, True)
+        assert (code, "is missing change records" in said) == (1, True)
     assert await checked.risk() == "journal_incomplete"
     await checked.back_up()
     await checked.work()

@@ -54,21 +54,21 @@ THROWN_OUT = "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usena
 @pytest.mark.parametrize(
     ("broken", "mended", "sentence"),
     [
-        ("ALTER USER {user} NOLOGIN", "ALTER USER {user} LOGIN", "refuses the login in PMP_STORE"),
+        ("ALTER USER {user} NOLOGIN", "ALTER USER {user} LOGIN", "rejected the credentials in PMP_STORE"),
         (
             "ALTER USER {user} CONNECTION LIMIT 0",
             "ALTER USER {user} CONNECTION LIMIT -1",
-            "has no free connection",
+            "has no connections available",
         ),
         (
             'ALTER DATABASE "{database}" SET default_transaction_read_only = on',
             'ALTER DATABASE "{database}" RESET default_transaction_read_only',
-            "accepts no writes",
+            "is not accepting writes",
         ),
         (
             "ALTER USER {user} SET default_transaction_read_only = on",
             "ALTER USER {user} RESET default_transaction_read_only",
-            "accepts no writes",
+            "is not accepting writes",
         ),
     ],
 )
@@ -104,9 +104,9 @@ async def test_a_store_that_refuses_us_is_waited_for(
 @pytest.mark.parametrize(
     ("broken", "sentence"),
     [
-        ("ALTER USER {user} NOLOGIN", "refuses the login in PMP_STORE"),
-        ("REVOKE ALL ON SCHEMA public FROM {user}", "has no right to create tables"),
-        ("REVOKE CREATE ON SCHEMA public FROM {user}", "has no right to create tables"),
+        ("ALTER USER {user} NOLOGIN", "rejected the credentials in PMP_STORE"),
+        ("REVOKE ALL ON SCHEMA public FROM {user}", "does not have permission to create tables"),
+        ("REVOKE CREATE ON SCHEMA public FROM {user}", "does not have permission to create tables"),
     ],
 )
 async def test_a_store_that_refuses_us_at_the_start_is_the_sites_fault(

@@ -27,6 +27,9 @@ async def site(rabbitmq: Broker, amqp_url: str, tmp_path: Path) -> AsyncIterator
     await site.stop_all()
 
 
+_REJECTIONS = {"login": "rejected the credentials", "virtual host": "denied access to the virtual host"}
+
+
 def wrong(amqp_url: str, what: str) -> str:
     """The address with a password, or a virtual host, that the broker refuses."""
     if what == "login":
@@ -42,14 +45,14 @@ async def test_a_role_that_is_refused_at_the_start_ends_with_78(site: Site, role
     variables = os.environ | site.variables | {"PMP_AMQP_URL": wrong(site.amqp_url, what)}
     code, _, errors = await run_pmp([role], variables, cwd=site.folder, seconds=30)
     assert code == 78
-    assert f"RabbitMQ refuses the {what} in the AMQP URL" in errors
+    assert f"RabbitMQ {_REJECTIONS[what]} in the AMQP URL" in errors
     assert "hunter2" not in errors
 
 
 @pytest.mark.parametrize("what", ["login", "virtual host"])
 async def test_a_publisher_that_is_refused_is_told_so(site: Site, what: str) -> None:
     """The error is not that of a broker that is away, because trying again does not help."""
-    with pytest.raises(Misconfigured, match=f"refuses the {what}"):
+    with pytest.raises(Misconfigured, match=_REJECTIONS[what]):
         async with Publisher(wrong(site.amqp_url, what), app_id="portal"):
             pass
 

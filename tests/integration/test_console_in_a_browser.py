@@ -67,18 +67,18 @@ async def test_from_the_alarm_to_the_replay_by_keyboard_and_without_scripts(fail
         running = asyncio.create_task(run_relay())
         page = await (await opened.new_context(java_script_enabled=False)).new_page()
         await page.goto(await create_sign_in_link(failed.store, site.settings))
-        assert await page.inner_text("h1") == "1 thing needs a person"
-        await press(page, "Decide")
+        assert await page.inner_text("h1") == "1 active alert"
+        await press(page, "Review dead letters")
         assert await page.inner_text("h1") == "3 ticket.opened messages failed"
-        await press(page, "Rehearse 3")
+        await press(page, "Dry run (3 messages)")
         assert "● 3 would succeed" in await page.inner_text("main")
         assert failed.counted.tickets() == []
         await page.focus("#why-1")
         await page.keyboard.type("Repaired.")
-        await press(page, "Try one")
+        await press(page, "Replay one message")
         assert "succeeded" in await page.inner_text(".notice")
-        await press(page, "Replay 2")
-        while await page.inner_text("h1") != "Nothing needs you":
+        await press(page, "Replay 2 messages")
+        while await page.inner_text("h1") != "No active alerts":
             await asyncio.sleep(0.1)
             await page.goto(f"http://{site.settings.console_listen}/")
         assert len(failed.counted.tickets()) == 3

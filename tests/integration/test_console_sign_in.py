@@ -51,7 +51,7 @@ async def test_the_groups_of_the_provider_decide(tmp_path: Path) -> None:
         assert 'href="/sign-in"' in (await browser.get("/")).text
         page = await browser.get("/sign-in", follow_redirects=True)
         assert (page.url.path, page.status_code) == ("/", 200)
-        assert "Sign out ana (4711)" in page.text, "users can change the name, but not the number"
+        assert "Sign out: ana (4711)" in page.text, "users can change the name, but not the number"
         form = {"part": "mail", "do": "pause", "why": "By hand."}
         answer = await browser.post("/pause", data=form, headers={"sec-fetch-site": "same-origin"})
         assert answer.status_code == 403
@@ -82,11 +82,11 @@ async def test_the_answer_of_the_provider_works_only_in_the_browser_that_asked(t
         (Provider("", ANA, secret="a newer one"), "invalid_client (AADSTS7000222)"),
         (Provider("", {**ANA, "exp": 1}), "ID token is not valid"),
         (Provider("", {**ANA, "iss": "https://other.example.org"}), "(invalid_claim, iss)"),
-        (Provider("", {"sub": "4711"}), "no group in the claim groups"),
+        (Provider("", {"sub": "4711"}), "no groups in the claim groups"),
         (Provider("", {"sub": "4711", "_claim_names": {"groups": "src1"}}), "there are too many"),
         (Provider("", {**ANA, "groups": ["/ops", "/ana"]}), "differs from ops"),
-        (Provider("", {**ANA, "groups": ["0f8fad5b-d9cb-469f-a165-70867728950e"]}), "1 group by id"),
-        (Provider("", {**ANA, "groups": ["ana", "everybody"]}), "2 groups, and"),
+        (Provider("", {**ANA, "groups": ["0f8fad5b-d9cb-469f-a165-70867728950e"]}), "1 group by ID"),
+        (Provider("", {**ANA, "groups": ["ana", "everybody"]}), "2 groups, but"),
     ],
 )
 async def test_page_and_log_name_the_cause_but_not_the_person(tmp_path: Path, provider: Provider, cause: str) -> None:

@@ -55,7 +55,7 @@ async def test_a_message_that_the_broker_refuses_ends_alone(
     ended = Counted(tmp_path / "pmp.db").rows(
         "SELECT name, state, reply FROM outbox WHERE name = 'bad' OR state <> 'sent'"
     )
-    assert ended == [("bad", "refused", "RabbitMQ refuses it")]
+    assert ended == [("bad", "refused", "RabbitMQ rejected the message")]
 
 
 async def test_a_full_queue_delays_nobody_else(rabbitmq: Broker, amqp_url: str, tmp_path: Path) -> None:
@@ -142,4 +142,4 @@ async def test_a_full_subscriber_costs_the_others_two_copies_and_no_delay(
             await relay.close()
         assert (await other.declare()).message_count == 2 * 3
     ended = Counted(tmp_path / "pmp.db").rows("SELECT state, reply FROM outbox")
-    assert ended == [("refused", "the queue of a subscriber is full; the other subscribers have the event")] * 2
+    assert ended == [("refused", "one subscriber's queue is full; the other subscribers received the event")] * 2

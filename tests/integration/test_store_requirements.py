@@ -65,7 +65,7 @@ async def test_temporary_tables_are_optional_but_the_tables_are_not(fresh_postgr
 async def test_a_database_without_writes_is_read_but_starts_no_process(fresh_postgres_url):
     async with opened(f"{fresh_postgres_url}?default_transaction_read_only=on") as store:
         assert await store.read(outbox.list_unsent) == []
-        with pytest.raises(Misconfigured, match="accepts no writes"):
+        with pytest.raises(Misconfigured, match="is not accepting writes"):
             await store.migrate()
 
 
@@ -134,7 +134,7 @@ def test_verified_tls_keeps_the_other_demands_of_the_address(tmp_path):
 
 async def test_an_old_sqlite_is_refused_before_a_file_is_made(tmp_path, monkeypatch):
     monkeypatch.setattr(sqlite3, "sqlite_version_info", (3, 37, 2))
-    with pytest.raises(Misconfigured, match=r"SQLite 3\.37\.2, but PMP Workers needs 3\.38"):
+    with pytest.raises(Misconfigured, match=r"SQLite 3\.37\.2, but PMP Workers requires 3\.38"):
         await open_sqlite(tmp_path / "pmp.db")
     assert not list(tmp_path.iterdir())
 

@@ -59,7 +59,7 @@ async def test_rule_63_postgresql_proves_its_name(
 
 async def test_rule_63_a_postgresql_without_tls_gets_no_login(fresh_postgres_url: str) -> None:
     """It could be anybody's."""
-    with pytest.raises(Misconfigured, match=r"offers no TLS.*PMP_UNVERIFIED_HOSTS"):
+    with pytest.raises(Misconfigured, match=r"does not support TLS.*PMP_UNVERIFIED_HOSTS"):
         async with open_store(load_settings(store=f"{fresh_postgres_url}?sslmode=verify-full")):
             pass
 
@@ -70,7 +70,7 @@ async def test_rule_63_a_broker_without_a_trusted_certificate_gets_no_login(tmp_
     server = await asyncio.start_server(lambda _, writer: writer.close(), "127.0.0.1", 0, ssl=context)
     address = f"127.0.0.1:{server.sockets[0].getsockname()[1]}"
     async with server:
-        with pytest.raises(Misconfigured, match=r"certificate that this machine does not trust.*PMP_UNVERIFIED_HOSTS"):
+        with pytest.raises(Misconfigured, match=r"does not trust RabbitMQ's certificate.*PMP_UNVERIFIED_HOSTS"):
             await refuse_wrong_login(f"amqps://{address}/")
-        with pytest.raises(Misconfigured, match="certificate that this machine does not trust"):
+        with pytest.raises(Misconfigured, match="does not trust the management API's certificate"):
             await Management(f"https://{address}", "/").version()

@@ -147,7 +147,9 @@ class ReportConsumer(QueueConsumer):
             with translate_cancellation():
                 message_count, _ = await self._query_counts(await self._paused_channel.open())
         except (AMQPError, Misconfigured, OSError, RuntimeError) as error:
-            raise BrokerAway(f"RabbitMQ does not tell what waits in {self.queue}: {type(error).__name__}.") from error
+            raise BrokerAway(
+                f"The number of messages in {self.queue} could not be read from RabbitMQ: {type(error).__name__}."
+            ) from error
         if not message_count:
             self._checkpoint = checked_at
         elif not self._has_paused_messages:

@@ -62,7 +62,7 @@ class PublishingChannel:
                     if self._prepare is not None:
                         await self._prepare(channel)
             except (AMQPError, OSError, TimeoutError, RuntimeError) as error:
-                raise BrokerAway(f"RabbitMQ opens no channel: {type(error).__name__}.") from error
+                raise BrokerAway(f"A RabbitMQ channel could not be opened: {type(error).__name__}.") from error
             self._channel = channel
             return channel
 

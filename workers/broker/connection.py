@@ -97,7 +97,7 @@ def _build_tls_context(url: URL) -> ssl.SSLContext:
         if certificate := options.get("certfile"):
             context.load_cert_chain(certificate, options.get("keyfile"))
     except (OSError, ValueError) as error:
-        raise Misconfigured(f"A certificate file of the AMQP URL cannot be used ({type(error).__name__}).") from None
+        raise Misconfigured(f"A certificate file in the AMQP URL cannot be used ({type(error).__name__}).") from None
     if options.get("no_verify_ssl", "0") != "0":
         context.check_hostname = False
         context.verify_mode = ssl.CERT_NONE
@@ -116,10 +116,13 @@ def translate_connection_errors(amqp_url: str) -> Iterator[None]:
         with translate_cancellation():
             yield
     except (AuthenticationError, ProbableAuthenticationError) as error:
-        raise Misconfigured("RabbitMQ refuses the login in the AMQP URL. Check the user and the password.") from error
+        raise Misconfigured(
+            "RabbitMQ rejected the credentials in the AMQP URL. Check the username and password."
+        ) from error
     except (ConnectionNotAllowed, InvalidFrameError) as error:  # aiormq reports the refusal as a broken frame
         raise Misconfigured(
-            "RabbitMQ refuses the virtual host in the AMQP URL. It does not exist, or the user has no permission there."
+            "RabbitMQ denied access to the virtual host in the AMQP URL. "
+            "Either it does not exist, or the user has no permissions on it."
         ) from error
     except (
         AMQPConnectionError,
@@ -128,11 +131,12 @@ def translate_connection_errors(amqp_url: str) -> Iterator[None]:
     ) as error:  # aiormq raises the last one for a cut during login.
         if reason := explain_certificate_error(error):
             raise Misconfigured(
-                f"RabbitMQ shows a certificate that this machine does not trust: {reason}. ?cafile=… in the AMQP URL names an "
-                "authority of your own. ?no_verify_ssl=1 and PMP_UNVERIFIED_HOSTS allow an unverified connection."
+                f"This machine does not trust RabbitMQ's certificate: {reason}. To use your own certificate authority, "
+                "add ?cafile=… to the AMQP URL. To allow an unverified connection, use ?no_verify_ssl=1 and "
+                "PMP_UNVERIFIED_HOSTS."
             ) from error
         host_and_port = urlsplit(amqp_url).netloc.rpartition("@")[2]  # without the login
-        raise BrokerAway(f"RabbitMQ does not answer at {host_and_port} ({type(error).__name__}).") from error
+        raise BrokerAway(f"RabbitMQ is not responding at {host_and_port} ({type(error).__name__}).") from error
 
 
 @contextmanager

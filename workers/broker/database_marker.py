@@ -72,8 +72,8 @@ class DatabaseMarker:
                 if quoted_id != store_id:
                     return str(quoted_id)
             raise MarkRefused(
-                f"The exchange {MARKER_EXCHANGE} does not name this database. Check PMP_STORE. If it is right, "
-                "run `pmp topology claim`."
+                f"The exchange {MARKER_EXCHANGE} does not identify this database as its owner. Check PMP_STORE. "
+                "If the setting is correct, run `pmp topology claim`."
             ) from refusal
         return store_id
 
@@ -100,6 +100,9 @@ class DatabaseMarker:
                 raise
             if isinstance(error, ChannelAccessRefused):
                 raise MarkRefused(
-                    f"The workers' user must be allowed to configure, write and read {CANARY_PREFIX}*. RabbitMQ says: {error}"
+                    f"The workers' RabbitMQ user must be allowed to configure, write and read {CANARY_PREFIX}*. "
+                    f"RabbitMQ reported: {error}"
                 ) from error
-            raise BrokerAway(f"RabbitMQ did not answer for {MARKER_EXCHANGE} ({type(error).__name__}).") from error
+            raise BrokerAway(
+                f"RabbitMQ did not respond to a request for {MARKER_EXCHANGE} ({type(error).__name__})."
+            ) from error

@@ -25,8 +25,8 @@ DECLARE_SECONDS = 60.0
 """For all declarations together. A quorum queue needs about 50 ms to elect its leader."""
 
 NO_MANAGEMENT = (
-    "Policies need RabbitMQ's management API. Set PMP_MANAGEMENT_URL. Or import deploy/rabbitmq/definitions-base.json and the "
-    "overlay of the broker's version into the virtual host."
+    "Creating policies requires RabbitMQ's management API. Set PMP_MANAGEMENT_URL, or import "
+    "deploy/rabbitmq/definitions-base.json and the overlay for your RabbitMQ version into the virtual host."
 )
 
 
@@ -72,12 +72,15 @@ async def declare(
                 await _declare_journal(channel, plan)
     except ChannelPreconditionFailed as error:
         raise Misconfigured(
-            f"A queue or exchange of this name has other properties. Delete it, then declare again. RabbitMQ says: {error}"
+            "A queue or exchange with this name already exists with different properties. "
+            f"Delete it, then declare the topology again. RabbitMQ reported: {error}"
         ) from error
     except ChannelClosed as error:
-        raise Misconfigured(f"RabbitMQ refuses the declaration: {error}") from error
+        raise Misconfigured(f"RabbitMQ rejected the declaration: {error}") from error
     except (AMQPConnectionError, TimeoutError) as error:
-        raise BrokerAway(f"The connection to RabbitMQ was lost while declaring ({type(error).__name__}).") from error
+        raise BrokerAway(
+            f"The connection to RabbitMQ was lost while declaring the topology ({type(error).__name__})."
+        ) from error
     return planned_changes
 
 

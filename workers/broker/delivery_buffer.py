@@ -104,7 +104,7 @@ class DeliveryBuffer(asyncio.Queue[Delivered]):
         slot = self._slots_free[-1] if self._slots_free else len(self._on_disk)
         bytes_written = os.pwrite(self._file.fileno(), delivery.body, slot * _SLOT_BYTES)
         if bytes_written < len(delivery.body):
-            raise OSError(errno.ENOSPC, "Only a part was written.")
+            raise OSError(errno.ENOSPC, "The data was only partially written.")
         if self._slots_free:  # The slot is taken only now, so that it stays free after a failed write.
             self._slots_free.pop()
         self._on_disk[delivery.tag] = slot, len(delivery.body)

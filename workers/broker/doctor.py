@@ -85,4 +85,6 @@ def refuse_to_start(findings: Iterable[Finding]) -> None:
     fatal_findings = [result for result in findings if result.severity == "loses_messages"]
     if fatal_findings:
         sentences = " ".join(result.sentence for result in fatal_findings)
-        raise Misconfigured(f"This broker would lose messages. {sentences} {remedy(fatal_findings)}".rstrip())
+        raise Misconfigured(
+            f"This RabbitMQ configuration would lose messages. {sentences} {remedy(fatal_findings)}".rstrip()
+        )

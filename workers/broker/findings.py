@@ -57,5 +57,5 @@ def worst_first(findings: Iterable[Finding]) -> list[Finding]:
 def remedy(findings: Iterable[Finding]) -> str:
     """Return the command that declares the topology again, if a finding asks for that."""
     if any(_REDECLARE in result.sentence for result in findings):
-        return "→ `pmp topology declare` creates what is missing and corrects what differs. It removes nothing."
+        return "→ Run `pmp topology declare` to create missing items and correct any differences. It does not delete anything."
     return ""

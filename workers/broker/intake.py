@@ -70,7 +70,9 @@ class IntakeCheck:
         probe = self._pending_probe
         await asyncio.wait([probe], timeout=_ANSWER_SECONDS)
         if not probe.done():
-            await self._report("broker", "RabbitMQ confirms no message, as in a disk or memory alarm")
+            await self._report(
+                "broker", "RabbitMQ is not confirming messages, possibly because of a disk or memory alarm"
+            )
             return 0
         self._pending_probe = None
         depths_or_failure = probe.result()
@@ -110,7 +112,7 @@ class IntakeCheck:
             return str(error).removesuffix(".")
         except (AMQPError, ChannelInvalidStateError, OSError) as error:
             await self._channel.close()
-            return f"RabbitMQ does not take a test message ({type(error).__name__})"
+            return f"RabbitMQ did not accept a test message ({type(error).__name__})"
         return depths
 
     async def _check_queues(self, depths: Mapping[str, int]) -> None:
@@ -125,8 +127,11 @@ class IntakeCheck:
                     unchecked.append(name)
             elif depth and usage.is_full(depth):
                 full.append(name)
-        await self._report("queues", f"Full or nearly full: {', '.join(full)}" if full else None)
-        await self._report("unchecked", f"Long, and perhaps full: {', '.join(unchecked)}" if unchecked else None)
+        await self._report("queues", f"These queues are full or nearly full: {', '.join(full)}" if full else None)
+        await self._report(
+            "unchecked",
+            f"These queues have a large backlog and may be full: {', '.join(unchecked)}" if unchecked else None,
+        )
 
     async def _load_queue_usage(self) -> Mapping[str, _QueueUsage]:
         """Return the queues whose size and limits the management API tells. AMQP tells neither."""

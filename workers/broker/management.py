@@ -203,13 +203,13 @@ class Management:
             status, response = await asyncio.to_thread(self._send_request, method, path, body)
         except ssl.SSLCertVerificationError as error:
             raise Misconfigured(
-                f"The management API shows a certificate that this machine does not trust: {explain_certificate_error(error)}. "
-                "SSL_CERT_FILE names an authority of your own."
+                f"This machine does not trust the management API's certificate: {explain_certificate_error(error)}. "
+                "To use your own certificate authority, set SSL_CERT_FILE."
             ) from error
         except (OSError, http.client.HTTPException) as error:
             host_and_port = urlsplit(self.url).netloc.rpartition("@")[2]
             raise BrokerAway(
-                f"The management API does not answer at {host_and_port} ({type(error).__name__})."
+                f"The management API is not responding at {host_and_port} ({type(error).__name__})."
             ) from error
         if status in also_ok or 200 <= status < 300:
             return response
@@ -250,14 +250,16 @@ def _build_status_error(status: int, method: str, path: str, response: bytes) ->
     """Return the error for an HTTP status. The path contains only names of the topology."""
     match status:
         case 401 | 403:
-            return MayNotLook(f"The management user may not {method} {path}. Check its password and its tags.")
+            return MayNotLook(
+                f"The management user does not have permission to {method} {path}. Check its password and tags."
+            )
         case 404:
-            return Misconfigured(f"The management API does not know {path}. Check the URL and the virtual host.")
+            return Misconfigured(f"The management API could not find {path}. Check the URL and the virtual host.")
         case 400:
-            return Misconfigured(f"RabbitMQ refuses {method} {path}: {_parse_reason(response)}")
+            return Misconfigured(f"RabbitMQ rejected {method} {path}: {_parse_reason(response)}")
         case _:
             error_type = _ServerError if status >= 500 else BrokerAway
-            return error_type(f"The management API answered {status} to {method} {path}.")
+            return error_type(f"The management API returned {status} for {method} {path}.")
 
 
 class _ErrorResponse(State):
@@ -280,4 +282,6 @@ def _parse_response(adapter: TypeAdapter[T], response: bytes) -> T:
     except ValidationError as error:
         locations = [issue["loc"] for issue in error.errors()[:3]]
         fields = ", ".join(".".join(map(str, location)) for location in locations)
-        raise Misconfigured(f"The server at PMP_MANAGEMENT_URL does not answer like RabbitMQ: {fields}.") from None
+        raise Misconfigured(
+            f"The server at PMP_MANAGEMENT_URL did not return a valid RabbitMQ response: {fields}."
+        ) from None

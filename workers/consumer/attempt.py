@@ -16,6 +16,7 @@ from handlers.program.policy import Policy
 from messages.envelope import Envelope
 from messages.errors import Permanent, StoreUnusable, Transient
 from messages.message import Message, is_private
+from messages.values.date_display import format_datetime
 from store.contract import Conflict
 from store.messaging.backlog import SenderBatch
 from store.messaging.dead_letters import Origin, Reason
@@ -146,7 +147,7 @@ def check_poison_message(attempt: Attempt) -> Dead | None:
 
 def decide_after_crashes(attempts: int) -> Dead:
     """Return the decision about a message that crashed the process in each attempt."""
-    return Dead(Reason("ends_the_process", f"The process ended during each of {attempts} attempts."), attempts)
+    return Dead(Reason("ends_the_process", f"The process exited during each of {attempts} attempts."), attempts)
 
 
 def decide_after_failure(error: Exception, attempt: Attempt, now: datetime, policy: Policy) -> Wait | Dead:
@@ -162,14 +163,14 @@ def decide_after_failure(error: Exception, attempt: Attempt, now: datetime, poli
         return Dead(build_dead_letter_reason(error), failures)
     code = "conflict" if isinstance(error, Conflict) else "handler_failed"
     if is_private(attempt.envelopes[0].kind):
-        text = f"Handling failed with {type(error).__name__}. Ask again with a new message_id."
+        text = f"Processing failed with {type(error).__name__}. Send the request again with a new message_id."
         return Dead(Reason(code, text, place=find_code_location(error)), failures)
     if failures >= policy.retry_attempts_max:
-        text = f"Handling failed {failures} times, last with {type(error).__name__}."
+        text = f"Processing failed {failures} times, most recently with {type(error).__name__}."
         return Dead(Reason(code, text, place=find_code_location(error)), failures)
     return Wait(
         code,
-        f"Handling failed with {type(error).__name__}.",
+        f"Processing failed with {type(error).__name__}.",
         due_at=now + timedelta(seconds=policy.retry_seconds * _RETRY_BACKOFF_FACTOR ** (failures - 1)),
         gives_up_at=attempt.gives_up_at or now + timedelta(days=policy.defer_days),
         attempts=failures,
@@ -189,7 +190,7 @@ def decide_after_defer(
     """
     gives_up_at = attempt.gives_up_at or now + timedelta(days=policy.defer_days)
     if now >= gives_up_at:
-        text = f"{outcome.text} It did not arrive by {gives_up_at:%Y-%m-%d %H:%M} UTC."
+        text = f"{outcome.text} The prerequisite had not arrived by {format_datetime(gives_up_at)}."
         return Dead(Reason(outcome.code, text), attempt.number)
     earlier_attempts = max(attempt.number - 1, 0)
     delay = timedelta(seconds=min(policy.defer_seconds * 2**earlier_attempts, _DEFER_DELAY_SECONDS_MAX))
@@ -206,6 +207,6 @@ def decide_after_defer(
 
 def wait_behind_earlier_messages(prerequisite: str, now: datetime, policy: Policy) -> Wait:
     """Let a message wait behind earlier ones with the same prerequisite. It is due when they are gone."""
-    text = "Earlier messages wait for the same prerequisite."
+    text = "Earlier messages are waiting for the same prerequisite."
     gives_up_at = now + timedelta(days=policy.defer_days)
     return Wait("in_line", text, now + CHECK_AGAIN, gives_up_at, waits_for=prerequisite, is_ordered=True)

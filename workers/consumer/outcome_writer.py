@@ -291,7 +291,7 @@ class OutcomeWriter:
         if item.envelope.key not in claimed:
             await self.answer_duplicate(item)
             return
-        text = "The message_id was used before for another content."
+        text = "This message_id was already used for a message with different content. Use a new message_id."
         reason = Reason("message_id_reused", text, "message_id", is_senders_mistake=True)
         await self._write_outcome(claimed[item.envelope.key], item, Dead(reason, self.attempt.number))
 

@@ -162,7 +162,9 @@ class QueueConsumer(Consumer):
                     self.deliveries.advance()
                 failed_connections = 0 if self.consuming.is_set() else failed_connections + 1
                 if failed_connections == self._settings.refusals_max:
-                    text = f"{self._settings.queue} cannot be read, {failed_connections} times in a row: {error}"
+                    text = (
+                        f"Reading from {self._settings.queue} has failed {failed_connections} times in a row: {error}"
+                    )
                     raise BrokerAway(text) from error
             except StoreUnusable:
                 raise
@@ -249,7 +251,7 @@ class QueueConsumer(Consumer):
                 await raw_channel.basic_ack(batch[-1].tag, multiple=True)
             except _CONNECTION_ERRORS as error:
                 log.warning("acknowledgement_dropped", messages=len(batch), error=type(error).__name__)
-                raise BrokerAway("The channel closed before the acknowledgement.") from error
+                raise BrokerAway("The channel closed before the acknowledgment was sent.") from error
             buffer.release(batch)
             del batch  # Otherwise its bodies would stay in memory until the next delivery.
             with suppress(StoreAway):  # The next batch will notice the outage, too.
@@ -308,7 +310,7 @@ class QueueConsumer(Consumer):
                     state = queue.declaration_result
             self.other_readers = max((state.consumer_count or 0) - 1, 0)
             if self._idle.is_set() and state.message_count:
-                self.deliveries.wait("RabbitMQ does not deliver them.")
+                self.deliveries.wait("RabbitMQ is not delivering the messages.")
             elif self._idle.is_set():  # The queue is empty, so no batch will come that could clear an earlier failure.
                 self.deliveries.advance()
                 with suppress(StoreAway):
@@ -317,7 +319,7 @@ class QueueConsumer(Consumer):
             silent_checks = silent_checks + 1 if is_starved else 0
             if not state.consumer_count or silent_checks >= _SILENT_CHECKS_MAX:
                 log.error("consumer_gets_nothing", queue=self._settings.queue)
-                raise BrokerAway("The broker does not deliver to this consumer.")
+                raise BrokerAway("RabbitMQ is not delivering messages to this consumer.")
 
 
 def _gather(batch: list[Delivered], buffer: asyncio.Queue[Delivered], limits: ConsumerSettings) -> None:

@@ -99,7 +99,7 @@ class StallCheck:
                 is_blocked = progress.is_waiting and not consumer.is_paused
                 progress.checks = progress.checks + 1 if is_blocked else 0
                 if progress.is_store_full and is_blocked:
-                    disk_failure = f"The disk of the database is full. {progress.cause.removesuffix('.')}"
+                    disk_failure = f"The disk for the database is full. {progress.cause.removesuffix('.')}"
                 elif stall := _describe_stall(consumer.queue, progress):
                     stall_by_queue[consumer.queue] = stall
         unknown_readers = await self._check_readers()
@@ -125,7 +125,7 @@ class StallCheck:
             return {}
         other_cause = ", or a RabbitMQ node is down" if is_node_down is None else ""
         return {
-            queue: f"Messages in {queue} go to a reader that is not a running worker{other_cause}"
+            queue: f"Messages in {queue} are going to a consumer that is not a running worker{other_cause}"
             for queue in await self._find_queues_with_unknown_readers(readers)
         }
 
@@ -168,5 +168,5 @@ def _describe_stall(queue: str, progress: Progress) -> str | None:
     checks_needed = _CHECKS_WITH_CAUSE if progress.cause else _CHECKS_WITHOUT_CAUSE
     if progress.checks < checks_needed:
         return None
-    cause = progress.cause.removesuffix(".") or "A worker does not finish its batch"
-    return f"Messages in {queue} are not handled. {cause}"
+    cause = progress.cause.removesuffix(".") or "A worker is not finishing its batch"
+    return f"Messages in {queue} are not being processed. {cause}"

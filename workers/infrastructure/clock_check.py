@@ -45,7 +45,7 @@ class ClockCheck:
         lease = self.lease
         machine = self.failures.machine
         store = self.failures.store
-        text = f"The clocks of {machine} and of the database differ by more than 5 minutes" if is_wrong else None
+        text = f"The clock on {machine} differs from the database clock by more than 5 minutes" if is_wrong else None
         # Report it by both clocks: other processes trust only recent reports, and may agree with either clock.
         await self.failures.report(AlertKey("clock_wrong", machine=machine).text, text)
         await self._on_database_time.report(AlertKey("clock_wrong", "by the database's clock", machine).text, text)

@@ -35,14 +35,14 @@ def describe_nearly_full(folder: Path, contents: str) -> str | None:
     free_bytes = disk.f_bavail * disk.f_frsize
     is_low = free_bytes < _LOW_SPACE_BYTES and disk.f_bavail < disk.f_blocks * _LOW_SPACE_SHARE
     is_read_only = bool(disk.f_flag & os.ST_RDONLY)
-    return f"The disk of {contents} is nearly full: {folder}" if is_low and not is_read_only else None
+    return f"The disk for {contents} is nearly full: {folder}" if is_low and not is_read_only else None
 
 
 def describe_full(folder: Path, contents: str) -> str | None:
     """Return an error message if no file can be written to the folder for lack of space, or else None."""
     with suppress(OSError):
         if is_full(folder):
-            return f"The disk of {contents} is full: {folder}"
+            return f"The disk for {contents} is full: {folder}"
     return None
 
 

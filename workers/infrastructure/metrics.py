@@ -17,7 +17,7 @@ from messages.message import kinds
 _BUCKET_SECONDS = (0.005, 0.02, 0.05, 0.1, 0.5, 1, 5, 30, 120, 600, 3600)
 
 _MESSAGES = prometheus_client.Counter("pmp_messages", "Received messages by outcome.", ["kind", "outcome"])
-_OUTGOING = prometheus_client.Counter("pmp_left", "Emails, events and answers by outcome.", ["channel", "outcome"])
+_OUTGOING = prometheus_client.Counter("pmp_left", "Emails, events and replies by outcome.", ["channel", "outcome"])
 BATCH_SECONDS = prometheus_client.Histogram("pmp_batch_seconds", "Duration of a commit.", buckets=_BUCKET_SECONDS)
 WAIT_SECONDS = prometheus_client.Histogram(
     "pmp_wait_seconds", "Time from the sender's timestamp to the commit.", buckets=_BUCKET_SECONDS

@@ -93,7 +93,7 @@ async def open_migrated_store(
             retry = retrying(StoreAway, stop=stop_after_delay(patience_seconds), on_failure=_log_wait)
             store: Store = await retry(attempt)
         except StoreAway as error:
-            waited = f"No connection to the database for {patience_seconds:g} s (PMP_STORE_PATIENCE_SECONDS)."
+            waited = f"Could not connect to the database within {patience_seconds:g} s (PMP_STORE_PATIENCE_SECONDS)."
             raise StoreAway(f"{waited} {error}") from error
         if is_new and warn_if_new:
             log.warning("store_created")

@@ -36,7 +36,7 @@ async def refuse_unusable_audit_key(store: Store, settings: Settings) -> None:
         Misconfigured: the key that the audit trail uses is missing or has another value.
     """
     if reason := await store.read(lambda tx: key_uses.find_audit_key_problem(tx, settings)):
-        raise Misconfigured(f"{reason} Restore the setting from another machine or your copy. {IF_KEY_LOST}")
+        raise Misconfigured(f"{reason} Restore the setting from another server or from your backup copy. {IF_KEY_LOST}")
 
 
 @dataclass(slots=True)
@@ -91,6 +91,6 @@ class KeyCheck:
             self._unopened[sender] = count, changed_at
             if count >= _UNOPENED_MIN and now - changed_at < _UNOPENED_ALERT_DURATION:
                 yield (
-                    f"The broker user {sender} seals passwords to a key that is not in {key_uses.SEALING_SETTING}. "
+                    f"The broker user {sender} encrypts passwords with a key that is not in {key_uses.SEALING_SETTING}. "
                     "Compare its public key with `pmp keys public`."
                 )

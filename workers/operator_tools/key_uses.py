@@ -45,11 +45,11 @@ REPORTS = "stored_reports"
 TRAIL = "audit_trail"
 FACTORS = "second_factors"
 _DATA_LABELS: Final = {
-    REPORTS: "stored reports",
+    REPORTS: "stored patient reports",
     "dead_letters": "dead letters",
-    "waiting_messages": "waiting messages",
+    "waiting_messages": "pending messages",
     "links": "links in unsent emails",
-    FACTORS: "second factors",
+    FACTORS: "MFA secrets",
     TRAIL: "audit trail",
 }
 _LOST_KEY_PREFIXES: Final = {SEALING_SETTING: "sealing", REPORT_SETTING: "report"}
@@ -88,10 +88,11 @@ class KeyUse:
             return f"{absent}. It is needed by {self.needs}."
         unreadable = ", ".join(_DATA_LABELS[data_kind] for data_kind in self.does_not_open)
         text = (
-            f"The {self.name} does not open the {unreadable} of that key. It had another value, or they were changed."
+            f"The {self.name} cannot decrypt the {unreadable} saved under its ID. "
+            "Either the key had a different value, or the data was modified."
         )
         if self.setting == SEALING_SETTING and REPORTS in self.does_not_open:
-            text += f" Its derived key {DERIVED_KEY_PREFIX}{self.key_id} does not open the reports."
+            text += f" Its derived key {DERIVED_KEY_PREFIX}{self.key_id} cannot decrypt the reports."
         return text
 
     @property
@@ -219,13 +220,13 @@ async def find_audit_key_problem(tx: Transaction, settings: Settings) -> str | N
         if not chain_heads or any(head_results) or await _verifies_trail(tx, key_id, keys[key_id]):
             continue
         if key_id:
-            return f"The key {key_id} in {AUDIT_SETTING} is not the one with which the audit trail was written."
+            return f"The key {key_id} in {AUDIT_SETTING} does not match the key that was used to write the audit trail."
         if await _began_without_key(tx):
             return (
-                f"The audit trail began without a key, so {FIRST_AUDIT_SETTING} must stay empty. "
-                f"Put the key into {AUDIT_SETTING}."
+                f"The audit trail was started without a key, so {FIRST_AUDIT_SETTING} must stay empty. "
+                f"Add the key to {AUDIT_SETTING} instead."
             )
-        return f"{FIRST_AUDIT_SETTING} is not the key with which the audit trail was written."
+        return f"{FIRST_AUDIT_SETTING} does not match the key that was used to write the audit trail."
     return None
 
 
@@ -284,11 +285,11 @@ async def verify_encrypted_data(tx: Transaction, settings: Settings, now: dateti
     for data_kind, unreadable in ((REPORTS, unreadable_reports), (FACTORS, unreadable_factors)):
         for key_id, count in unreadable.items():
             problems.append(
-                f"{_DATA_LABELS[data_kind].capitalize()} that the key {key_id} does not open: {count:,}. "
-                "They were changed, or another key had this id."
+                f"The key {key_id} cannot decrypt {count:,} of the {_DATA_LABELS[data_kind]}. "
+                "Either the data was modified, or a different key had this ID."
             )
     if erased_count:
-        problems.append(f"Stored reports that were erased before they were six years old: {erased_count:,}.")
+        problems.append(f"Stored patient reports that were erased before they were six years old: {erased_count:,}.")
     return problems
 
 

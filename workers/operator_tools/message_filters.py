@@ -26,8 +26,8 @@ STATES: Final[Mapping[str, str]] = {
 }
 """The word that operators read and type for each state."""
 INCOMPLETE_SEARCH_WARNING: Final = (
-    "The search was cut short, so messages may be missing. There are too many kinds and senders to search at once. "
-    "Choose a kind, and a sender if you can."
+    "These results may be incomplete, because there are too many message types and senders to search at the same "
+    "time. Select a message type and, if possible, a sender."
 )
 
 _NAME_LENGTH_MAX = 255  # the longest name of a user that AMQP can carry
@@ -56,16 +56,16 @@ async def parse_filters(tx: Transaction, filters: Mapping[str, str], zone: tzinf
     sender = filters.get("sender", "")
     state = filters.get("state", "")
     if kind not in ("", UNKNOWN_KIND) and kind not in kinds():
-        raise WrongFilter("kind", "There is no such kind. `pmp kinds` lists them.")
+        raise WrongFilter("kind", "This message type does not exist. Run `pmp kinds` to list the valid types.")
     if sender and not await _is_sender(tx, sender):
-        raise WrongFilter("sender", "No stored message is from this sender. Check its spelling and capitals.")
+        raise WrongFilter("sender", "There are no messages from this sender. Check the spelling and capitalization.")
     if state and state not in (*STATES, *STATES.values()):
         raise WrongFilter("state", f"Choose one of {', '.join(STATES)}.")
     # On the night that the clocks go back, an hour occurs twice. The period then includes both.
     begins_at = _parse_time("since", filters.get("since", ""), zone, fold=0)
     ends_at = _parse_time("until", filters.get("until", ""), zone, fold=1)
     if begins_at and ends_at and ends_at <= begins_at:
-        raise WrongFilter("until", "The period must end after it begins.")
+        raise WrongFilter("until", "The end of the date range must be after its start.")
     return Search(kind, sender, STATES.get(state, state), begins_at, ends_at)
 
 
@@ -81,14 +81,16 @@ def _parse_time(field: str, text: str, zone: tzinfo, *, fold: int) -> datetime |
     try:
         parsed = datetime.fromisoformat(text)
     except ValueError:
-        raise WrongFilter(field, "Write a time as 2026-01-31T14:30, or a day as 2026-01-31.") from None
+        raise WrongFilter(
+            field, "Enter a date and time such as 2026-01-31T14:30, or a date such as 2026-01-31."
+        ) from None
     if parsed.year not in _YEARS:
-        raise WrongFilter(field, f"The year must be from {_YEARS[0]} to {_YEARS[-1]}.")
+        raise WrongFilter(field, f"The year must be between {_YEARS[0]} and {_YEARS[-1]}.")
     if parsed.tzinfo is not None:
         return parsed.astimezone(UTC)
     utc_time = parsed.replace(tzinfo=zone, fold=fold).astimezone(UTC)
     if utc_time.astimezone(zone).replace(tzinfo=None) != parsed:
-        raise WrongFilter(field, f"This time does not exist in {zone}, because the clocks went forward.")
+        raise WrongFilter(field, f"This time does not exist in {zone} because of the change to daylight saving time.")
     return utc_time
 
 
@@ -96,5 +98,5 @@ def _parse_cursor(text: str) -> int | None:
     if not text:
         return None
     if not (text.isascii() and text.isdigit() and len(text) <= _CURSOR_DIGITS_MAX and int(text) > 0):
-        raise WrongFilter("before", "Give the number of a message.")
+        raise WrongFilter("before", "Enter a message number.")
     return int(text)

@@ -37,9 +37,11 @@ async def find_suppressed_addresses(store: Store, filters: Mapping[str, str], zo
     domain = normalize_address(filters.get("domain", ""))
     status = filters.get("status", "")
     if domain and not _DOMAIN.fullmatch(domain.removeprefix("@")):
-        raise WrongFilter("domain", "Write a domain as example.org.")
+        raise WrongFilter("domain", "Enter a domain such as example.org.")
     if status and not _STATUS.fullmatch(status):
-        raise WrongFilter("status", f"Write a status as 5.1.1, its beginning as 5.4, or {_DOUBTFUL}.")
+        raise WrongFilter(
+            "status", f"Enter a status code such as 5.1.1, a prefix such as 5.4, or the word {_DOUBTFUL}."
+        )
 
     async def find_matches(tx: Transaction) -> list[SuppressedAddress]:
         time_filters = {name: filters.get(name, "") for name in ("since", "until")}
@@ -55,7 +57,7 @@ def describe_bounce_cause(suppressed: SuppressedAddress) -> str:
     """Return what the status of a stopped address says, in words."""
     if suppressed.status is None:
         return "no status given"
-    return "mailbox is gone" if is_mailbox_gone(suppressed.status) else f"{_DOUBTFUL}: the mailbox may exist"
+    return "mailbox does not exist" if is_mailbox_gone(suppressed.status) else f"{_DOUBTFUL}: the mailbox may exist"
 
 
 def _matches_filters(suppressed: SuppressedAddress, domain: str, status: str, period: Search) -> bool:

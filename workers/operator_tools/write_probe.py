@@ -44,7 +44,7 @@ class WriteProbe:
             return await asyncio.to_thread(describe_full, self.store.path.resolve().parent, "the database")
         error = await self._try_write(now)
         if isinstance(error, StoreFull):
-            return f"The disk of the database is full. {str(error).removesuffix('.')}"
+            return f"The disk for the database is full. {str(error).removesuffix('.')}"
         # PostgreSQL may still have room in the trial's table. Then the workers could store what they found.
         return await self.store.read(lambda tx: operator_alerts.find_disk_full_error(tx, now))
 
@@ -54,7 +54,11 @@ class WriteProbe:
         disk_problem = await self.why_full(now)
         if disk_problem is not None:
             alert = OperatorAlert(
-                "disk_full", urgency="now", text=disk_problem, detail="Nothing can be stored.", command="df -h"
+                "disk_full",
+                urgency="now",
+                text=disk_problem,
+                detail="No data can be saved until space is freed up.",
+                command="df -h",
             )
             return operator_alerts.put_root_cause_first(alert, snapshot)
         heartbeats = [process.seen_at for process in snapshot.status.processes if not process.is_stopped]
@@ -63,8 +67,14 @@ class WriteProbe:
         error = await self._try_write(now)
         if error is None:
             return snapshot
-        text = f"No queue moves, because the database takes no write. {str(error).removesuffix('.')}"
-        alert = OperatorAlert("queue_stalled", urgency="now", text=text, detail="Messages wait.", command="pmp status")
+        text = f"All queues are stalled because the database is not accepting writes. {str(error).removesuffix('.')}"
+        alert = OperatorAlert(
+            "queue_stalled",
+            urgency="now",
+            text=text,
+            detail="Messages will stay in RabbitMQ until the database recovers.",
+            command="pmp status",
+        )
         return operator_alerts.put_root_cause_first(alert, snapshot)
 
     async def _try_write(self, now: datetime) -> StoreAway | None:

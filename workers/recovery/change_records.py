@@ -171,7 +171,7 @@ class ChangeRecordWriter(Journal):
                 if isinstance(error, Transient)
                 else f"{type(error).__name__} at {find_code_location(error)}."
             )
-            raise StoreAway(f"No note can be written to the journal. {reason}") from error
+            raise StoreAway(f"Change records cannot be written to the journal. {reason}") from error
 
     async def catch_up(self) -> None:
         """Flush if that has never succeeded, or failed the last time. So nothing more is committed during an outage."""

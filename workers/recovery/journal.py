@@ -54,10 +54,10 @@ _CLOCK_SKEW = timedelta(seconds=5)
 _START_SECONDS = 20.0
 """How long a starting process reads the journal. It must also start while RabbitMQ is unavailable or has an alarm."""
 _FINDINGS = {
-    "decided_again": "Messages without a note were decided again, and their outcomes can differ",
-    "not_done": "Of these, some were refused, failed or still wait",
-    "no_time": "Some had no timestamp, and ran at the time of the message before them or of the recovery",
-    "not_searched": "Requests for patient data were not run again, so the log of who looked lacks them",
+    "decided_again": "Messages without a change record were reprocessed, and their outcomes may differ",
+    "not_done": "Some of the reprocessed messages were rejected, failed or are still pending",
+    "no_time": "Some messages had no timestamp and were processed with the time of the previous message or of the recovery",
+    "not_searched": "Requests for patient data were not rerun, so they are missing from the search audit",
 }
 
 
@@ -273,8 +273,8 @@ async def refuse_unrecovered_backup(
         is_behind = chain.has_notes or chain.has_strays(settled_until, processor.clock())
         if is_behind and (await store.read(journal.head)).note_id == chain.backup.note_id:
             raise Misconfigured(
-                "The journal has later changes than this database, so it is a restored backup or has lost commits. "
-                "Run `pmp recover` first."
+                "The journal contains changes that are newer than this database, so the database was restored from a "
+                "backup or has lost commits. Run `pmp recover` first."
             )
 
 

@@ -90,7 +90,7 @@ class JournalCheck:
             if await self._is_broker_blocked():
                 return {}
             if not is_confirming:
-                return {_UNCONFIRMED: "The journal confirms nothing, so senders are turned away and workers wait"}
+                return {_UNCONFIRMED: "The journal is not confirming writes, so senders and workers are blocked"}
             if "replica" in str(error):  # RabbitMQ has no reply code for this
                 return {_NO_REPLICA: "The journal cannot be checked through a node that has no replica of it"}
             return {_UNREADABLE: str(error)}

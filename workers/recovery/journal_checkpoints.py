@@ -131,4 +131,4 @@ async def _translate_errors() -> AsyncIterator[None]:
     except PublishError as error:
         raise NoJournal from error
     except _CONNECTION_ERRORS as error:
-        raise BrokerAway(f"The journal does not answer: {type(error).__name__}. {error}".rstrip()) from error
+        raise BrokerAway(f"The journal is not responding: {type(error).__name__}. {error}".rstrip()) from error

@@ -62,7 +62,7 @@ class JournalPublisher:
             return False
         except (AMQPError, ChannelInvalidStateError, OSError, Misconfigured) as error:
             await self.close()
-            raise BrokerAway(f"RabbitMQ did not confirm: {type(error).__name__}.") from error
+            raise BrokerAway(f"RabbitMQ did not confirm the journal write: {type(error).__name__}.") from error
         return True
 
     async def close(self) -> None:

@@ -154,7 +154,9 @@ async def move_host(store: Store, amqp_url: str, *, operator: Operator, reason: 
     async with aclosing(DatabaseMarker(amqp_url)) as mark:
         await mark.remove()
         if await mark.claim(store_id) != store_id:
-            raise MarkRefused("A process of another database still runs on this virtual host. Stop it, and try again.")
+            raise MarkRefused(
+                "A process that uses another database is still running on this virtual host. Stop that process and try again."
+            )
     return store_id
 
 

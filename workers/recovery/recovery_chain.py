@@ -19,6 +19,7 @@ from datetime import datetime
 from functools import partial
 from typing import IO, NamedTuple, Self
 
+from messages.values.date_display import format_datetime
 from store.contract import Store, Transaction
 from store.recovery import changes, coverage, journal
 from store.recovery.journal import JournalHead, RecoveryFinding
@@ -143,7 +144,10 @@ class RecoveryChain:
         unrecorded_changes = await self.store.write(partial(self._apply, tables=tables, path=path))
         self.restored = len(path)
         if unrecorded_changes:
-            text = "The backup was changed before the recovery. Restore it again, and run `pmp recover` before any other command."
+            text = (
+                "The backup was modified before the recovery. "
+                "Restore it again, and run `pmp recover` before any other command."
+            )
             findings.append(RecoveryFinding("backup_changed", text))
         return findings
 
@@ -193,36 +197,39 @@ class RecoveryChain:
         findings = []
         since = _format_time(path[-1].noted_at if path else self.backup.noted_at)
         if not self.backup.note_id:
-            text = "The backup was made before the journal had notes, so nothing after it can be restored exactly."
+            text = "The backup was made before the journal contained change records, so later changes cannot be restored exactly."
             findings.append(RecoveryFinding("no_notes", text))
         elif self._strays:
             until = _format_time(min(self._strays.values()))
             text = (
-                f"The notes from {since} to {until} are missing, or the database was upgraded then. "
-                f"So nothing after {since} can be restored exactly."
+                f"The change records from {since} to {until} are missing, or the database was upgraded during that "
+                f"time. Changes made after {since} cannot be restored exactly."
             )
             findings.append(RecoveryFinding("gap", text))
         elif not self.reaches_backup:
             findings.append(
                 RecoveryFinding(
-                    "gap", f"The journal does not reach back to the backup. What came after {since} is unknown."
+                    "gap", f"The journal does not go back as far as the backup. Changes made after {since} are unknown."
                 )
             )
         if self._unreadable:
-            text = f"Notes that no key in PMP_SEALING_KEYS opens: {self._unreadable:,}. Add the key and restore again."
+            text = (
+                f"Change records that no key in PMP_SEALING_KEYS can decrypt: {self._unreadable:,}. "
+                "Add the missing key and restore again."
+            )
             findings.append(RecoveryFinding("unreadable_notes", text))
         restored_ids = {note.note_id for note in path}
         skipped = [spooled.note for spooled in self._following.values() if spooled.note.note_id not in restored_ids]
         other_branch_times = [note.noted_at for note in skipped if note.is_last]
         if other_branch_times:
             text = (
-                "Two databases have continued this backup. The one that wrote last was restored. "
-                f"The other one's work {_format_period(other_branch_times)} was not."
+                "Two databases were started from this backup. The one with the most recent changes was restored. "
+                f"Changes made in the other database {_format_period(other_branch_times)} were not restored."
             )
             findings.append(RecoveryFinding("other_branch", text))
         if foreign_times := self._foreign.values():
             text = (
-                f"Another database worked on this virtual host {_format_period(foreign_times)}. "
+                f"Another database used this virtual host {_format_period(foreign_times)}. "
                 "Its changes were not restored."
             )
             findings.append(RecoveryFinding("other_database", text))
@@ -230,7 +237,7 @@ class RecoveryChain:
 
 
 def _format_time(timestamp: datetime | None) -> str:
-    return "the backup" if timestamp is None else f"{timestamp:%Y-%m-%d %H:%M:%S} UTC"
+    return "the backup" if timestamp is None else format_datetime(timestamp, seconds=True)
 
 
 def _format_period(times: Collection[datetime]) -> str:

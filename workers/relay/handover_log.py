@@ -73,7 +73,7 @@ class HandoverLog:
         self._commit_soon()
         leased_until = await marked
         if leased_until is None or leased_until <= self._clock():
-            raise LeaseLost("The lease of this mail has ended.")
+            raise LeaseLost("The lease on this email has expired.")
 
     def settle(self, outcome: SendingOutcome, acquitted: Iterable[SendingOutcome] = ()) -> None:
         """Store the result of an email with the next group. ``written`` waits for it.

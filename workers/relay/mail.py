@@ -182,7 +182,8 @@ class MailSender:
                 raise failure
         if batch.is_misconfigured:
             raise MailerMisconfigured(
-                "The mail server refuses the login, TLS or the sender address. See `pmp outbox list`."
+                "The mail server rejected the credentials, the TLS connection or the sender address. "
+                "Run `pmp outbox list` for details."
             )
 
     def _build_batch(self, leased: Sequence[LeasedMessage]) -> _Batch:

@@ -39,10 +39,10 @@ _DIRECT_REPLY = "amq.rabbitmq.reply-to."
 _SERVER_NAMED_PREFIX = "amq.gen-"
 _WORKER_QUEUE_PREFIX = "pmp."
 _CHANNEL_CLOSED = "RabbitMQ closed the channel because of one message"
-_REPLY_QUEUE_FULL = "a queue is full"
+_REPLY_QUEUE_FULL = "the destination queue is full"
 _PAUSE_SECONDS_FIRST = 1.0
 _PAUSE_SECONDS_MAX = 60.0  # When a queue has room again, its replies arrive within a minute.
-_SUBSCRIBER_FULL = "the queue of a subscriber is full; the other subscribers have the event"
+_SUBSCRIBER_FULL = "one subscriber's queue is full; the other subscribers received the event"
 _EVENT_RETRY_DELAYS = (timedelta(seconds=10), timedelta(minutes=10))
 """The waits before an event is published again. They are few, because each time all other subscribers get a copy."""
 _SHORT_BYTES_MAX = 255  # This is AMQP's limit for a routing key and a correlation_id.
@@ -103,7 +103,7 @@ class OutboxPublisher:
         try:
             amqp_channel = await self._channel.open()
         except (BrokerAway, Misconfigured) as error:  # The login worked before, so the broker may be restarting.
-            await self._settle([self._retry(message, "RabbitMQ is away") for message in leased])
+            await self._settle([self._retry(message, "RabbitMQ is unavailable") for message in leased])
             raise BrokerAway(str(error)) from error
         if channel == "answer":
             exchange = amqp_channel.default_exchange
@@ -120,7 +120,7 @@ class OutboxPublisher:
             self._single_sends_left = max(self._single_sends_left - 1, 0)
         if unconfirmed:
             await self.close()
-            raise BrokerAway("RabbitMQ did not confirm in time.")
+            raise BrokerAway("RabbitMQ did not confirm the message in time.")
         return len(leased)
 
     async def _lease_due(self, channel: Channel) -> Sequence[LeasedMessage]:
@@ -185,7 +185,7 @@ class OutboxPublisher:
         if isinstance(error, ChannelPreconditionFailed):
             # One message, perhaps too large for this broker, closed the channel. It is this one only if it was sent alone.
             if self._single_sends_left:
-                return self._give_up(leased, "RabbitMQ refuses it")
+                return self._give_up(leased, "RabbitMQ rejected the message")
             return self._retry(leased, _CHANNEL_CLOSED)
         if isinstance(error, DeliveryError):  # A queue with x-overflow=reject-publish is full.
             return self._handle_full_queue(leased)
@@ -246,14 +246,18 @@ def check_reply_queue(reply_to: str, sender: str, *, is_legacy: bool = False) ->
     The name of a server-named queue does not show who owns it, so only a legacy publisher may use one.
     """
     if reply_to.startswith(_WORKER_QUEUE_PREFIX):
-        return "reply_to names a queue of the workers"
+        return "reply_to refers to one of the workers' queues"
     if not _fits_short_string(reply_to):
         return "reply_to is too long for AMQP"
     if reply_to == sender or reply_to.startswith((_DIRECT_REPLY, f"{sender}.")):
         return None
     if reply_to.startswith(_SERVER_NAMED_PREFIX):
-        return None if is_legacy else "reply_to names a queue that RabbitMQ named. PMP_LEGACY_PUBLISHERS allows that"
-    return "reply_to names a queue of another user. Its name must begin with the sender's user name and a dot"
+        return (
+            None
+            if is_legacy
+            else "reply_to refers to a server-named queue, which is allowed only for users in PMP_LEGACY_PUBLISHERS"
+        )
+    return "reply_to refers to another user's queue. The queue name must begin with the sender's username and a period"
 
 
 def _fits_short_string(text: str) -> bool:

@@ -85,7 +85,7 @@ async def check_reminders(
             continue
         facts = await _load_current_facts(tx, part, key, today, policy)
         if facts is None:
-            checked.withheld.append(_discard(part, "it is no longer true", now))
+            checked.withheld.append(_discard(part, "the reminder no longer applies", now))
             continue
         current = replace(part, facts_json=json.dumps(facts))
         checked.to_send.append(current)
@@ -125,7 +125,7 @@ def _check_series(
 ) -> SendingOutcome | None:
     """Return the result of a reminder that must give way to another of its series, or None if it may be sent."""
     if series[-1].no != reminder.no:
-        return _discard(reminder, "a newer reminder replaces it", now)
+        return _discard(reminder, "replaced by a newer reminder", now)
     if any(entry.state == "sent" and entry.settled_at and entry.settled_at >= midnight for entry in series):
         return _discard(reminder, "the same reminder was already sent today", now)
     if any(entry.leased_by not in (None, leased_by) for entry in series):

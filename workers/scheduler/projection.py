@@ -194,7 +194,7 @@ class TreatmentsProjection:
 
         async def write_if_current(tx: Transaction) -> None:
             if not await projection_progress.claim_write(tx, self._turn):
-                raise Conflict("Another process updates the treatments.")
+                raise Conflict("Another process is updating the treatments.")
             await write_results(tx)
 
         if not await self._acquire_lease():  # This renews it. A large backlog may take longer than one lease.

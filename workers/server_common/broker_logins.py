@@ -126,7 +126,7 @@ class BrokerLogins:
         """
         publisher = await self._get_connection(_parse_basic_auth(authorization), address)
         if wait := self._message_limit.wait_seconds(publisher.user):
-            raise TooMany("This user sends too many messages.", wait_seconds=wait)
+            raise TooMany("This user has sent too many messages. Please wait and try again.", wait_seconds=wait)
         self._message_limit.count(publisher.user)
         return publisher
 
@@ -173,7 +173,10 @@ class BrokerLogins:
     async def _try_new_login(self, login: tuple[str, str], network: str) -> None:
         """Let RabbitMQ check a new login. It counts as failed until it succeeds, so that parallel guesses are limited too."""
         if wait := self._failed_login_limit.wait_seconds(network):
-            raise TooMany("Too many wrong passwords came from this address.", wait_seconds=wait)
+            raise TooMany(
+                "There have been too many failed sign-in attempts from this IP address. Please wait and try again.",
+                wait_seconds=wait,
+            )
         self._failed_login_limit.count(network)
         try:
             await self._reconnect(login)
@@ -237,7 +240,7 @@ def _client_network(address: str) -> str:
 
 
 def _login_refused() -> NotAuthorised:
-    return NotAuthorised("RabbitMQ refuses this user or password.", code="login_refused")
+    return NotAuthorised("RabbitMQ rejected this username or password.", code="login_refused")
 
 
 def _parse_basic_auth(authorization: str) -> tuple[str, str]:
@@ -247,16 +250,18 @@ def _parse_basic_auth(authorization: str) -> tuple[str, str]:
     except (binascii.Error, ValueError):
         colon = user = password = ""
     if scheme.lower() != "basic" or not colon or not user:
-        raise NotAuthorised("Log in with your broker user (HTTP Basic).", code="login_missing")
+        raise NotAuthorised("Authenticate with your RabbitMQ username and password (HTTP Basic).", code="login_missing")
     return _validate_login(user, password)
 
 
 def _validate_login(user: str, password: str) -> tuple[str, str]:
     # aiormq would send "guest" for an empty user or password. A zero byte separates the parts of a login (RFC 4616).
     if not user or not password or "\0" in user + password:
-        raise NotAuthorised("The password is empty, or the login contains a zero byte.", code="login_refused")
+        raise NotAuthorised("The password is empty, or the credentials contain a null byte.", code="login_refused")
     if len(base64.b64encode(f"{user}:{password}".encode())) > _LOGIN_CHARS_MAX:
-        raise NotAuthorised("The user name and password are too long.", code="login_refused")
+        raise NotAuthorised("The username and password are too long.", code="login_refused")
     if (user, password) == ("guest", "guest"):  # RabbitMQ's default login is meant only for its own machine.
-        raise NotAuthorised("The first login of RabbitMQ cannot be used here.", code="login_refused")
+        raise NotAuthorised(
+            "RabbitMQ's default account cannot be used here. Use your own RabbitMQ user.", code="login_refused"
+        )
     return user, password

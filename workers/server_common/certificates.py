@@ -16,6 +16,7 @@ import structlog
 from cryptography import x509
 
 from messages.errors import Misconfigured
+from messages.values.date_display import format_datetime
 
 log = structlog.get_logger("pmp.web")
 
@@ -57,7 +58,7 @@ class Certificate:
                 self._loaded = self._load(pem)
                 log.info("certificate_renewed", where=self._setting)
         except Misconfigured as error:
-            return f"{error} The earlier one is still served, and {self._describe_expiry(self._loaded.leaf)}"
+            return f"{error} The previous certificate is still in use and {self._describe_expiry(self._loaded.leaf)}"
         leaf = self._loaded.leaf
         lifetime = leaf.not_valid_after_utc - leaf.not_valid_before_utc
         if leaf.not_valid_after_utc - self._now() < min(_EXPIRY_WARNING, lifetime * _WARNING_SHARE):
@@ -78,9 +79,9 @@ class Certificate:
         try:
             leaf = x509.load_pem_x509_certificates(pem)[0]
         except (ValueError, x509.InvalidVersion):
-            self._refuse("it has no certificate in PEM form, or a damaged one")
+            self._refuse("it does not contain a valid certificate in PEM format")
         if b"PRIVATE KEY-----" not in pem:
-            self._refuse("it has no private key. Append the key to the certificates")
+            self._refuse("it does not contain a private key. Append the key after the certificates")
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
         try:
             # Without the function, OpenSSL would ask for the passphrase at the terminal.
@@ -88,17 +89,17 @@ class Certificate:
         except OSError as error:
             reason = getattr(error, "reason", None)
             if reason in ("KEY_VALUES_MISMATCH", "KEY_TYPE_MISMATCH", "NO_CERTIFICATE_ASSIGNED"):
-                self._refuse("its key does not fit its first certificate")
+                self._refuse("its private key does not match its first certificate")
             self._refuse(f"it is damaged, or its key is too weak (OpenSSL: {reason or 'no cause'})")
         if self._now() > leaf.not_valid_after_utc:
             self._refuse(f"it {self._describe_expiry(leaf)}")
         if self._now() < leaf.not_valid_before_utc:
-            self._refuse(f"it is not valid before {leaf.not_valid_before_utc:%Y-%m-%d %H:%M} UTC. Check the clock")
+            self._refuse(f"it is not valid before {format_datetime(leaf.not_valid_before_utc)}. Check the system clock")
         return _Loaded(pem, leaf, context)
 
     def _describe_expiry(self, leaf: x509.Certificate) -> str:
         ends_at = leaf.not_valid_after_utc
-        return f"{'expired' if self._now() > ends_at else 'expires'} on {ends_at:%Y-%m-%d %H:%M} UTC"
+        return f"{'expired' if self._now() > ends_at else 'expires'} on {format_datetime(ends_at)}"
 
     def _refuse(self, cause: str) -> NoReturn:
         raise Misconfigured(f"The certificate file {self._file} ({self._setting}) cannot be used: {cause}.") from None

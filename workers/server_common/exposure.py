@@ -25,7 +25,7 @@ def explain_missing_tls(
     host, _, _ = listen.rpartition(":")
     needs_tls = bool(listen) and not is_loopback(listen) and host not in unverified_hosts
     if needs_tls and certificate is None:
-        return f"Set {prefix}_CERTIFICATE, or let the {server_name} listen on 127.0.0.1 behind a proxy that encrypts."
+        return f"Set {prefix}_CERTIFICATE, or have the {server_name} listen on 127.0.0.1 behind a TLS proxy."
     if url is not None and not url.startswith("https:") and (needs_tls or not is_loopback(urlsplit(url).netloc)):
         return f"{prefix}_URL must begin with https://."
     return ""

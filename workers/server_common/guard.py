@@ -65,8 +65,8 @@ class Guard:
         host = headers.get("host", "").lower()
         if host != self._host and not is_loopback(host):  # Another site may have pointed its DNS name at us.
             return (
-                f"The {self._server_name} does not answer under this name. "
-                f"Check PMP_{self._server_name.upper()}_URL, and that a proxy keeps the name."
+                f"The {self._server_name} is not available at this host name. "
+                f"Check PMP_{self._server_name.upper()}_URL, and make sure that any proxy preserves the Host header."
             )
         if method in ("GET", "HEAD"):
             return None
@@ -74,7 +74,7 @@ class Guard:
         is_ours = fetch_site == "same-origin"
         if fetch_site is None:  # Older browsers send only Origin.
             is_ours = urlsplit(headers.get("origin", "")).netloc == host
-        return None if is_ours else "This form belongs to another site."
+        return None if is_ours else "This form was submitted from another website and cannot be accepted."
 
 
 def _without_backslashes(headers: Iterable[tuple[bytes, bytes]]) -> list[tuple[bytes, bytes]]:

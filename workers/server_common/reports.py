@@ -27,7 +27,7 @@ _FAILURE_REPEAT_INTERVAL: Final = timedelta(seconds=15)
 _UPLOAD_REPEAT_INTERVAL: Final = timedelta(minutes=5)
 """The workers drop a report of late uploads that is not repeated within a day."""
 _MISSING_PERMISSION_TEXT: Final = (
-    "This server cannot alert operators to a full disk or an expiring certificate. Give its broker user the kind "
+    "This server cannot alert operators to a full disk or an expiring certificate. Give its broker user the message type "
     f"{DispensationUploadsDelayed.kind} in PMP_PUBLISHERS of the workers, and import `pmp publishers permissions` into RabbitMQ."
 )
 

@@ -113,7 +113,10 @@ def open_listener(address: str, server_name: str) -> socket.socket | None:
         return _reserved.pop(address, None) or _listen(address)
     except OSError as error:
         log.warning(
-            "address_not_opened", role=server_name, error=type(error).__name__, reason=f"{address} is taken or not ours"
+            "address_not_opened",
+            role=server_name,
+            error=type(error).__name__,
+            reason=f"{address} is in use or is not on this machine",
         )
         return None
 

@@ -76,7 +76,7 @@ async def supervise(name: str, work: Work, stopping: asyncio.Event, report_end: 
     if not stopping.is_set():
         error = error or Transient("Its task ended without an error.")
         cause = str(error) if isinstance(error, PmpError) else f"{type(error).__name__} at {find_code_location(error)}"
-        text = f"{name} has ended: {cause.removesuffix('.')}"
+        text = f"{name} has stopped: {cause.removesuffix('.')}"
         log.critical("server_ended", reason=text)
         with suppress(PmpError, TimeoutError):
             await asyncio.wait_for(report_end(text), _REPORT_SECONDS)

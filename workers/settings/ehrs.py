@@ -12,7 +12,7 @@ _ORIGIN: Final = r"(https://([A-Za-z0-9-]+(\.[A-Za-z0-9-]+)*|\[[0-9A-Fa-f:]+\])|
 
 def _validate_url(url: str) -> str:
     if not re.fullmatch(rf"{_ORIGIN}(/[^\s?#]*)?", url):
-        raise ValueError("must be an address that begins with https:// (http:// only on loopback), without a query")
+        raise ValueError("must be a URL that begins with https:// (http:// only on loopback), without a query string")
     return url
 
 
@@ -37,15 +37,15 @@ class EhrSettings(BaseModel):
     @classmethod
     def _require_printable_ascii(cls, secret: SecretStr) -> SecretStr:
         if not re.fullmatch(r"[ -~]*", secret.get_secret_value()):
-            raise ValueError("must have only printable ASCII characters")
+            raise ValueError("must contain only printable ASCII characters")
         return secret
 
 
 def _validate_entries(ehrs: dict[str, EhrSettings]) -> dict[str, EhrSettings]:
     if not all(re.fullmatch(r"[a-z0-9][a-z0-9_-]{0,31}", name) for name in ehrs):
-        raise ValueError("needs names of at most 32 lowercase letters, digits, - and _")
+        raise ValueError("must use names of up to 32 lowercase letters, digits, - and _")
     if len({ehr.fhir_url for ehr in ehrs.values()}) < len(ehrs):
-        raise ValueError("has one fhir_url twice, so a launch could mean either entry")
+        raise ValueError("contains the same fhir_url twice, so a launch could match either entry")
     return ehrs
 
 

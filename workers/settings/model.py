@@ -62,7 +62,7 @@ class Settings(WebSettings):
         description="The database: a SQLite file, or postgresql://user:password@host/database.",
     )
     transport: Literal["folder", "smtp"] = Field(
-        "folder", description="Where emails go: a folder of .eml files, or a mail server."
+        "folder", description="Where emails are delivered: to a folder of .eml files or to a mail server."
     )
     mail_folder: Path = Field(Path(".local/mail"), description="The folder for emails if the transport is 'folder'.")
     smtp_host: str = Field("localhost", description="The mail server.")
@@ -78,7 +78,7 @@ class Settings(WebSettings):
     smtp_local_hostname: str = Field(
         "", description="The name that this machine sends to the mail server in EHLO. If empty, its host name is used."
     )
-    smtp_username: str = Field("", description="The user name for the mail server. If empty, there is no login.")
+    smtp_username: str = Field("", description="The username for the mail server. If empty, no authentication is used.")
     smtp_password: SecretStr = Field(SecretStr(""), description="The password for the mail server.")
     smtp_oauth_token_url: str = Field(
         "", description="Where to get OAuth 2 tokens for the mail server. If set, they replace the password (XOAUTH2)."
@@ -99,18 +99,19 @@ class Settings(WebSettings):
     mail_from: str = Field("no-reply@pmp.example.org", description="The sender address of emails.")
     mail_from_name: str = Field("Prescription Monitoring Program", description="The sender name of emails.")
     mail_reply_to: str = Field(
-        "", description="The address for replies to emails. If empty, the address of the contact."
+        "", description="The Reply-To address of emails. If empty, the contact's email address is used."
     )
     mail_language: str = Field(
         "en",
         description="The language code in emails. The built-in templates are in English.",
     )
     mail_domain: str = Field(
-        "", description="The domain in Message-ID and List-Id. If empty, the domain of the sender address."
+        "", description="The domain in Message-ID and List-Id. If empty, the domain of the sender address is used."
     )
     disclaimer: str = Field(
         "",
-        description="The disclaimer under emails about reports and reviews (rules 27 and 50). If empty, the built-in one.",
+        description="The disclaimer at the bottom of emails about patient reports and PMP reviews (rules 27 and 50). "
+        "If empty, the built-in text is used.",
     )
     programme_name: str = Field(
         PROGRAMME_NAME, description="The name of the program, shown at the top of all pages and emails."
@@ -141,8 +142,8 @@ class Settings(WebSettings):
     )
     support_staff: tuple[str, ...] = Field(
         (),
-        description="The email addresses of people who may work on tickets besides the administrators (rule 73). If "
-        "empty, any address without an account may.",
+        description="The email addresses of people besides the administrators who can work on tickets (rule 73). "
+        "If empty, any address without an account is allowed.",
     )
     on_call: tuple[str, ...] = Field(
         (),
@@ -151,19 +152,20 @@ class Settings(WebSettings):
     )
     programme_manager: str = Field(
         "",
-        description="The address of the program manager, who authorizes an Admin (rule 10). If empty, the administrators.",
+        description="The email address of the program manager, who authorizes an Admin (rule 10). "
+        "If empty, the administrators do this.",
     )
     submitters: dict[str, str] = Field(
         default_factory=dict,
         description="For each broker user, the email address that gets its file status reports (rule 47). Reports of "
         'other users go to the contact of each registered pharmacy. The key "*" names an address for '
-        "reports that would reach nobody.",
+        "reports that have no other recipient.",
     )
     publishers: dict[str, tuple[str, ...]] = Field(
         default_factory=dict,
         description='For each broker user, the message types (kinds) that it may send (rule 61), such as {"portal": '
         '["registration.*", "ticket.opened"]}. The pattern * excludes import.*. The user of a local '
-        "development broker may send all.",
+        "development broker may send all types.",
     )
     speaks_for: dict[str, tuple[Group, ...]] = Field(
         default_factory=dict,
@@ -256,7 +258,8 @@ class Settings(WebSettings):
         description="Where `pmp drugs update` downloads the FDA's NDC directory, or your own copy of it.",
     )
     operators_on_call: tuple[str, ...] = Field(
-        (), description="The email addresses that are notified of urgent operator alerts. If empty, nobody is notified."
+        (),
+        description="The email addresses that are notified of urgent operator alerts. If empty, no alert emails are sent.",
     )
     operator: str = Field(
         default_factory=lambda: os.environ.get("USER") or "operator",
@@ -274,7 +277,7 @@ class Settings(WebSettings):
         schemes = ("amqp", "amqps") if info.field_name == "amqp_url" else ("http", "https")
         parts = urlsplit(url.get_secret_value())
         if url and (parts.scheme not in schemes or not parts.hostname):
-            raise ValueError(f"must be an address that begins with {schemes[0]}:// or {schemes[1]}://")
+            raise ValueError(f"must be a URL that begins with {schemes[0]}:// or {schemes[1]}://")
         _refuse_wrong_port(parts)
         refuse_unverified_address(url.get_secret_value(), info.data.get("unverified_hosts", ()))
         return url
@@ -284,12 +287,12 @@ class Settings(WebSettings):
     def _validate_store(cls, store: SecretStr, info: ValidationInfo) -> SecretStr:
         location = store.get_secret_value()
         if not location:
-            raise ValueError("must name a SQLite file or a PostgreSQL database")
+            raise ValueError("must specify a SQLite file or a PostgreSQL database")
         if is_postgres(location):
             _refuse_wrong_port(urlsplit(location))
             refuse_unverified_address(location, info.data.get("unverified_hosts", ()))
         elif "://" in location:
-            raise ValueError("must be a SQLite file's path, or an address that begins with postgresql://")
+            raise ValueError("must be the path of a SQLite file, or a URL that begins with postgresql://")
         return store
 
     @field_validator("smtp_oauth_token_url")
@@ -297,7 +300,7 @@ class Settings(WebSettings):
     def _validate_token_url(cls, url: str, info: ValidationInfo) -> str:
         parts = urlsplit(url)
         if url and not (re.fullmatch(r"https?://[!-~]+", url) and parts.hostname and parts.username is None):
-            raise ValueError("must be an address that begins with https://, without a user")
+            raise ValueError("must be a URL that begins with https://, without a username")
         _refuse_wrong_port(parts)
         refuse_unverified_address(url, info.data.get("unverified_hosts", ()))
         return url
@@ -316,7 +319,7 @@ class Settings(WebSettings):
     def _validate_encryption_keys(cls, keys: dict[str, SecretStr]) -> dict[str, SecretStr]:
         for key_id, key in keys.items():
             if not re.fullmatch("(sealing-)?[A-Za-z0-9_-]{1,64}", key_id):
-                raise ValueError("the id of a key may contain letters, digits, - and _")
+                raise ValueError("a key ID can contain only letters, digits, - and _")
             try:
                 size = len(base64.b64decode(key.get_secret_value(), validate=True))
             except binascii.Error:
@@ -330,7 +333,7 @@ class Settings(WebSettings):
     def _validate_audit_keys(cls, keys: dict[str, SecretStr]) -> dict[str, SecretStr]:
         for key_id, key in keys.items():
             if not re.fullmatch("[A-Za-z0-9_-]{1,64}", key_id):
-                raise ValueError("the id of a key may contain letters, digits, - and _")
+                raise ValueError("a key ID can contain only letters, digits, - and _")
             if len(key.get_secret_value()) < _AUDIT_KEY_CHARS_MIN:
                 raise ValueError(f"each key must have at least {_AUDIT_KEY_CHARS_MIN} characters")
         return keys
@@ -339,7 +342,7 @@ class Settings(WebSettings):
     @classmethod
     def _validate_lost_keys(cls, names: tuple[str, ...]) -> tuple[str, ...]:
         if not all(re.fullmatch("(sealing|report|audit):[A-Za-z0-9_-]+|audit:", name) for name in names):
-            raise ValueError("write each key as sealing:ID, report:ID or audit:ID")
+            raise ValueError("each key must have the form sealing:ID, report:ID or audit:ID")
         return names
 
     @field_validator("programme")
@@ -352,7 +355,7 @@ class Settings(WebSettings):
         try:
             programme.holidays  # noqa: B018 - reading it is the check
         except NotImplementedError:
-            raise ValueError("state must be the two letters of a state, such as CT") from None
+            raise ValueError("state must be a two-letter state code, such as CT") from None
         return programme
 
     @classmethod
@@ -425,6 +428,6 @@ def load_settings(**given: Any) -> Settings:
         return Settings(**given)
     except ValidationError as error:
         messages = [describe_error(detail) for detail in error.errors(include_input=False, include_url=False)]
-        raise Misconfigured("These settings are wrong:\n  " + "\n  ".join(messages)) from None
+        raise Misconfigured("The following settings are invalid:\n  " + "\n  ".join(messages)) from None
     except ValueError as error:
         raise Misconfigured(f"The settings cannot be read: {type(error).__name__}.") from None

@@ -45,7 +45,7 @@ def settings_file() -> Path:
     configured_path = os.environ.get("PMP_SETTINGS_FILE")
     file = Path(configured_path or DEFAULT_FILE)
     if configured_path and not file.is_file():
-        raise Misconfigured("PMP_SETTINGS_FILE names a file that does not exist.")
+        raise Misconfigured("PMP_SETTINGS_FILE points to a file that does not exist.")
     read_file(file)
     return file
 
@@ -90,7 +90,7 @@ def warn_of_unknown_variables(setting_names: Iterable[str]) -> list[str]:
         if upper in names or any(upper.startswith(f"{name}__") for name in names):
             continue
         suggestions = difflib.get_close_matches(upper, names, n=1)
-        warnings.append(f"{variable} is not a setting." + (f" Do you mean {suggestions[0]}?" if suggestions else ""))
+        warnings.append(f"{variable} is not a setting." + (f" Did you mean {suggestions[0]}?" if suggestions else ""))
     return warnings
 
 
@@ -101,8 +101,8 @@ def describe_error(error: ErrorDetails) -> str:
         case "extra_forbidden":
             return f"{name}: is not a setting"
         case "tuple_type" | "list_type" | "frozen_set_type":
-            return f'{name}: must be a list; in a variable as JSON, ["one", "two"]'
+            return f'{name}: must be a list; in an environment variable, use JSON such as ["one", "two"]'
         case "dict_type" | "model_type":
-            return f'{name}: must be a table; in a variable as JSON, {{"name": "value"}}'
+            return f'{name}: must be a table; in an environment variable, use JSON such as {{"name": "value"}}'
         case _:
             return f"{name}: {error['msg'].removeprefix('Value error, ').replace('Input should', 'must')}"

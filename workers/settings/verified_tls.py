@@ -26,8 +26,8 @@ def refuse_unverified(hosts: Iterable[str], exempt: Collection[str], remedy: str
     if insecure_hosts := _hosts_requiring_tls(hosts, exempt):
         host = insecure_hosts[0]
         raise ValueError(
-            f"the connection to {host} must be verified TLS (rule 63): {remedy}. "
-            f"PMP_UNVERIFIED_HOSTS='[\"{host}\"]' allows it without"
+            f"the connection to {host} must use verified TLS (rule 63): {remedy}. "
+            f"To allow an unverified connection, set PMP_UNVERIFIED_HOSTS='[\"{host}\"]'"
         )
 
 
@@ -37,13 +37,13 @@ def refuse_unverified_address(url: str, exempt: Collection[str]) -> None:
     options = _parse_query(url)
     if is_postgres(url):
         if options.get("sslmode", "verify-full") != "verify-full":
-            refuse_unverified(_postgres_hosts(url), exempt, "write sslmode=verify-full, or no sslmode")
+            refuse_unverified(_postgres_hosts(url), exempt, "use sslmode=verify-full, or omit sslmode")
     elif parts.scheme in {"amqp", "http"}:
-        refuse_unverified([parts.hostname or ""], exempt, f"begin the address with {parts.scheme}s://")
+        refuse_unverified([parts.hostname or ""], exempt, f"begin the URL with {parts.scheme}s://")
     # This reads all pairs of the query, because the option may occur more than once.
     elif any(name == "no_verify_ssl" and value != "0" for name, value in parse_qsl(parts.query)):
         refuse_unverified(
-            [parts.hostname or ""], exempt, "remove no_verify_ssl; cafile=… names an authority of your own"
+            [parts.hostname or ""], exempt, "remove no_verify_ssl; use cafile=… for your own certificate authority"
         )
 
 
@@ -69,7 +69,7 @@ def postgres_tls(url: str, exempt: Collection[str]) -> ssl.SSLContext | None:
             context.load_verify_locations(cafile=revocation_list)
             context.verify_flags |= ssl.VERIFY_CRL_CHECK_CHAIN
     except OSError as error:
-        raise Misconfigured(f"A certificate file of PMP_STORE cannot be used ({type(error).__name__}).") from None
+        raise Misconfigured(f"A certificate file in PMP_STORE cannot be used ({type(error).__name__}).") from None
     # asyncpg ignores these parameters, like those above, when it gets a context.
     context.minimum_version = _tls_version(options, "ssl_min_protocol_version", context.minimum_version)
     context.maximum_version = _tls_version(options, "ssl_max_protocol_version", context.maximum_version)

@@ -9,7 +9,7 @@ from workers.settings.model import Settings
 
 _EXAMPLE_DOMAINS = ("example.org", "example.com", "example.net")  # RFC 2606: addresses for examples
 
-IF_KEY_LOST = 'If there is no copy, see "A key is lost for good" in docs/operations/keys.md.'
+IF_KEY_LOST = "If no copy exists, follow the instructions for a lost key in docs/operations/keys.md."
 
 
 def list_warnings(settings: Settings) -> list[str]:
@@ -21,13 +21,13 @@ def _audit_warnings(settings: Settings) -> Iterator[str]:
     """Warn of an audit trail without a key (rule 60)."""
     current_key = settings.keys_of_audit().first
     if not current_key:
-        yield "PMP_AUDIT_KEY is not set. A person who can write to the database could forge the whole audit trail (rule 60)."
+        yield "PMP_AUDIT_KEY is not set. Anyone who can write to the database could forge the whole audit trail (rule 60)."
 
 
 def _address_warnings(settings: Settings) -> Iterator[str]:
     """Warn of addresses that are missing or only examples."""
     if not settings.administrators:
-        yield "PMP_ADMINISTRATORS is empty. Nobody hears of cases, tickets and waiting decisions (rules 11 and 25)."
+        yield "PMP_ADMINISTRATORS is empty, so no one will be notified of cases, tickets or pending decisions (rules 11 and 25)."
     if settings.transport != "smtp":
         return
     addresses = {
@@ -38,7 +38,7 @@ def _address_warnings(settings: Settings) -> Iterator[str]:
     }
     for name, values in addresses.items():
         if any(value.endswith(_EXAMPLE_DOMAINS) for value in values):
-            yield f"{name} is still an example, and emails contain it."
+            yield f"{name} still has its example value, which will appear in emails."
 
 
 def _inbox_warnings(settings: Settings) -> Iterator[str]:
@@ -47,6 +47,6 @@ def _inbox_warnings(settings: Settings) -> Iterator[str]:
     longest_wait_days = max(programme.defer_days, programme.outbox_days)
     if programme.inbox_days < longest_wait_days:
         yield (
-            f"PMP_PROGRAMME__INBOX_DAYS is {programme.inbox_days}, but a message or its answer may wait for "
-            f"{longest_wait_days} days. If the message is then sent again, it counts as new."
+            f"PMP_PROGRAMME__INBOX_DAYS is {programme.inbox_days}, but a message or its reply can be pending for "
+            f"{longest_wait_days} days. If the message is then sent again, it will be treated as new."
         )

@@ -30,7 +30,8 @@ class WebSettings(BaseSettings):
     """The settings of the servers. The class ``Settings`` adds all others."""
 
     console_listen: str = Field(
-        "127.0.0.1:8484", description="The address on which the operators' console listens. If empty, there is none."
+        "127.0.0.1:8484",
+        description="The address on which the operator console listens. If empty, the console is disabled.",
     )
     console_url: str = Field(
         "",
@@ -58,10 +59,10 @@ class WebSettings(BaseSettings):
         "openid profile",
         description="The scopes to request. Some providers send groups only if `groups` is among them.",
     )
-    oidc_groups: str = Field("groups", description="The name of the claim that has an operator's groups.")
+    oidc_groups: str = Field("groups", description="The name of the claim that contains an operator's groups.")
     entrance_listen: str = Field(
         "",
-        description="The address on which the HTTP API for senders listens, such as 0.0.0.0:8443. If empty, there is none.",
+        description="The address on which the HTTP API for senders listens, such as 0.0.0.0:8443. If empty, the API is disabled.",
     )
     entrance_certificate: Path | None = Field(
         None,
@@ -69,7 +70,7 @@ class WebSettings(BaseSettings):
     )
     portal_listen: str = Field(
         "",
-        description="The address on which `pmp portal` listens, such as 127.0.0.1:8480. If empty, there is no portal.",
+        description="The address on which `pmp portal` listens, such as 127.0.0.1:8480. If empty, the portal is disabled.",
     )
     portal_certificate: Path | None = Field(
         None,
@@ -100,11 +101,11 @@ class WebSettings(BaseSettings):
     portal_ehrs: Ehrs = Field(
         default_factory=dict,
         description="The EHRs that may open a patient report from a chart, by name. Each has fhir_url, issuer, "
-        "client_id, and optionally client_secret and frame_origins. If empty, there is no EHR launch.",
+        "client_id, and optionally client_secret and frame_origins. If empty, EHR launch is disabled.",
     )
     sftp_listen: str = Field(
         "",
-        description="The address on which `pmp sftp` listens, such as 0.0.0.0:22. If empty, there is no SFTP server.",
+        description="The address on which `pmp sftp` listens, such as 0.0.0.0:22. If empty, SFTP is disabled.",
     )
     sftp_host_key: Path = Field(
         Path(".local/sftp-host-key"),
@@ -119,7 +120,7 @@ class WebSettings(BaseSettings):
     sftp_spool_bytes_max: int = Field(
         4 * 1024**3,
         ge=1,
-        description="The maximum size of the SFTP spool in bytes. One broker user may take half of it.",
+        description="The maximum size of the SFTP spool in bytes. One broker user can use up to half of it.",
     )
     sftp_clients: dict[str, SftpClient] = Field(
         default_factory=dict,
@@ -129,7 +130,7 @@ class WebSettings(BaseSettings):
     health_listen: str = Field(
         "127.0.0.1:9464",
         description="The address for monitoring: /live, /ready and /metrics. Each process on a machine needs its own. If "
-        "empty, there is none.",
+        "empty, monitoring is disabled.",
     )
 
     @field_validator("console_listen", "entrance_listen", "portal_listen", "sftp_listen", "health_listen")
@@ -144,5 +145,5 @@ class WebSettings(BaseSettings):
     def _validate_web_url(cls, url: str) -> str:
         parts = urlsplit(url)
         if url and (parts.scheme not in ("http", "https") or not parts.hostname or parts.query):
-            raise ValueError("must be an address that begins with https://")
+            raise ValueError("must be a URL that begins with https://")
         return url.rstrip("/")

@@ -97,7 +97,9 @@ class BulkProcess:
 
     async def _update_alert(self) -> int:
         if not self._has_reported_recently():
-            await self._process.failures.report(self._alert_key, "It does not answer, so files and imports wait.")
+            await self._process.failures.report(
+                self._alert_key, "The process is not responding, so files and imports are delayed."
+            )
             await wait_for_any(self._process.stopping, seconds=_RESTART_SECONDS_MAX)
         elif self._ready_at is not None and self._crashes_in_a_row <= 1:
             await self._process.failures.clear(self._alert_key)
@@ -112,7 +114,9 @@ class BulkProcess:
             if not stopping.is_set():
                 self._crashes_in_a_row += 1
                 with suppress(Transient):  # If the database is unavailable, only the log shows the crash.
-                    await self._process.failures.report(self._alert_key, f"It {how_it_ended}, and is started again.")
+                    await self._process.failures.report(
+                        self._alert_key, f"The process {how_it_ended} and is being restarted."
+                    )
                 await wait_for_any(stopping, seconds=self._restart_seconds)
                 self._restart_seconds = min(2 * self._restart_seconds, _RESTART_SECONDS_MAX)
 
@@ -130,10 +134,10 @@ class BulkProcess:
         try:
             if await self._watch_for_hang(child.pid, ended, stop):
                 log.error("bulk_process_hangs")
-                return "hung, was killed"
+                return "stopped responding, was killed,"
             child.terminate()
             code = await asyncio.shield(ended)
-            return f"ended by signal {-code}" if code < 0 else f"ended with code {code}"
+            return f"was terminated by signal {-code}" if code < 0 else f"exited with code {code}"
         finally:
             stop.cancel()
             child.kill()

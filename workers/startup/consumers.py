@@ -66,8 +66,10 @@ class ConsumerBuilder:
         """Return the consumers of all queues except the bulk queues, including those for dead letters and unrouted messages."""
         all_queues = {queue for family in families() for queue in map_family_queues(family)}
         queues = all_queues - {RECORDS_QUEUE, *BULK_QUEUES}
-        delivery_limit_reason = Reason("delivery_limit", "The worker stopped too often while it handled this message.")
-        text = "No queue accepts messages of this kind (property type, routing key)."
+        delivery_limit_reason = Reason(
+            "delivery_limit", "The worker stopped too many times while processing this message."
+        )
+        text = "No queue accepts this message type. Check the type property and the routing key."
         unrouted = Reason("unknown_kind", text, "type", is_senders_mistake=True)
         return [
             *(self._build_consumer(self._build_settings(queue), self._process) for queue in sorted(queues)),

@@ -66,7 +66,7 @@ async def serving_portal(settings: Settings) -> AsyncIterator[None]:
     app = portal_app(Site(own_settings, publisher, now))
     listening_socket = open_listener(settings.portal_listen, "portal")
     if listening_socket is None:
-        raise Misconfigured(f"The portal cannot open {settings.portal_listen} (PMP_PORTAL_LISTEN).")
+        raise Misconfigured(f"The portal cannot listen on {settings.portal_listen} (PMP_PORTAL_LISTEN).")
     # RabbitMQ closes the channel if it refuses a health report, so the pages must not share that connection.
     reporter = Publisher(url, app_id="portal", attempts_max=_PUBLISH_ATTEMPTS)
     reports = _build_health_reports(reporter, own_settings.documents, port=listening_socket.getsockname()[1])
@@ -78,7 +78,7 @@ async def serving_portal(settings: Settings) -> AsyncIterator[None]:
             "The portal": serve(
                 app, listening_socket, stopping, certificate=certificate.context if certificate else None
             ),
-            "The portal's check": run_until(
+            "The portal's health check": run_until(
                 stopping, _monitor_health(own_settings.documents, certificate, reports, stopping)
             ),
         }
@@ -125,7 +125,9 @@ def portal_settings(settings: Settings) -> PortalSettings:
     elif settings.sealing_keys:
         key = Vault(settings.private_keys()).sealing_key
     else:
-        raise Misconfigured("Set PMP_PORTAL_SEALING_KEY. `pmp keys public` prints it where the workers run.")
+        raise Misconfigured(
+            "Set PMP_PORTAL_SEALING_KEY. To get its value, run `pmp keys public` on a server that runs the workers."
+        )
     ehrs = tuple(
         Ehr(name, ehr.fhir_url, ehr.issuer, ehr.client_id, ehr.client_secret.get_secret_value(), ehr.frame_origins)
         for name, ehr in settings.portal_ehrs.items()
@@ -152,19 +154,19 @@ def refuse_unsafe_portal(settings: Settings) -> None:
         Misconfigured: names the setting that is missing or wrong.
     """
     if not settings.portal_listen:
-        raise Misconfigured("There is no portal, because PMP_PORTAL_LISTEN is empty.")
+        raise Misconfigured("The portal is disabled because PMP_PORTAL_LISTEN is empty.")
     problem = _find_settings_problem(settings)
     if problem:
-        raise Misconfigured(f"The portal cannot start like this. {problem}")
+        raise Misconfigured(f"The portal cannot start with the current settings. {problem}")
 
 
 def _find_settings_problem(settings: Settings) -> str | None:
     """Return the first problem with the portal's settings, or None."""
     url = urlsplit(settings.portal_url)
     if "portal_url" not in settings.model_fields_set:
-        return "Set PMP_PORTAL_URL to its address in browsers."
+        return "Set PMP_PORTAL_URL to the URL that users open in their browsers."
     if url.path.strip("/"):
-        return "PMP_PORTAL_URL must have no path. The portal needs a host name of its own."
+        return "PMP_PORTAL_URL must not include a path. The portal requires its own host name."
     encryption_problem = explain_missing_tls(
         "portal", settings.portal_listen, settings.portal_certificate, url.geturl(), settings.unverified_hosts
     )
@@ -172,7 +174,7 @@ def _find_settings_problem(settings: Settings) -> str | None:
         return encryption_problem
     is_local_only = is_loopback(settings.portal_listen) and is_loopback(url.netloc)
     if not is_local_only and not settings.programme.second_factor_required:
-        return "Other machines can reach it, so PMP_PROGRAMME__SECOND_FACTOR_REQUIRED must be true."
+        return "The portal is reachable from other machines, so PMP_PROGRAMME__SECOND_FACTOR_REQUIRED must be true."
     if settings.portal_ehrs and not (find_spec("authlib") and find_spec("httpx2")):
-        return "PMP_PORTAL_EHRS needs more libraries. In a clone of this project, run: pip install '.[oidc]'."
+        return "PMP_PORTAL_EHRS requires additional libraries. In a clone of this project, run: pip install '.[oidc]'."
     return None

@@ -49,7 +49,7 @@ async def run_sftp(settings: Settings, on_ready: Callable[[Sequence[str]], None]
 async def serving_sftp(settings: Settings, now: Callable[[], datetime] = factory.now) -> AsyncIterator[Sequence[str]]:
     """Serve SFTP while the block runs, and provide the fingerprints of the host keys. Raises as ``run_sftp``."""
     if not settings.sftp_listen:
-        raise Misconfigured("There is no SFTP server, because PMP_SFTP_LISTEN is empty.")
+        raise Misconfigured("The SFTP server is disabled because PMP_SFTP_LISTEN is empty.")
     amqp_url = settings.amqp_url.get_secret_value()
     key_clients = _load_key_clients(settings)
     broker_passwords = {client.user: client.password.get_secret_value() for client in settings.sftp_clients.values()}
@@ -57,7 +57,7 @@ async def serving_sftp(settings: Settings, now: Callable[[], datetime] = factory
         spool = stack.enter_context(open_spool(settings.sftp_spool, settings.sftp_spool_bytes_max, now))
         listening_socket = open_listener(settings.sftp_listen, "sftp")
         if listening_socket is None:
-            raise Misconfigured(f"The SFTP server cannot open {settings.sftp_listen} (PMP_SFTP_LISTEN).")
+            raise Misconfigured(f"The SFTP server cannot listen on {settings.sftp_listen} (PMP_SFTP_LISTEN).")
         stack.enter_context(listening_socket)
         keys = await asyncio.to_thread(host_keys, settings.sftp_host_key)
 
@@ -69,7 +69,7 @@ async def serving_sftp(settings: Settings, now: Callable[[], datetime] = factory
         spool_publisher = SpoolPublisher(spool, logins, broker_passwords, health_reporter, now)
         publisher_stopping = asyncio.Event()
         publishing = spool_publisher.run(lambda seconds: wait_for_any(publisher_stopping, seconds=seconds))
-        publisher_tasks = {"The SFTP server's courier": run_until(publisher_stopping, publishing)}
+        publisher_tasks = {"The SFTP server's spool publisher": run_until(publisher_stopping, publishing)}
         await stack.enter_async_context(supervise_all(publisher_tasks, publisher_stopping, spool_publisher.report_end))
         stack.push_async_callback(spool_publisher.finish, _FINISH_SECONDS)
 

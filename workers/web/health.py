@@ -27,13 +27,13 @@ from workers.web.snapshot import PROBE_SECONDS, SnapshotCache
 _PATIENCE_SECONDS = 2.0
 """How long an endpoint waits for the database."""
 
-ALERT_GAUGE = prometheus_client.Gauge("pmp_need", "Whether this needs a person.", ["need", "urgency"])
+ALERT_GAUGE = prometheus_client.Gauge("pmp_need", "Whether this operator alert is active.", ["need", "urgency"])
 UNFINISHED_GAUGE = prometheus_client.Gauge(
-    "pmp_open", "What is not finished. Counting outgoing ones stops at 1000.", ["what"]
+    "pmp_open", "Number of pending items. Outgoing messages are counted up to 1000.", ["what"]
 )
-OLDEST_AGE_GAUGE = prometheus_client.Gauge("pmp_oldest_seconds", "Age of the oldest that is not finished.", ["what"])
+OLDEST_AGE_GAUGE = prometheus_client.Gauge("pmp_oldest_seconds", "Age of the oldest pending item.", ["what"])
 LAST_SWEEP_GAUGE = prometheus_client.Gauge(
-    "pmp_sweep_last_success_timestamp_seconds", "Last run of a sweep.", ["sweep"]
+    "pmp_sweep_last_success_timestamp_seconds", "Time of a scheduled job's last run.", ["sweep"]
 )
 
 
@@ -54,7 +54,7 @@ def health_app(store: Store, consuming: Callable[[], Mapping[str, bool]], snapsh
             raise StoreFull(disk_full_reason)
 
     async def live(_: Request) -> Response:
-        return PlainTextResponse("The process answers.\n")
+        return PlainTextResponse("The process is running.\n")
 
     async def ready(_: Request) -> Response:
         failure = await _call_database(check_database)
@@ -62,7 +62,7 @@ def health_app(store: Store, consuming: Callable[[], Mapping[str, bool]], snapsh
             return PlainTextResponse(f"{failure}\n", 503)
         idle_queues = [queue for queue, is_consuming in consuming().items() if not is_consuming]
         if idle_queues:
-            return PlainTextResponse(f"RabbitMQ does not deliver from: {', '.join(idle_queues)}.\n", 503)
+            return PlainTextResponse(f"RabbitMQ is not delivering messages from: {', '.join(idle_queues)}.\n", 503)
         return PlainTextResponse("Ready.\n")
 
     async def metrics(_: Request) -> Response:
@@ -88,7 +88,7 @@ async def _call_database(operation: Callable[[], Awaitable[object]]) -> str | No
     except PmpError as error:
         return str(error)
     except TimeoutError:
-        return "The database does not answer in time."
+        return "The database did not respond in time."
     return None
 
 

@@ -99,9 +99,9 @@ async def web_services(
 def _require_open_ports(console: _Address, api: _Address) -> None:
     """Refuse to start if the console has no port, or if the HTTP API is configured and has none."""
     if console.listening is None:
-        raise Misconfigured(f"The console cannot open {console.listen or 'any address'} (PMP_CONSOLE_LISTEN).")
+        raise Misconfigured(f"The console cannot listen on {console.listen or 'any address'} (PMP_CONSOLE_LISTEN).")
     if api.listen and api.listening is None:
-        raise Misconfigured(f"The HTTP API cannot open {api.listen} (PMP_ENTRANCE_LISTEN).")
+        raise Misconfigured(f"The HTTP API cannot listen on {api.listen} (PMP_ENTRANCE_LISTEN).")
 
 
 @dataclass(frozen=True, slots=True)
@@ -118,7 +118,10 @@ class _Address:
     def describe_failure(self) -> str | None:
         """Return what is wrong with the port or the certificate, or None."""
         if self.listening is None:
-            return f"{self.listen} (PMP_{self.name.upper()}_LISTEN) was taken at the start, or is not on this machine"
+            return (
+                f"{self.listen} (PMP_{self.name.upper()}_LISTEN) was already in use at startup, or is not an address of "
+                "this machine"
+            )
         return self.certificate.check() if self.certificate else None
 
 
@@ -182,7 +185,9 @@ def refuse_exposed_console(settings: Settings) -> None:
         Misconfigured: names the setting that is missing or wrong.
     """
     if remedy := _find_console_mistake(settings):
-        raise Misconfigured(f"The console cannot be opened to other machines like this. {remedy}")
+        raise Misconfigured(
+            f"The console cannot be made available to other machines with the current settings. {remedy}"
+        )
     try:
         refuse_unverified_address(settings.oidc_issuer, settings.unverified_hosts)
     except ValueError as error:
@@ -199,11 +204,11 @@ def _find_console_mistake(settings: Settings) -> str | None:
     if tls_remedy := explain_missing_tls("console", settings.console_listen, settings.console_certificate, url or None):
         return tls_remedy
     if not settings.oidc_issuer:
-        return "Operators sign in through an identity provider: set PMP_OIDC_ISSUER." if has_remote_url else None
+        return "Operators must sign in through an identity provider. Set PMP_OIDC_ISSUER." if has_remote_url else None
     if not (settings.oidc_client_id and settings.console_rights and url):
         return "With PMP_OIDC_ISSUER, also set PMP_OIDC_CLIENT_ID, PMP_CONSOLE_RIGHTS and PMP_CONSOLE_URL."
     if find_spec("authlib") is None:
-        return "PMP_OIDC_ISSUER needs more libraries. In a clone of this project, run: pip install '.[oidc]'."
+        return "PMP_OIDC_ISSUER requires additional libraries. In a clone of this project, run: pip install '.[oidc]'."
     return None
 
 

@@ -119,7 +119,7 @@ async def test_a_marked_address_gets_no_mail(store: Store) -> None:
     assert await mark(store)
     assert await send(store, 1) == [ANA]
     assert [row[0] for row in await rows(store)] == ["refused", "refused", "sent"]
-    assert "came back" in (await rows(store))[0][2]
+    assert "bounced" in (await rows(store))[0][2]
 
 
 async def test_a_restored_address_gets_mail_again(store: Store) -> None:

@@ -49,12 +49,12 @@ async def alert(check):
 @pytest.mark.parametrize(
     ("written", "started", "said"),
     [
-        ({"audit_key": RIGHT}, {}, "PMP_AUDIT_KEY is not the key"),
-        ({"audit_key": RIGHT}, {"audit_key": OTHER}, "PMP_AUDIT_KEY is not the key"),
-        ({"audit_key": RIGHT}, {"lost_keys": ["audit:"]}, "PMP_AUDIT_KEY is not the key"),
-        ({}, {"audit_key": RIGHT}, "began without a key"),
+        ({"audit_key": RIGHT}, {}, "PMP_AUDIT_KEY does not match the key"),
+        ({"audit_key": RIGHT}, {"audit_key": OTHER}, "PMP_AUDIT_KEY does not match the key"),
+        ({"audit_key": RIGHT}, {"lost_keys": ["audit:"]}, "PMP_AUDIT_KEY does not match the key"),
+        ({}, {"audit_key": RIGHT}, "was started without a key"),
         ({"audit_keys": {"a1": RIGHT}}, {}, "a1, which is not in"),
-        ({"audit_keys": {"a1": RIGHT}}, {"audit_keys": {"a1": OTHER}}, "a1 in PMP_AUDIT_KEYS is not the one"),
+        ({"audit_keys": {"a1": RIGHT}}, {"audit_keys": {"a1": OTHER}}, "a1 in PMP_AUDIT_KEYS does not match the key"),
     ],
 )
 async def test_no_process_starts_without_the_audit_key_in_use(store, written, started, said):
@@ -78,7 +78,7 @@ async def test_a_trail_that_went_on_with_another_value_is_an_alert_but_no_refusa
     await write_trail(store, audit_key=RIGHT)
     await write_trail(store, audit_key=OTHER)
     await refuse_unusable_audit_key(store, load_settings(audit_key=OTHER))
-    assert "does not open the audit trail" in await unusable(store, audit_key=OTHER)
+    assert "cannot decrypt the audit trail" in await unusable(store, audit_key=OTHER)
 
 
 @pytest.mark.parametrize(
@@ -99,7 +99,7 @@ async def test_the_proof_opens_every_second_factor(store):
         await add_factor(store, account_id, vault)
     assert await unusable(store, sealing_keys={"k1": RIGHT}) == ""
     (fault,) = await store.read(lambda tx: key_uses.verify_encrypted_data(tx, SEALING, NOW))
-    assert "Second factors that the key k1 does not open: 2." in fault
+    assert "The key k1 cannot decrypt 2 of the MFA secrets." in fault
 
 
 async def test_a_running_process_notices_a_key_that_another_began_to_use(store, store_url):

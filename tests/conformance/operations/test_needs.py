@@ -127,7 +127,7 @@ async def test_thirty_failures_name_file_and_line(store: Store) -> None:
     await store.write(lambda tx: fail(tx, 30))
     await store.write(lambda tx: retry(tx, 2))
     (need,) = await needs_of(store)
-    assert need.text == "30 ticket.opened messages failed, and 2 more fail and are tried again"
+    assert need.text == "30 ticket.opened messages failed, and 2 more are failing and being retried"
     assert "handlers/a.py:88 recorded" in need.detail
 
 
@@ -138,8 +138,8 @@ async def test_the_mail_servers_reply_is_shown_without_its_address(store: Store)
     await store.write(lambda tx: flow.write_heartbeat(tx, process(LATER), {}))
     need, _ = await needs_of(store, LATER)
     assert (need.text, need.detail) == (
-        "Emails are not sent: 5 due, the oldest for 12 min",
-        "The mail server answers 451.",
+        "Emails are not being sent: 5 pending, the oldest for 12 min",
+        "The mail server is returning 451.",
     )
 
 

@@ -63,7 +63,7 @@ async def test_a_process_that_ended_before_its_first_heartbeat_leaves_no_alert(s
 async def test_a_lasting_failure_alerts_until_its_process_stops(store, component):
     await fail(store, f"{component} on app1:1", 0, 1, 3)
     await beat(store, "app1:1", 7)
-    assert await read_alerts(store, 7) == [f"This part fails: {component} on app1:1"]
+    assert await read_alerts(store, 7) == [f"A component is failing: {component} on app1:1"]
     assert await count_failures_in_digest(store, 7) == 1
     await beat(store, "app1:1", 7, is_stopped=True)
     assert await read_alerts(store, 7) == []
@@ -72,7 +72,7 @@ async def test_a_lasting_failure_alerts_until_its_process_stops(store, component
 async def test_a_failing_heartbeat_alerts(store):
     await beat(store, "app1:1", 0)
     await fail(store, "service heartbeat on app1:1", 0, 1, 2, 4, 8)
-    assert await read_alerts(store, 12) == ["This part fails: service heartbeat on app1:1"]
+    assert await read_alerts(store, 12) == ["A component is failing: service heartbeat on app1:1"]
 
 
 @pytest.mark.parametrize("is_stopped", [True, False], ids=["stopped", "killed"])
@@ -81,7 +81,7 @@ async def test_a_crash_loop_alerts_until_it_is_over(store, is_stopped, minutes_b
     for number in range(0, 13, minutes_between):
         await fail(store, f"bulk process on app1:{number}", number)
         await beat(store, f"app1:{number}", number, is_stopped=is_stopped)
-    assert await read_alerts(store, 13) == ["This part fails: bulk process on app1"]
+    assert await read_alerts(store, 13) == ["A component is failing: bulk process on app1"]
     assert await read_alerts(store, 19) == []
 
 

@@ -54,7 +54,7 @@ MISHAPS = (
     Mishap(
         "one start with the clock years ahead",
         _starts_years_ahead,
-        Alert("clock_wrong", "Sweeps have run for"),
+        Alert("clock_wrong", "Scheduled jobs have run for"),
         repair=_confirm_the_clock,
     ),
     Mishap("one start with the clock five hours behind", _starts_once(timedelta(hours=-5)), Calm()),

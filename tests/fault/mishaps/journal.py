@@ -134,7 +134,7 @@ MISHAPS = (
     Mishap(
         "the journal is declared again without a new backup",
         _declare_again,
-        Alert("journal_incomplete", "lacks change records"),
+        Alert("journal_incomplete", "is missing change records"),
         repair=_back_up,
         before=_backed_up,
         engines=("sqlite", "postgres"),
@@ -142,7 +142,7 @@ MISHAPS = (
     Mishap(
         "the nightly backup is never set up",
         _days_pass(3),
-        Alert("backup_too_old", "No backup was made"),
+        Alert("backup_too_old", "No backup has been made"),
         repair=_back_up,
         before=_with_journal,
     ),
@@ -156,14 +156,14 @@ MISHAPS = (
     Mishap(
         "the broker loses power",
         _cut_the_power,
-        Alert("journal_incomplete", "lacks change records"),
+        Alert("journal_incomplete", "is missing change records"),
         repair=_back_up,
         before=_backed_up,
     ),
     Mishap(
         "the journal confirms nothing",
         _tell_the_writer("suspend"),
-        Alert("journal_unconfirmed", "confirms nothing"),
+        Alert("journal_unconfirmed", "is not confirming writes"),
         repair=_tell_the_writer("resume"),
         before=_backed_up,
     ),

@@ -83,21 +83,21 @@ MISHAPS = (
     Mishap(
         "the audit key has another value",
         _stopped_with(PMP_AUDIT_KEYS={"a1": OTHER}),
-        Refusal("key a1 in PMP_AUDIT_KEYS is not the one"),
+        Refusal("key a1 in PMP_AUDIT_KEYS does not match the key"),
         repair=_stopped_with(),
         before=_used_site,
     ),
     Mishap(
         "the sealing key has another value",
         _restarted_with(PMP_SEALING_KEYS={"k1": OTHER}),
-        Alert("key_unusable", "key k1 in PMP_SEALING_KEYS does not open the second factors"),
+        Alert("key_unusable", "key k1 in PMP_SEALING_KEYS cannot decrypt the MFA secrets"),
         repair=_restarted_with(),
         before=_used_site,
     ),
     Mishap(
         "a sealing key is retired too early",
         _restarted_with(PMP_SEALING_KEYS={"k2": OTHER}),
-        Alert("key_unusable", "k1 is not in PMP_SEALING_KEYS. It is needed by second factors: 1"),
+        Alert("key_unusable", "k1 is not in PMP_SEALING_KEYS. It is needed by MFA secrets: 1"),
         repair=_restarted_with(**_ROTATED),
         before=_used_site,
     ),
@@ -118,7 +118,7 @@ MISHAPS = (
     Mishap(
         "a portal gets a new key before the workers",
         _logins_sealed_by(Vault({"k2": b"2" * 32})),
-        Alert("key_unusable", "seals passwords to a key that is not in PMP_SEALING_KEYS"),
+        Alert("key_unusable", "encrypts passwords with a key that is not in PMP_SEALING_KEYS"),
         repair=_logins_sealed_by(VAULT),
     ),
     Mishap("keys are rotated", _restarted_with(**_ROTATED), Calm(), before=_used_site),

@@ -22,7 +22,7 @@ MISHAPS = (
     Mishap(
         "the worker is left out of a restart",
         _start_all_but_the_worker,
-        Alert("nobody_consumes", "No worker reads any queue"),
+        Alert("nobody_consumes", "No worker has consumed from any queue"),
         repair=lambda stage: stage.start("worker"),
     ),
 )

@@ -1,4 +1,4 @@
-"""The console page Actions: the audit trail of what operators did."""
+"""The console page Operator actions: the audit trail of what operators did."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ async def actions_page(context: ConsoleContext) -> Response:
         lines.append((entry, 1))
     snapshot = await context.site.snapshots.latest()
     integrity_check = snapshot.status.proof
-    return await context.page("actions", "Actions of operators", proof=integrity_check, lines=lines)
+    return await context.page("actions", "Operator actions", proof=integrity_check, lines=lines)
 
 
 def _is_same_bulk_action(entry: Row, other: Row) -> bool:

@@ -96,7 +96,11 @@ async def _sign_in(site: ConsoleState, request: Request) -> Response:
     """Sign an operator in with a one-time link from the command line."""
     cookie = await site.sessions.use_link(request.path_params["secret"])
     if cookie is None:
-        return signed_out_page(site, 403, "This link was used already, or it is older than 10 minutes.")
+        return signed_out_page(
+            site,
+            403,
+            "This sign-in link has already been used or is more than 10 minutes old. Please request a new link.",
+        )
     return redirect_signed_in(site, cookie)
 
 

@@ -23,7 +23,7 @@ async def broker_page(context: ConsoleContext) -> Response:
     settings = context.site.settings
     url = settings.amqp_url.get_secret_value()
     queues: Sequence[Depth] = ()
-    failure = None if url else "PMP_AMQP_URL is empty."
+    failure = None if url else "PMP_AMQP_URL is not set."
     if url:
         try:
             queues = await depths(url, build_management_client(settings))
@@ -32,7 +32,7 @@ async def broker_page(context: ConsoleContext) -> Response:
     if failure is None:
         title = _summarize_consumers(queues, pauses_by_component.keys())
     else:
-        title = "RabbitMQ does not answer" if url else "No RabbitMQ is set"
+        title = "RabbitMQ is unavailable" if url else "RabbitMQ is not configured"
 
     # A paused component that is neither a relay nor a scheduled job is a queue. It can be resumed while RabbitMQ is down.
     paused_queues = set(pauses_by_component) - RELAYS.keys() - sweeps().keys()
@@ -60,8 +60,8 @@ def _summarize_consumers(queues: Sequence[Depth], paused_names: Collection[str])
         queue for queue in queues if queue.depth is not None and not queue.consumers and queue.name not in paused_names
     ]
     if unconsumed:
-        return f"Nobody reads {safe_text.pluralize(len(unconsumed), 'queue')}"
-    return "All queues are read"
+        return f"{safe_text.pluralize(len(unconsumed), 'queue has', 'queues have')} no consumer"
+    return "All active queues have a consumer"
 
 
 async def check_broker(context: ConsoleContext) -> Response:
@@ -69,6 +69,6 @@ async def check_broker(context: ConsoleContext) -> Response:
     try:
         findings = await examine_broker(context.site.settings)
     except PmpError as error:
-        return context.refuse("/broker", f"The doctor could not check RabbitMQ. {error}")
+        return context.refuse("/broker", f"The RabbitMQ diagnostics could not be run. {error}")
     context.site.examined = BrokerCheck(context.now, findings)
-    return context.redirect("/broker", "The doctor has checked RabbitMQ.")
+    return context.redirect("/broker", "The RabbitMQ diagnostics have finished.")

@@ -54,7 +54,7 @@ async def failures_page(context: ConsoleContext) -> Response:
     rows = [_Failures(failed.get(cause), retried.get(cause)) for cause in failed | retried]
     rows.sort(key=lambda row: not row.is_arriving)
     failed_count = sum(group.count for group in status.causes)
-    title = f"{safe_text.pluralize(failed_count, 'message')} failed" if failed_count else "No message has failed"
+    title = f"{safe_text.pluralize(failed_count, 'message')} failed" if failed_count else "No dead letters"
     return await context.page("failures", title, rows=rows)
 
 
@@ -65,7 +65,7 @@ async def cause_page(context: ConsoleContext) -> Response:
     failed = _find_group(status.causes, cause)
     retried = _find_group(status.waiting, cause)
     if failed is None and retried is None:
-        return await context.page("solved", "These failures are solved")
+        return await context.page("solved", "These dead letters have been resolved")
     newest_letters = await context.site.store.read(
         lambda tx: dead_letters.newest_of_cause(tx, cause, limit=_LISTED_MAX)
     )
@@ -99,7 +99,7 @@ def _find_group(groups: Sequence[FailureGroup], cause: str) -> FailureGroup | No
 def _format_title(failures: _Failures, failed_count: int) -> str:
     kind = safe_text.kind(failures.newest.kind)
     if not failed_count:
-        return f"{kind} messages fail and are tried again"
+        return f"{kind} messages are failing and being retried"
     messages = safe_text.pluralize(failed_count, f"{kind} message")
     return f"{messages} failed"
 
@@ -131,10 +131,10 @@ async def decide(context: ConsoleContext) -> Response:
     last_letter_number = max(context.numbers("upto"), default=0)
     letter_numbers = await site.store.read(lambda tx: dead_letters.numbers_of_cause(tx, cause, upto=last_letter_number))
     if not letter_numbers:
-        return context.refuse(path, "Nothing was done. These failures are not open any more.")
+        return context.refuse(path, "No changes were made. These dead letters have already been resolved.")
     if button == "rehearse":
         site.rehearsals[cause] = await site.rehearse(letter_numbers[:REHEARSED_MAX])
-        return context.redirect(path, "Rehearsed. Nothing was changed.")
+        return context.redirect(path, "The dry run has finished. No changes were made.")
     decision = context.decision()
     if decision is None:  # The operator gave no reason for the audit trail.
         return context.refuse(path)
@@ -158,11 +158,13 @@ async def _perform_action(
                 context.now, per_second=_REPLAYS_PER_SECOND, defer_days=site.programme.policy.defer_days
             )
             await _start_action(context, REPLAY.perform(site.store, letter_numbers, decision, due_times))
-            return context.redirect(path, f"{messages} will run again, {_REPLAYS_PER_SECOND:g} a second.")
+            return context.redirect(
+                path, f"{messages} will be replayed at a rate of {_REPLAYS_PER_SECOND:g} per second."
+            )
         case "discard":
             await _start_action(context, DISCARD.perform(site.store, letter_numbers, decision))
             return context.redirect("/failures", f"{messages} will be discarded.")
-    return context.refuse(path, "Nothing was done. Choose one of the buttons.")
+    return context.refuse(path, "No changes were made. Please use one of the buttons to choose an action.")
 
 
 async def _start_action(context: ConsoleContext, results: AsyncIterator[tuple[int, bool]]) -> None:
@@ -186,7 +188,7 @@ async def _try_one(context: ConsoleContext, letter_number: int, decision: Decisi
     results = REPLAY.perform(store, [letter_number], decision, due_times)
     were_replayed = [was_replayed async for _, was_replayed in results]
     if letter is None or were_replayed != [True]:
-        return TrialResult(SafeText("Another operator has decided about this message."), is_good=False)
+        return TrialResult(SafeText("Another operator has already replayed or discarded this message."), is_good=False)
     seq: int = letter["seq"]  # The message's sequence number in the inbox.
     while context.now - begun_at < timedelta(seconds=_TRY_SECONDS):
         message = await store.read(lambda tx: message_history.get(tx, seq))
@@ -196,14 +198,16 @@ async def _try_one(context: ConsoleContext, letter_number: int, decision: Decisi
                 SafeText(f"Message {seq} succeeded after {safe_text.duration(context.now - begun_at)}."), is_good=True
             )
         if state != "waiting":
-            outcome = "was refused" if state == "refused" else "failed again"
-            return TrialResult(SafeText(f"Message {seq} {outcome}. Open it to see why."), is_good=False)
+            outcome = "was rejected" if state == "refused" else "failed again"
+            return TrialResult(SafeText(f"Message {seq} {outcome}. Open the message to see the reason."), is_good=False)
         deferral = await store.read(lambda tx: deferred.get_deferral(tx, seq))
         # The code "replayed" means that the message is still waiting for a relay. Any other means that it was deferred again.
         if deferral is not None and deferral["code"] != "replayed":
-            return TrialResult(SafeText(f"Message {seq} did not succeed. It waits for another try."), is_good=False)
+            return TrialResult(SafeText(f"Message {seq} did not succeed and is waiting to be retried."), is_good=False)
         await asyncio.sleep(_POLL_SECONDS)
-    return TrialResult(SafeText(f"Message {seq} has not run yet. Does a relay run?"), is_good=False)
+    return TrialResult(
+        SafeText(f"Message {seq} has not been replayed yet. Check that a relay process is running."), is_good=False
+    )
 
 
 def _list_outcomes(rehearsal: Rehearsal) -> Sequence[tuple[bool, int, str]]:
@@ -213,7 +217,7 @@ def _list_outcomes(rehearsal: Rehearsal) -> Sequence[tuple[bool, int, str]]:
         outcomes.append((True, rehearsal.done, "would succeed"))
     if rehearsal.mails:
         outcomes.append((True, rehearsal.mails, "emails would be sent"))
-    outcomes += [(False, count, f"would be refused ({code})") for code, count in rehearsal.refused.most_common()]
-    outcomes += [(False, count, f"would wait ({code})") for code, count in rehearsal.waiting.most_common()]
+    outcomes += [(False, count, f"would be rejected ({code})") for code, count in rehearsal.refused.most_common()]
+    outcomes += [(False, count, f"would be deferred ({code})") for code, count in rehearsal.waiting.most_common()]
     outcomes += [(False, count, f"would fail again ({error})") for error, count in rehearsal.failed.most_common()]
     return outcomes

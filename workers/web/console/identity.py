@@ -74,7 +74,7 @@ class IdentityProvider:
                 request, f"{self._settings.console_url}/signed-in"
             )
         except (HTTPError, OAuthError, ValueError, RuntimeError) as error:
-            return self._show_failure(error, "The sign-in cannot begin.")
+            return self._show_failure(error, "Sign-in could not be started.")
         return response
 
     async def _handle_callback(self, request: Request) -> Response:
@@ -88,13 +88,13 @@ class IdentityProvider:
                 if userinfo.get("sub") == claims["sub"]:
                     claims |= userinfo
         except (HTTPError, OAuthError, JoseError, KeyError, ValueError, RuntimeError) as error:
-            return self._show_failure(error, "The identity provider did not sign you in.")
+            return self._show_failure(error, "The identity provider could not sign you in.")
         rights = read_permissions(claims, self._settings)
         if not rights:
             cause = explain_missing_permissions(claims, self._settings)
             log.warning("sign_in_failed", reason=cause)
             return signed_out_page(
-                self._site, 403, f"You are signed in, but none of your groups may use the console. {cause}"
+                self._site, 403, f"You are signed in, but none of your groups has access to the console. {cause}"
             )
         session_cookie = self._site.sessions.begin(format_operator_name(claims), rights)
         return redirect_signed_in(self._site, session_cookie)

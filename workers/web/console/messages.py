@@ -30,10 +30,10 @@ from workers.web.console.request_context import ConsoleContext
 from workers.web.console.safe_text import SafeText
 
 _FOUND_MAX: Final = 20
-_NOT_RECEIVED: Final = "Nothing with this id, number or file name has been received."
+_NOT_RECEIVED: Final = "No message with this ID, number or file name has been received."
 _NOT_PROCESSED: Final = (
-    "No processed message has this id, number or file name. "
-    "It may be in a file that waits: only its message id finds that."
+    "No processed message has this ID, number or file name. "
+    "It may be in a file that is still waiting to be processed, which can be found only by its message ID."
 )
 REVEALED_SECONDS: Final = 120
 
@@ -49,7 +49,7 @@ async def find(context: ConsoleContext) -> Response:
         has_backlog = (await context.site.snapshots.latest()).status.backlog
         return context.refuse("/messages", _NOT_PROCESSED if has_backlog else _NOT_RECEIVED)
     if len(processed) == 1 and not in_backlog:
-        return context.redirect(f"/messages/{processed[0].seq}", "Found one message.")
+        return context.redirect(f"/messages/{processed[0].seq}", "One matching message was found.")
     matches = []
     for history in processed:
         received_at = history.events[0].at
@@ -82,7 +82,7 @@ async def message_page(context: ConsoleContext, body: SafeText | None = None) ->
     store = context.site.store
     row = await store.read(lambda tx: message_history.get(tx, seq))
     if row is None:
-        return await context.page("missing", f"There is no message {seq}", status=404)
+        return await context.page("missing", f"Message {seq} was not found", status=404)
     history = await store.read(lambda tx: message_history.build_history(tx, row))
     letter = await store.read(lambda tx: dead_letters.newest_of_message(tx, seq))
     field_shapes: dict[str, str] = {}  # The name and type of each field, without its value.
@@ -117,13 +117,13 @@ async def decide(context: ConsoleContext) -> Response:
             context.now, per_second=1, defer_days=context.site.programme.policy.defer_days
         )
         results = REPLAY.perform(context.site.store, [letter_number], decision, due_times)
-        confirmation = "A relay handles it within seconds."
+        confirmation = "The message will be replayed within a few seconds."
     else:
         results = DISCARD.perform(context.site.store, [letter_number], decision)
-        confirmation = "Discarded."
+        confirmation = "The message has been discarded."
     were_applied = [was_applied async for _, was_applied in results]
     if were_applied != [True]:
-        return context.refuse(path, "Nothing was done. This message is not open any more.")
+        return context.refuse(path, "No changes were made. This dead letter has already been resolved.")
     return context.redirect(path, confirmation)
 
 
@@ -132,15 +132,15 @@ async def _rehearse(context: ConsoleContext, letter_number: int) -> str:
     rehearsal = await context.site.rehearse([letter_number])
     if rehearsal.done:
         mails = f", and {safe_text.pluralize(rehearsal.mails, 'email')} would be sent" if rehearsal.mails else ""
-        return f"Rehearsed: it would succeed{mails}. Nothing was changed."
+        return f"Dry run result: the message would succeed{mails}. No changes were made."
     for outcome, codes in (
-        ("be refused", rehearsal.refused),
-        ("wait", rehearsal.waiting),
+        ("be rejected", rehearsal.refused),
+        ("be deferred", rehearsal.waiting),
         ("fail again", rehearsal.failed),
     ):
         if codes:
-            return f"Rehearsed: it would {outcome} ({next(iter(codes))}). Nothing was changed."
-    return "This message is not open any more."
+            return f"Dry run result: the message would {outcome} ({next(iter(codes))}). No changes were made."
+    return "This dead letter has already been resolved."
 
 
 async def reveal(context: ConsoleContext) -> Response:
@@ -152,7 +152,7 @@ async def reveal(context: ConsoleContext) -> Response:
         return context.refuse(path)
     letter = await read_dead_letter(context.site.store, letter_number, decision)
     if letter is None or letter["seq"] != context.request.path_params["seq"]:
-        return context.refuse(path, "There is no such content.")
+        return context.refuse(path, "The content of this message is not available.")
     body, _ = open_dead_letter(letter, context.site.settings.private_keys(), is_needed=True)
     page = await message_page(context, safe_text.revealed(body.decode("utf-8", "replace")))
     page.headers["Refresh"] = f"{REVEALED_SECONDS}; url={path}"

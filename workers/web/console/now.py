@@ -1,4 +1,4 @@
-"""The console's home page, Now: operator alerts, the traffic of the last 24 hours, and the processes. Also each alert's help.
+"""The console's home page, Overview: operator alerts, the last 24 hours of traffic, and the processes. Also each alert's help.
 
 An operator alert (``OperatorAlert``) is a condition that requires action by a person. ``SafeText`` marks text as free of patient
 data, which templates require.
@@ -15,10 +15,11 @@ from starlette.responses import Response
 
 from handlers.operations.alert_help import HELP
 from handlers.operations.operator_alerts import OperatorAlert, list_running_processes
+from messages.values.date_display import format_time
 from store.operations.flow import SlotCount, sum_by_outcome
 from store.operations.overview import DAY
 from workers.web.console.request_context import ConsoleContext
-from workers.web.console.safe_text import SafeText
+from workers.web.console.safe_text import SafeText, pluralize
 from workers.web.console.search import backlog_url
 
 _BAR_DURATION: Final = timedelta(minutes=15)
@@ -28,15 +29,15 @@ _HEIGHT = 80
 _FAILED_HEIGHT = 24
 """This and the two values above are in the units of the chart's SVG."""
 _ALERT_BUTTONS: Mapping[str, tuple[str, str]] = {
-    "nobody_consumes": ("See the queues", "/broker"),
-    "many_failures": ("See the cause", "/failures"),
-    "failures": ("Decide", "/failures"),
-    "mail_stands_still": ("See email", "/outgoing"),
-    "events_stand_still": ("See what waits", "/outgoing"),
-    "mail_held": ("Decide", "/outgoing"),
-    "backlog_late": ("See what waits", "/messages?state=received"),
-    "sweep_missed": ("See the schedule", "/schedule"),
-    "paused": ("See what is paused", "/schedule"),
+    "nobody_consumes": ("View queues", "/broker"),
+    "many_failures": ("View the cause", "/failures"),
+    "failures": ("Review dead letters", "/failures"),
+    "mail_stands_still": ("View the outbox", "/outgoing"),
+    "events_stand_still": ("View the outbox", "/outgoing"),
+    "mail_held": ("Review the outbox", "/outgoing"),
+    "backlog_late": ("View the backlog", "/messages?state=received"),
+    "sweep_missed": ("View scheduled jobs", "/schedule"),
+    "paused": ("View scheduled jobs", "/schedule"),
 }
 """The label and path of each alert's button. Other alerts link to their help page."""
 
@@ -67,13 +68,13 @@ async def now_page(context: ConsoleContext) -> Response:
 
 def _format_title(alert_count: int) -> str:
     if not alert_count:
-        return "Nothing needs you"
-    return f"{alert_count} thing{'s need' if alert_count > 1 else ' needs'} a person"
+        return "No active alerts"
+    return pluralize(alert_count, "active alert")
 
 
 def _alert_button(alert: OperatorAlert) -> tuple[SafeText, SafeText]:
     """Return the label and the path of an alert's button."""
-    label, path = _ALERT_BUTTONS.get(alert.name, ("What to do", f"/help/{alert.name}"))
+    label, path = _ALERT_BUTTONS.get(alert.name, ("Troubleshoot", f"/help/{alert.name}"))
     if alert.about and path == "/failures":
         path = f"{path}/{alert.about}"  # For these alerts, ``about`` is the ID of the failures' cause.
     return SafeText(label), SafeText(path)
@@ -98,12 +99,12 @@ def build_chart(traffic: Iterable[SlotCount], context: ConsoleContext) -> Mappin
             failed[index] += row.number
         else:
             handled[index] += row.number
-    labels = [_format_time(now - DAY, context), _format_time(now - DAY / 2, context), SafeText("now")]
+    labels = [_format_time(now - DAY, context), _format_time(now - DAY / 2, context), SafeText("Now")]
     largest = max(handled.values(), default=0)
     summary = (
-        f"Handled: {sum(handled.values()):,}, at most {largest:,} in 15 minutes. Failed: {sum(failed.values()):,}."
+        f"Processed: {sum(handled.values()):,} (peak: {largest:,} in 15 minutes). Failed: {sum(failed.values()):,}."
         if handled or failed
-        else "Nothing was handled in the last 24 hours."
+        else "No messages were processed in the last 24 hours."
     )
     return {
         "handled": _lay_out_bars(handled, _HEIGHT),
@@ -123,14 +124,14 @@ def _lay_out_bars(counts: Mapping[int, int], height: int) -> Sequence[Mapping[st
 
 
 def _format_time(timestamp: datetime, context: ConsoleContext) -> SafeText:
-    return SafeText(f"{timestamp.astimezone(context.site.programme.policy.zone):%H:%M %Z}")
+    return SafeText(format_time(timestamp.astimezone(context.site.programme.policy.zone)))
 
 
 async def help_page(context: ConsoleContext) -> Response:
     """Show when an alert fires, and the first steps to take."""
     name = context.request.path_params["name"]
     if name not in HELP:
-        return await context.page("missing", "There is no such page", status=404)
+        return await context.page("missing", "Page not found", status=404)
     snapshot = await context.site.snapshots.latest()
     firing = [alert for alert in snapshot.needs if alert.name == name]
     return await context.page("help", HELP[name].title, help=HELP[name], present=firing)

@@ -26,7 +26,7 @@ from workers.web.console.safe_text import SafeText
 _LISTED_MAX: Final = 100
 _DUE_MAX: Final = 10
 CHANNELS: Final[tuple[Channel, ...]] = ("mail", "event", "answer")
-_NOUNS = {"mail": "email", "event": "event", "answer": "answer"}
+_NOUNS = {"mail": ("email", "emails"), "event": ("event", "events"), "answer": ("reply", "replies")}
 _STALLED_ALERTS: Final = ("mail_stands_still", "events_stand_still")
 
 
@@ -68,7 +68,7 @@ async def outgoing_page(context: ConsoleContext) -> Response:
 
 def _describe_undecided(groups: Sequence[Row]) -> str:
     count = sum(group["number"] for group in groups)
-    return f"{safe_text.pluralize(count, 'decision')} to make" if count else "Nothing to decide"
+    return f"{safe_text.pluralize(count, 'outgoing message')} to review" if count else "No outgoing messages to review"
 
 
 def _count_sent_emails(status: Status) -> int:
@@ -77,9 +77,9 @@ def _count_sent_emails(status: Status) -> int:
 
 
 def _describe_due(group: OutboxCount, now: datetime) -> SafeText:
-    """Return a phrase such as "3 events due, the oldest for 4 min"."""
-    plural = "s" if group.count > 1 else ""
-    text = f"{safe_text.capped_number(group.count)} {_NOUNS[group.channel]}{plural} due"
+    """Return a phrase such as "3 events pending, the oldest for 4 min"."""
+    singular, plural = _NOUNS[group.channel]
+    text = f"{safe_text.capped_number(group.count)} {plural if group.count > 1 else singular} pending"
     if group.oldest_at is not None and group.oldest_at < now:
         text += f", the oldest for {format_age(group.oldest_at, now)}"
     return safe_text.sentence(text)
@@ -95,15 +95,13 @@ async def decide(context: ConsoleContext) -> Response:
     decision = context.decision()
     action = {"again": SEND_AGAIN, "never": NEVER_SEND}.get(button)
     if not numbers or action is None:
-        return context.refuse("/outgoing", "Nothing was done. Choose one or more lines first.")
+        return context.refuse("/outgoing", "No changes were made. Please select at least one message.")
     if decision is None:  # The operator gave no reason for the audit trail.
         return context.refuse("/outgoing")
     results = action.perform(context.site.store, numbers, decision)
     changed = [number async for number, was_applied in results if was_applied]
     messages = safe_text.pluralize(len(changed), "message")
-    return context.redirect(
-        "/outgoing", f"{messages} will {'be sent again' if action is SEND_AGAIN else 'never be sent'}."
-    )
+    return context.redirect("/outgoing", f"{messages} will {'be resent' if action is SEND_AGAIN else 'not be sent'}.")
 
 
 async def _retry_emails_now(context: ConsoleContext) -> Response:
@@ -112,5 +110,5 @@ async def _retry_emails_now(context: ConsoleContext) -> Response:
         return context.refuse("/outgoing")
     count = await retry_emails_now(context.site.store, decision)
     if not count:
-        return context.redirect("/outgoing", "No email waits for a later attempt.")
-    return context.redirect("/outgoing", f"{safe_text.pluralize(count, 'email')} will be tried now.")
+        return context.redirect("/outgoing", "No emails are waiting to be retried.")
+    return context.redirect("/outgoing", f"{safe_text.pluralize(count, 'email')} will be retried now.")

@@ -1,4 +1,4 @@
-"""The form that pauses and resumes a component, on the console pages Broker and Schedule."""
+"""The form that pauses and resumes a component, on the console pages RabbitMQ and Scheduled jobs."""
 
 from __future__ import annotations
 
@@ -23,6 +23,8 @@ async def pause(context: ConsoleContext) -> Response:
         lambda tx: change(tx, component, operator=decision.operator, reason=decision.why, now=now)
     )
     if not was_changed:
-        return context.refuse(path, "Nothing was done. It was so already.")
-    effect = "works again" if is_resuming else "is paused on all machines within 10 seconds"
+        return context.refuse(
+            path, f"No changes were made. {component} is {'not' if is_resuming else 'already'} paused."
+        )
+    effect = "has been resumed" if is_resuming else "will be paused on all servers within 10 seconds"
     return context.redirect(path, f"{component} {effect}.")

@@ -1,10 +1,11 @@
-"""The console page Reporting: pharmacies whose submissions are overdue."""
+"""The console page Pharmacy reporting: pharmacies whose submissions are overdue."""
 
 from __future__ import annotations
 
 from starlette.responses import Response
 
 from handlers.dispensing.deadlines import Overdue, overdue
+from messages.values.date_display import format_date
 from store.contract import Transaction
 from store.dispensing import dispensers, submissions
 from workers.web.console import safe_text
@@ -13,7 +14,7 @@ from workers.web.console.safe_text import SafeText
 
 
 async def reporting_page(context: ConsoleContext) -> Response:
-    """Show which pharmacies have not reported."""
+    """Show the pharmacies whose next submission is overdue."""
     policy = context.site.programme.policy
     today = policy.local_date(context.now)
 
@@ -23,15 +24,16 @@ async def reporting_page(context: ConsoleContext) -> Response:
 
     pharmacy_count, open_error_count, late = await context.site.store.read(read_reporting)
     if not pharmacy_count:
-        title = "No pharmacy is registered"
+        title = "No pharmacies are registered"
     elif late:
-        title = f"{safe_text.pluralize(len(late), 'pharmacy', 'pharmacies')} overdue"
+        title = f"{safe_text.pluralize(len(late), 'pharmacy is', 'pharmacies are')} overdue"
     else:
-        title = "All pharmacies have reported"
+        title = "No pharmacies are overdue"
+    pharmacies = safe_text.pluralize(pharmacy_count, "pharmacy", "pharmacies")
     return await context.page(
         "reporting",
         title,
-        note=SafeText(f"{today:%A, %-d %B}: {pharmacy_count - len(late):,} of {pharmacy_count:,} have reported."),
+        note=SafeText(f"Overdue as of {format_date(today, weekday=True)}: {len(late):,} of {pharmacies}."),
         errors=open_error_count,
         late=sorted(late, key=lambda pharmacy: (-pharmacy.business_days, pharmacy.name)),
     )

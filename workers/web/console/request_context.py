@@ -19,6 +19,7 @@ from starlette.requests import Request
 from starlette.responses import HTMLResponse, RedirectResponse, Response
 
 from handlers.context import Programme
+from messages.values.date_display import format_time
 from store.contract import Store, parse_timestamp
 from store.operations.audit import Operator
 from workers.broker.findings import Finding
@@ -38,14 +39,14 @@ _NUMBER_DIGITS_MAX = 18
 REASON_LENGTH_MAX: Final = 500
 """An operator's reason for an action is cut to this length."""
 PAGES: Final = {
-    "/": "Now",
-    "/failures": "Failures",
+    "/": "Overview",
+    "/failures": "Dead letters",
     "/messages": "Messages",
-    "/outgoing": "Outgoing",
-    "/reporting": "Reporting",
-    "/schedule": "Schedule",
-    "/broker": "Broker",
-    "/actions": "Actions",
+    "/outgoing": "Outbox",
+    "/reporting": "Pharmacy reporting",
+    "/schedule": "Scheduled jobs",
+    "/broker": "RabbitMQ",
+    "/actions": "Operator actions",
 }
 _FILTERS: Final[Mapping[str, Callable[..., object]]] = {
     "name": SafeText,  # The name of a component or a sender, and never a value from a message.
@@ -57,6 +58,8 @@ _FILTERS: Final[Mapping[str, Callable[..., object]]] = {
     "counted": safe_text.pluralize,
     "span": safe_text.duration,
     "exactly": safe_text.exact_time,
+    "short_date": safe_text.short_date,
+    "state_label": safe_text.state_label,
     "moment": parse_timestamp,
 }
 """Templates get raw rows, and declare with a filter what each string is. A string without a filter raises an error."""
@@ -192,7 +195,7 @@ class ConsoleContext:
             said=flash_message,
             is_refusal=self.session.is_refusal,
             operator=safe_text.sentence(self.session.operator),
-            checked_at=SafeText(f"{self.now.astimezone(zone):%H:%M:%S %Z}"),
+            checked_at=SafeText(format_time(self.now.astimezone(zone), seconds=True)),
             at=self.at,
             ago=self.ago,
             zone=zone,
@@ -209,7 +212,7 @@ class ConsoleContext:
         self.site.snapshots.forget()  # The action may have changed the database.
         return RedirectResponse(path, 303)
 
-    def refuse(self, path: str, why: str = "Nothing was done. Give a reason first.") -> Response:
+    def refuse(self, path: str, why: str = "No changes were made. Please enter a reason.") -> Response:
         """Redirect to a page with an error message that explains why nothing was done."""
         return self.redirect(path, why, is_refusal=True)
 
@@ -234,7 +237,7 @@ async def _handle_request(site: ConsoleState, right: Right, handler: Handler, re
     if request.method == "POST":
         # A form without a Content-Length counts as too large.
         if int(request.headers.get("content-length", _FORM_BYTES_MAX + 1)) > _FORM_BYTES_MAX:
-            return HTMLResponse("This form is too large.", 413)
+            return HTMLResponse("The submitted form is too large.", 413)
         form = parse_qs((await request.body()).decode("utf-8", "replace"))
     return await handler(ConsoleContext(site, request, session, form))
 

@@ -8,21 +8,22 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping
-from datetime import datetime, timedelta, tzinfo
+from datetime import date, datetime, timedelta, tzinfo
 
 from markupsafe import Markup
 
 from handlers.operations.operator_alerts import sanitize_kind
 from handlers.program import dates
+from messages.values.date_display import format_date, format_datetime, format_time
 from store.operations.overview import COUNTED_MAX
 
 _ADDRESS = re.compile(r"([A-Za-z0-9!#$%&'*+/=?^_`{|}~.-]+)@([A-Za-z0-9.-]+)")
 _ID = re.compile(r"[A-Za-z0-9_.:#-]{1,255}")
 _STATES: Mapping[str, tuple[str, str]] = {
-    "received": ("look", "▲ Received, not processed"),
-    "done": ("good", "● Done"),
-    "refused": ("look", "▲ Refused by a rule"),
-    "waiting": ("look", "▲ Waiting"),
+    "received": ("look", "▲ Not yet processed"),
+    "done": ("good", "● Processed"),
+    "refused": ("look", "▲ Rejected"),
+    "waiting": ("look", "▲ Pending"),
     "dead": ("act", "■ Failed"),
     "discarded": ("look", "▲ Discarded"),
 }
@@ -82,6 +83,12 @@ def state(name: str) -> Mapping[str, SafeText]:
     return {"look": SafeText(css_class), "word": SafeText(label)}
 
 
+def state_label(name: str) -> SafeText:
+    """Return the label of a message's state without its symbol."""
+    _, label = _STATES[name]
+    return SafeText(label.partition(" ")[2])
+
+
 def identifier(text: str) -> SafeText:
     """Return the id that a sender gave to a message, if it looks like an id."""
     return SafeText(text if _ID.fullmatch(text) else f"({len(text)} characters, not shown)")
@@ -112,16 +119,20 @@ def duration(length: timedelta) -> SafeText:
     return SafeText(dates.format_duration(length))
 
 
+def short_date(day: date) -> SafeText:
+    """Return a date for a table cell: ``Dec 14, 2026``."""
+    return SafeText(format_date(day, short=True))
+
+
 def short_time(timestamp: datetime, now: datetime, zone: tzinfo) -> SafeText:
-    """Return the local time: ``02:41 EST`` today, ``Mon 02:41 EST`` this week, ``14 Dec 02:41 EST`` before."""
+    """Return the local time: ``2:41 AM EST`` today, and ``Dec 14, 2026, 2:41 AM EST`` on any other day."""
     local_time = timestamp.astimezone(zone)
     today = now.astimezone(zone).date()
     if local_time.date() == today:
-        return SafeText(f"{local_time:%H:%M %Z}")
-    is_near = abs((today - local_time.date()).days) < 6
-    return SafeText(f"{local_time:%a %H:%M %Z}" if is_near else f"{local_time:%-d %b %H:%M %Z}")
+        return SafeText(format_time(local_time))
+    return SafeText(format_datetime(local_time, short=True))
 
 
 def exact_time(timestamp: datetime, zone: tzinfo) -> SafeText:
-    """Return the local time to the second: ``2026-12-14 02:41:07 EST``."""
-    return SafeText(f"{timestamp.astimezone(zone):%Y-%m-%d %H:%M:%S %Z}")
+    """Return the local time to the second: ``Dec 14, 2026, 2:41:07 AM EST``."""
+    return SafeText(format_datetime(timestamp, zone, short=True, seconds=True))

@@ -13,6 +13,7 @@ from starlette.responses import Response
 
 from handlers.operations.operator_alerts import list_late_sweeps
 from handlers.sweeps import AnySweep, ChoreSweep, IntervalSweep, sweeps
+from messages.values.date_display import format_date, format_time
 from workers.operator_tools.operator_actions import run_sweep
 from workers.scheduler.scheduler import Scheduler
 from workers.web.console import safe_text
@@ -26,7 +27,7 @@ async def schedule_page(context: ConsoleContext) -> Response:
     snapshot = await context.site.snapshots.latest()
     policy = context.site.programme.policy
     missed_alert = next((alert for alert in snapshot.needs if alert.name == "sweep_missed"), None)
-    title = "All sweeps are on time" if missed_alert is None else missed_alert.text
+    title = "All scheduled jobs are on time" if missed_alert is None else missed_alert.text
     timetable = {name: _describe_schedule(sweep, context.now, policy.zone) for name, sweep in sweeps().items()}
     last_run_times = {run.sweep: run.ran_at for run in snapshot.status.sweeps}
     paused_components = {stop.part for stop in snapshot.pauses}
@@ -46,11 +47,11 @@ def _describe_schedule(sweep: AnySweep, now: datetime, zone: tzinfo) -> tuple[st
     """Return how often a sweep runs, and when it runs next."""
     if isinstance(sweep, IntervalSweep):
         interval_start = sweep.slot(now)
-        return f"every {safe_text.duration(sweep.every)}", interval_start + sweep.every
+        return f"Every {safe_text.duration(sweep.every)}", interval_start + sweep.every
     next_run_at = datetime.combine(now.astimezone(zone).date(), sweep.at, tzinfo=zone)
     if next_run_at <= now:
         next_run_at += timedelta(days=1)
-    return f"daily at {sweep.at:%H:%M}", next_run_at
+    return f"Daily at {format_time(sweep.at)}", next_run_at
 
 
 async def decide(context: ConsoleContext) -> Response:
@@ -62,7 +63,7 @@ async def decide(context: ConsoleContext) -> Response:
     try:
         run_date = date.fromisoformat(context.field("on"))
     except ValueError:
-        return context.refuse("/schedule", "Nothing was done. Choose a date first.")
+        return context.refuse("/schedule", "No changes were made. Please select a date.")
     scheduler = Scheduler(context.site.store, context.site.programme, context.site.clock, context.site.settings.machine)
     if button == "rehearse":
         notification_counts = await scheduler.rehearse_sweep(sweep, run_date)
@@ -72,25 +73,32 @@ async def decide(context: ConsoleContext) -> Response:
 
 async def _run_for_date(context: ConsoleContext, scheduler: Scheduler, sweep: AnySweep, run_date: date) -> Response:
     if run_date > _today(context):
-        return context.refuse("/schedule", "Nothing was done. A sweep cannot run for a future date.")
+        return context.refuse("/schedule", "No changes were made. A scheduled job cannot be run for a future date.")
     decision = context.decision()
     if decision is None:  # The operator gave no reason for the audit trail.
         return context.refuse("/schedule")
     count = await run_sweep(context.site.store, scheduler, sweep, run_date, decision)
     if count is None:
-        return context.refuse("/schedule", f"Nothing was done. {sweep.name} has already run for {run_date:%-d %B}.")
+        return context.refuse(
+            "/schedule", f"No changes were made. {sweep.name} has already run for {format_date(run_date)}."
+        )
     noun = "row" if isinstance(sweep, ChoreSweep) else "message"
-    return context.redirect("/schedule", f"{sweep.name} ran for {run_date:%-d %B}: {safe_text.pluralize(count, noun)}.")
+    return context.redirect(
+        "/schedule", f"{sweep.name} ran for {format_date(run_date)}: {safe_text.pluralize(count, noun)}."
+    )
 
 
 def _describe_dry_run(sweep: AnySweep, run_date: date, notification_counts: Counter[str]) -> str:
     if isinstance(sweep, ChoreSweep):
-        return f"{sweep.name} sends nothing. It deletes old rows."
-    summary = "nothing."
+        return f"{sweep.name} does not send any messages. It deletes expired data."
+    summary = "no messages."
     if notification_counts:
         details = ", ".join(f"{count:,} {name}" for name, count in sorted(notification_counts.items()))
-        summary = f"{safe_text.pluralize(notification_counts.total(), 'message')}: {details}. Nothing was sent now."
-    return f"For {run_date:%-d %B}, {sweep.name} would send {summary}"
+        summary = (
+            f"{safe_text.pluralize(notification_counts.total(), 'message')}: {details}. "
+            "This was a dry run, so nothing was sent."
+        )
+    return f"For {format_date(run_date)}, {sweep.name} would send {summary}"
 
 
 def _today(context: ConsoleContext) -> date:

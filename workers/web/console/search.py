@@ -33,7 +33,7 @@ _LISTED_MAX: Final = 50
 _SUGGESTED_SENDERS_MAX: Final = 500
 _INVALID_VALUE: Final = "?"
 """Replaces an invalid value in a URL, because what the operator typed may be a patient's name."""
-_LABELS: Final = {"kind": "Kind", "sender": "Sender", "state": "State", "since": "Since", "until": "Until"}
+_LABELS: Final = {"kind": "Message type", "sender": "Sender", "state": "Status", "since": "From", "until": "To"}
 
 
 async def submit(context: ConsoleContext) -> Response:
@@ -53,7 +53,9 @@ async def list_page(context: ConsoleContext) -> Response:
         results = await find_messages(context.site.store, raw_filters, zone, limit=_LISTED_MAX)
     except WrongFilter as error:
         form = await _build_form(context, filters)
-        return await context.page("search", "Nothing was searched", status=400, wrong=error, labels=_LABELS, form=form)
+        return await context.page(
+            "search", "The search could not be run", status=400, wrong=error, labels=_LABELS, form=form
+        )
     form = await _build_form(context, filters)
     retention_days = context.site.programme.policy.inbox_days
     incomplete_warning = (
@@ -96,9 +98,12 @@ def _check_filter_names(query: QueryParams) -> None:
     """Refuse a filter that would be ignored."""
     for name in query:
         if name not in FIELDS:
-            raise WrongFilter(safe_text.identifier(name), f"There is no such filter. Use {', '.join(FIELDS)}.")
+            raise WrongFilter(
+                safe_text.identifier(name),
+                f"This filter does not exist. The available filters are {', '.join(FIELDS)}.",
+            )
         if len(query.getlist(name)) > 1:
-            raise WrongFilter(name, "Give this filter only once.")
+            raise WrongFilter(name, "This filter can be used only once.")
 
 
 async def _sanitize_filters(context: ConsoleContext, raw_filters: Mapping[str, str]) -> dict[str, str]:

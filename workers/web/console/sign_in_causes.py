@@ -18,15 +18,16 @@ from workers.settings.web import WebSettings
 
 _CHECK_CLIENT = "Check PMP_OIDC_CLIENT_ID and PMP_OIDC_CLIENT_SECRET. The secret may have expired."
 _CHECK_REGISTRATION = (
-    "Check that the client may use the code flow, and that its redirect URI is PMP_CONSOLE_URL/signed-in."
+    "Check that the client is allowed to use the authorization code flow, and that its redirect URI is "
+    "PMP_CONSOLE_URL/signed-in."
 )
-_TRY_AGAIN = "Try again."
+_TRY_AGAIN = "Please try again."
 _REMEDIES = {
-    "access_denied": "The sign-in was canceled, or the provider does not allow this person to use the client.",
-    "consent_required": "An administrator of the provider must consent to the client.",
+    "access_denied": "The sign-in was canceled, or the identity provider does not allow this user to access the application.",
+    "consent_required": "An administrator of the identity provider must grant consent for this application.",
     "interaction_required": _TRY_AGAIN,
     "invalid_client": _CHECK_CLIENT,
-    "invalid_grant": f"The code has expired or was used. {_TRY_AGAIN}",
+    "invalid_grant": f"The authorization code has expired or has already been used. {_TRY_AGAIN}",
     "invalid_request": _CHECK_REGISTRATION,
     "invalid_scope": "Check PMP_OIDC_SCOPES.",
     "login_required": _TRY_AGAIN,
@@ -53,34 +54,37 @@ def explain_failure(error: Exception) -> str:
         claim = _CLAIM.search(error.description or "")
         detail = f"{error.error}, {claim[0]}" if claim else error.error
         return (
-            f"Its ID token is not valid ({detail}). Check PMP_OIDC_ISSUER, PMP_OIDC_CLIENT_ID and this machine's clock."
+            f"The ID token is not valid ({detail}). Check PMP_OIDC_ISSUER, PMP_OIDC_CLIENT_ID and this server's clock."
         )
     if isinstance(error, KeyError) and error.args == ("userinfo",):
-        return "It sent no ID token. PMP_OIDC_SCOPES must have openid."
-    return "The provider does not answer as OpenID Connect demands. Check PMP_OIDC_ISSUER."
+        return "The provider did not send an ID token. PMP_OIDC_SCOPES must include openid."
+    return "The provider's response is not valid OpenID Connect. Check PMP_OIDC_ISSUER."
 
 
 def _explain_oauth_error(error: OAuthError) -> str:
     if error.error == "mismatching_state":
         return (
-            "This browser did not begin the sign-in at PMP_CONSOLE_URL, or it took too long, or the console was restarted. "
-            f"{_TRY_AGAIN}"
+            "The sign-in was not started in this browser at PMP_CONSOLE_URL, it timed out, or the console was "
+            f"restarted. {_TRY_AGAIN}"
         )
     code = str(error.error)
     if code not in _REMEDIES:
-        return "It sent an error that is not a standard one. Look into its log."
+        return "The provider returned a nonstandard error. Check the provider's log."
     entra_code = _ENTRA_CODE.search(str(error.description))
     detail = f" ({entra_code[0]})" if entra_code else ""
-    return f"It says {code}{detail}. {_REMEDIES[code]}"
+    return f"The provider returned {code}{detail}. {_REMEDIES[code]}"
 
 
 def _explain_http_error(error: HTTPError) -> str:
     if isinstance(error, HTTPStatusError):
         status = error.response.status_code
-        return f"The provider answers with HTTP {status}. {_TRY_AGAIN if status >= 500 else 'Check PMP_OIDC_ISSUER.'}"
+        return f"The provider returned HTTP {status}. {_TRY_AGAIN if status >= 500 else 'Check PMP_OIDC_ISSUER.'}"
     if reason := explain_certificate_error(error):
-        return f"This machine does not trust the provider's certificate: {reason}. SSL_CERT_FILE names an authority of your own."
-    return f"The identity provider does not answer ({type(error).__name__}). {_TRY_AGAIN}"
+        return (
+            f"This server does not trust the provider's certificate: {reason}. "
+            "To use your own certificate authority, set SSL_CERT_FILE."
+        )
+    return f"The identity provider is not responding ({type(error).__name__}). {_TRY_AGAIN}"
 
 
 def explain_missing_permissions(claims: Mapping[str, object], settings: WebSettings) -> str:
@@ -89,10 +93,15 @@ def explain_missing_permissions(claims: Mapping[str, object], settings: WebSetti
     claim_value = claims.get(claim)
     if not claim_value:
         if _has_too_many_groups(claims, claim):
-            return "The provider left the groups out, because there are too many. Have it send only those of this application."
-        return f"The provider sent no group in the claim {claim}. Have it send them, or correct PMP_OIDC_GROUPS."
+            return (
+                "The provider omitted your groups because there are too many. "
+                "Configure it to send only the groups assigned to this application."
+            )
+        return (
+            f"The provider sent no groups in the claim {claim}. Configure it to send them, or correct PMP_OIDC_GROUPS."
+        )
     if not isinstance(claim_value, str | list):
-        return f"The claim {claim} is neither a text nor a list. Correct PMP_OIDC_GROUPS."
+        return f"The claim {claim} is neither a string nor a list. Correct PMP_OIDC_GROUPS."
     groups = [claim_value] if isinstance(claim_value, str) else [str(group) for group in claim_value]
     plural = "s" if len(groups) > 1 else ""
     opening = f"The provider sent {len(groups)} group{plural}"
@@ -100,12 +109,12 @@ def explain_missing_permissions(claims: Mapping[str, object], settings: WebSetti
     for configured in configured_groups:
         if configured not in groups and _normalize_group(configured) in map(_normalize_group, groups):
             return (
-                f"{opening}. One differs from {configured} in PMP_CONSOLE_RIGHTS only by its path, such as a leading /, "
+                f"{opening}. One group differs from {configured} in PMP_CONSOLE_RIGHTS only by its path, such as a leading /, "
                 "or by case."
             )
     if all(map(_GROUP_ID.fullmatch, groups)) and not any(map(_GROUP_ID.fullmatch, configured_groups)):
-        return f"{opening} by id, but PMP_CONSOLE_RIGHTS has names. Put the ids there."
-    return f"{opening}, and PMP_CONSOLE_RIGHTS gives none of them a right."
+        return f"{opening} by ID, but PMP_CONSOLE_RIGHTS lists group names. Use the group IDs in that setting."
+    return f"{opening}, but PMP_CONSOLE_RIGHTS does not grant a permission to any of them."
 
 
 def _has_too_many_groups(claims: Mapping[str, object], groups_claim: str) -> bool:

@@ -34,7 +34,7 @@ async def suppressed_page(context: ConsoleContext) -> Response:
         return _reject_filter(context, error)
     return await context.page(
         "stopped",
-        "Stopped addresses",
+        "Suppressed addresses",
         filters=filters,
         rows=suppressions[:_LISTED_MAX],
         number=len(suppressions),
@@ -55,7 +55,7 @@ async def submit(context: ConsoleContext) -> Response:
     if address is not None:
         numbers = [suppression.no for suppression in suppressions if normalize_address(suppression.address) == address]
         if not numbers:
-            return context.refuse(_list_url(filters), "This address is not among the stopped ones.")
+            return context.refuse(_list_url(filters), "This email address is not suppressed.")
         filters["only"] = str(numbers[0])
     return RedirectResponse(_list_url(filters), 303)
 
@@ -72,10 +72,12 @@ async def restore(context: ConsoleContext) -> Response:
     # The checkbox "All" sends the number of matches that the page showed. Otherwise this list is empty.
     displayed_count = context.numbers("all")
     if displayed_count and displayed_count != [len(matching)]:
-        return context.refuse(list_url, "Nothing was done, because the list has changed. Look at it again.")
+        return context.refuse(
+            list_url, "No changes were made, because the list has changed. Please review it and try again."
+        )
     numbers = matching if displayed_count else context.numbers("no")
     if not numbers:
-        return context.refuse(list_url, "Nothing was done. Choose one or more lines first.")
+        return context.refuse(list_url, "No changes were made. Please select at least one address.")
     if decision is None:  # The operator gave no reason for the audit trail.
         return context.refuse(list_url)
     results = RESTORE.perform(context.site.store, numbers, decision)
@@ -86,13 +88,13 @@ async def restore(context: ConsoleContext) -> Response:
 async def _find_suppressions(context: ConsoleContext, filters: Mapping[str, str]) -> list[SuppressedAddress]:
     selected_number = filters["only"]
     if selected_number and not (selected_number.isascii() and selected_number.isdigit()):
-        raise WrongFilter("address", "Type it into the first field.")
+        raise WrongFilter("address", "Enter the address in the first field.")
     suppressions = await find_suppressed_addresses(context.site.store, filters, context.site.programme.policy.zone)
     return [suppression for suppression in suppressions if selected_number in ("", str(suppression.no))]
 
 
 def _reject_filter(context: ConsoleContext, error: WrongFilter) -> Response:
-    return context.refuse(_PATH, f'The filter "{error.field}" is wrong, so all addresses are listed. {error.text}')
+    return context.refuse(_PATH, f'The filter "{error.field}" is not valid, so all addresses are listed. {error.text}')
 
 
 def _list_url(filters: Mapping[str, str]) -> str:

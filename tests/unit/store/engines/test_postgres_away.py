@@ -10,7 +10,7 @@ from store.engines.postgres import _server_name, open_postgres
 
 async def test_the_error_names_the_server() -> None:
     """It has host and port, so an operator can find a wrong setting."""
-    with pytest.raises(StoreAway, match=r"^PostgreSQL at 127\.0\.0\.1:1 cannot be reached") as caught:
+    with pytest.raises(StoreAway, match=r"^PostgreSQL at 127\.0\.0\.1:1 is unreachable") as caught:
         await open_postgres("postgresql://pmp:hidden@127.0.0.1:1/pmp")
     assert "hidden" not in str(caught.value)
 

@@ -77,7 +77,7 @@ async def test_the_error_names_the_session_with_the_lock(fresh_postgres_url: str
     async with opened(fresh_postgres_url, lock_timeout="200") as store, lost_machine(fresh_postgres_url):
         with pytest.raises(StoreAway) as caught:
             await store.write(claim)
-    assert "cannot be reached" not in str(caught.value)
+    assert "is unreachable" not in str(caught.value)
     assert "another session has locked" in str(caught.value)
     assert "127.0.0.1, pmp on " in str(caught.value)
     assert "idle in transaction" in str(caught.value)
@@ -138,7 +138,7 @@ async def test_a_database_that_is_closed_for_maintenance_is_away_until_it_opens(
         try:
             await server.execute(allow + "false")
             await store._pool.expire_connections()
-            with pytest.raises(StoreAway, match="closed to connections"):
+            with pytest.raises(StoreAway, match="not accepting connections"):
                 await store.write(claim)
         finally:
             await server.execute(allow + "true")

@@ -42,7 +42,7 @@ async def closings_begun_aside() -> list[str]:
 async def test_what_never_opened_is_closed_here() -> None:
     """Nobody answers."""
     for _ in range(3):
-        with pytest.raises(BrokerAway, match="does not answer"):
+        with pytest.raises(BrokerAway, match="is not responding"):
             await open_connection(f"amqp://127.0.0.1:{free_port()}/", name="test")
     assert await closings_begun_aside() == []
 

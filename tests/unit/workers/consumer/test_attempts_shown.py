@@ -63,7 +63,7 @@ async def test_retries_and_a_replay(bench):
         (500, None, "replayed"),
         (501, 6, "done"),
     ]
-    assert all("(conflict) Place: " in one.cause and "bad ticket" not in one.cause for one in found[:5])
+    assert all("(conflict) Code location: " in one.cause and "bad ticket" not in one.cause for one in found[:5])
 
 
 async def test_a_wait_and_an_attempt_that_a_relay_lost(bench):

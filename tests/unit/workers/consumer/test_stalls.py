@@ -147,14 +147,14 @@ async def test_the_consumers_of_a_lost_node_are_not_unknown_readers(worker, answ
     assert await worker.alerts_after(8) == {}
     cluster.answer = ()
     assert await worker.alerts_after(3) == {}
-    assert (await worker.alerts_after(1))["queue_stalled"].endswith("a reader that is not a running worker")
+    assert (await worker.alerts_after(1))["queue_stalled"].endswith("a consumer that is not a running worker")
 
 
 async def test_a_real_stall_is_reported_while_a_node_is_down(worker):
     worker.check.management = Cluster(("rabbit@mq2",))
     worker.consumer.other_readers = 1
     async with worker.holding(1):
-        assert "are not handled" in (await worker.alerts_after(6))["queue_stalled"]
+        assert "are not being processed" in (await worker.alerts_after(6))["queue_stalled"]
 
 
 @pytest.mark.parametrize("management", [None, Cluster(None)], ids=["no management API", "no permission"])

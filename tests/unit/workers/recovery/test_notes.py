@@ -226,7 +226,7 @@ async def test_a_second_chain_with_lower_numbers_is_reported_but_a_repeated_note
 async def test_while_the_journal_is_away_nothing_is_lost_sent_or_blamed(site):
     site.journal.is_away = True
     for name in "ab":
-        with pytest.raises(StoreAway, match="No note can be written"):
+        with pytest.raises(StoreAway, match="Change records cannot be written"):
             await site.process(ticket(name))
     with pytest.raises(StoreAway):
         await JournaledStore(site.writer).write(journal.list_records)

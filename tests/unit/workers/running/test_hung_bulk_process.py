@@ -59,14 +59,14 @@ async def test_a_hung_child_is_replaced(hang, monkeypatch, tmp_path):
     code = f"import os, signal, threading; print(os.getpid(), file=open({str(starts)!r}, 'a'), flush=True); {hang}"
     async with supervising(code, monkeypatch) as reports:
         await until(lambda: len(starts.read_text().split()) >= 2, "a second child has started")
-    assert reports[0] == "It hung, was killed, and is started again."
+    assert reports[0] == "The process stopped responding, was killed, and is being restarted."
 
 
 async def test_a_silent_child_that_needs_cpu_is_left_running(monkeypatch):
     code = f"import os, time; os.nice(19); end = time.time() + {4 * SILENT_SECONDS}\nwhile time.time() < end: pass"
     async with supervising(code, monkeypatch) as reports:
         await until(lambda: bool(reports), "the child has ended")
-    assert reports[0] == "It ended with code 0, and is started again."
+    assert reports[0] == "The process exited with code 0 and is being restarted."
 
 
 @pytest.mark.parametrize(("crashes", "is_open"), [(1, False), (2, True)])

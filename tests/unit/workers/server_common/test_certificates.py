@@ -18,16 +18,16 @@ CHAIN = chain_pem(KEY, NOW)
 UNUSABLE = {
     "missing": (lambda file: file.unlink(missing_ok=True), "No such file"),
     "folder": (lambda file: (file.unlink(missing_ok=True), file.mkdir()), "Is a directory"),
-    "empty": (b"", "no certificate"),
-    "binary": (bytes(range(256)), "no certificate"),
-    "only the key": (key_pem(KEY), "no certificate"),
-    "only the chain": (CHAIN, "no private key"),
-    "other key": (CHAIN + key_pem(new_key()), "does not fit"),
-    "other type of key": (CHAIN + key_pem(RSA_KEY), "does not fit"),
+    "empty": (b"", "not contain a valid certificate"),
+    "binary": (bytes(range(256)), "not contain a valid certificate"),
+    "only the key": (key_pem(KEY), "not contain a valid certificate"),
+    "only the chain": (CHAIN, "not contain a private key"),
+    "other key": (CHAIN + key_pem(new_key()), "does not match"),
+    "other type of key": (CHAIN + key_pem(RSA_KEY), "does not match"),
     "cut key": (CHAIN + key_pem(KEY)[:100], "damaged"),
     "encrypted key": (CHAIN + key_pem(KEY, b"made-up"), "encrypted"),
-    "expired": (whole_pem(NOW, age=91 * DAY, left=-DAY), "expired on 2026-06-14"),
-    "early": (whole_pem(NOW, age=-DAY), "not valid before 2026-06-16"),
+    "expired": (whole_pem(NOW, age=91 * DAY, left=-DAY), "expired on June 14, 2026"),
+    "early": (whole_pem(NOW, age=-DAY), "not valid before June 16, 2026"),
 }
 each_fault = pytest.mark.parametrize(("content", "cause"), UNUSABLE.values(), ids=UNUSABLE)
 

@@ -40,7 +40,7 @@ async def test_the_process_stops_and_raises_the_cause_even_if_the_report_fails(w
         async with supervise_all(works, stopping, report):
             await asyncio.wait_for(process_stops.wait(), 30)
     (text,) = reports
-    assert text.startswith("The portal has ended")
+    assert text.startswith("The portal has stopped")
     assert cause in text
     assert "Robin" not in text
 

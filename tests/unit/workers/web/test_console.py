@@ -88,7 +88,7 @@ async def test_a_link_signs_in_once(desk: Desk) -> None:
     """Without it no page opens, and a second use is refused."""
     assert (await desk.browser.get("/")).status == 401
     link = await desk.sign_in()
-    assert "No worker runs" in (await desk.browser.get("/")).text
+    assert "No worker is running" in (await desk.browser.get("/")).text
     desk.browser.cookie = ""
     assert (await desk.browser.get(link.removeprefix("http://127.0.0.1:8484"))).status == 403
     assert (await desk.browser.get("/")).status == 401
@@ -134,7 +134,9 @@ async def test_without_a_reason_nothing_happens(desk: Desk) -> None:
                      ("/messages/1/reveal", "")):  # fmt: skip
         answer = await desk.browser.post(path, {"do": do, "upto": "1", "no": "1", "why": " "})
         assert answer.status == 303
-        assert "Nothing was done. Give a reason first." in (await desk.browser.get(answer.headers["location"])).text
+        assert (
+            "No changes were made. Please enter a reason." in (await desk.browser.get(answer.headers["location"])).text
+        )
     assert await desk.open_failures() == 1
     assert await rows(desk.site.store, "SELECT act FROM operator_acts") == []
 
@@ -160,7 +162,7 @@ async def test_a_bug_is_on_the_first_page_before_the_first_message_is_given_up(b
     bench.refuse_tickets_like("bad%")
     await bench.process(*(ticket(f"bad{number}") for number in range(30)))
     pages = await every_page(site_of(bench.store, load_settings(), clock=bench.clock), (), ())
-    assert "30 ticket.opened messages fail and are tried again" in pages["/"]
+    assert "30 ticket.opened messages are failing and being retried" in pages["/"]
     assert re.search(r"store/\w+(/\w+)?\.py:\d+ \w+", pages["/"])
     assert await rows(bench.store, "SELECT no FROM dead_letters") == []
 
@@ -202,11 +204,11 @@ async def test_the_facts_count_messages_from_their_first_try_and_know_a_clean_st
         now[0] += timedelta(minutes=1)
         ((cause,),) = await rows(store, "SELECT cause FROM dead_letters")
         pages = await every_page(site_of(store, load_settings(), clock=lambda: now[0]), [cause], ())
-    assert "Handled: 3," in pages["/"]
-    assert re.search(r'>7 min</td>\s*<td data-label="Last seen">stopped ', pages["/"])
-    assert pages["/"].count("fell silent") == 1
-    assert "First tried at 07:09 EDT" in pages[f"/failures/{cause}"]
-    assert "Restart it first" not in pages[f"/failures/{cause}"]
+    assert "Processed: 3 (" in pages["/"]
+    assert re.search(r'>7 min</td>\s*<td data-label="Last seen">Stopped ', pages["/"])
+    assert pages["/"].count("Last heartbeat") == 1
+    assert "First attempt: 7:09 AM EDT" in pages[f"/failures/{cause}"]
+    assert "Restart before you replay" not in pages[f"/failures/{cause}"]
 
 
 async def test_a_missed_sweep_is_tested_and_then_run(desk: Desk) -> None:
@@ -216,7 +218,7 @@ async def test_a_missed_sweep_is_tested_and_then_run(desk: Desk) -> None:
     day = desk.site.programme.policy.local_date(datetime.now(UTC))
     form = {"part": "administrators_digest", "on": day.isoformat()}
     assert "would send 1 message: 1 administrators.digest" in await desk.said("/schedule", form | {"do": "rehearse"})
-    assert "Give a reason first" in await desk.said("/schedule", form | {"do": "run"})
+    assert "Please enter a reason" in await desk.said("/schedule", form | {"do": "run"})
     assert await rows(desk.site.store, "SELECT name FROM outbox") == []
     run = form | {"do": "run", "why": "The scheduler was down."}
     assert "1 message" in await desk.said("/schedule", run)
@@ -231,7 +233,7 @@ async def test_one_message_is_rehearsed(desk: Desk) -> None:
     """It stays open."""
     await fail(desk.site.store, 1)
     await desk.sign_in()
-    assert "it would succeed" in await desk.said("/messages/1", {"do": "rehearse", "no": "1"})
+    assert "the message would succeed" in await desk.said("/messages/1", {"do": "rehearse", "no": "1"})
     assert await desk.open_failures() == 1
 
 
@@ -252,7 +254,7 @@ async def test_a_content_is_revealed_after_it_is_recorded(desk: Desk) -> None:
     assert act == ("dead letter revealed", "dead letter 1", "ana", "The sender asks.")
 
 
-@pytest.mark.parametrize(("faults", "text"), [(0, "the audit trail is intact"), (1, "found 1 fault.")])
+@pytest.mark.parametrize(("faults", "text"), [(0, "the audit trail is intact"), (1, "found 1 error.")])
 async def test_the_last_proof_is_beside_the_actions(desk: Desk, faults: int, text: str) -> None:
     """Operators see whether somebody has changed the audit trail."""
     proof = IntegrityResult(datetime.now(UTC), faults, [ChainHead(0, 1, "abc")])
@@ -278,22 +280,22 @@ async def test_a_template_shows_the_text_of_a_row_only_through_a_filter(desk):
 async def test_an_operator_tries_waiting_emails_now(desk):
     await desk.site.store.write(lambda tx: at_night(tx, datetime.now(UTC), failures=1))
     await desk.sign_in()
-    assert "Try now" in (await desk.browser.get("/outgoing")).text
-    assert "Give a reason" in await desk.said("/outgoing", {"do": "now"})
-    assert "emails will be tried now" in await desk.said("/outgoing", {"do": "now", "why": "It works again."})
-    assert "No email waits" in await desk.said("/outgoing", {"do": "now", "why": "Once more."})
+    assert "Retry now" in (await desk.browser.get("/outgoing")).text
+    assert "Please enter a reason" in await desk.said("/outgoing", {"do": "now"})
+    assert "emails will be retried now" in await desk.said("/outgoing", {"do": "now", "why": "It works again."})
+    assert "No emails are waiting" in await desk.said("/outgoing", {"do": "now", "why": "Once more."})
 
 
 async def test_an_operator_decides_about_one_kind_of_email_at_once(desk: Desk) -> None:
     """The page shows only this kind. The others stay as they are."""
     await desk.site.store.write(lambda tx: at_night(tx, datetime.now(UTC), failures=1))
     await desk.sign_in()
-    assert "submission.status_report, refused: 2" in (await desk.browser.get("/outgoing")).text
+    assert "submission.status_report, rejected: 2" in (await desk.browser.get("/outgoing")).text
     page = (await desk.browser.get("/outgoing?name=submission.status_report&state=refused")).text
     listed = re.findall(r'name="listed" value="(\d+)"', page)
     assert len(listed) == 2
     for no in listed:
-        assert "never be sent" in await desk.said(
+        assert "will not be sent" in await desk.said(
             "/outgoing", {"all": "1", "listed": no, "do": "never", "why": "Closed."}
         )
     left = await rows(desk.site.store, "SELECT name FROM outbox WHERE state IN ('held', 'refused')")

@@ -33,27 +33,33 @@ async def test_paging_keeps_the_filters(desk):
     assert "Older messages" not in second
 
 
+async def test_a_single_match_opens_its_message(desk):
+    await receive(desk, "only-one", datetime(2026, 11, 1, tzinfo=UTC))
+    await desk.sign_in()
+    assert (await desk.browser.post("/find", {"reference": "only-one"})).headers["location"] == "/messages/1"
+
+
 async def test_times_are_in_the_zone_of_the_program(desk):
     """New York's clocks go back on November 1, 2026, so 1:30 comes twice."""
     for hour in (4, 5, 6, 7):
         await receive(desk, f"m{hour}", datetime(2026, 11, 1, hour, 30, tzinfo=UTC))
     await desk.sign_in()
     page = await desk.said("/messages", {"since": "2026-11-01T01:00", "until": "2026-11-01T01:45"})
-    assert re.findall(r"2026-11-01 (\S+ \w+)", page) == ["01:30:00 EST", "01:30:00 EDT"]
+    assert re.findall(r"Nov 1, 2026, (\S+ [AP]M \w+)", page) == ["1:30:00 AM EST", "1:30:00 AM EDT"]
     assert listed((await desk.browser.get("/messages?since=2026-11-01T06:30Z")).text) == [4, 3]
 
 
 @pytest.mark.parametrize(
     ("query", "label"),
     [
-        ("kind=Rosalind", "Kind"),
+        ("kind=Rosalind", "Message type"),
         ("sender=Rosalind%00", "Sender"),
-        ("state=Rosalind", "State"),
-        ("state=done&state=failed", "State"),
-        ("since=Rosalind", "Since"),
-        ("since=2026-03-08T02:30", "Since"),
-        ("until=9999-12-31T23:59", "Until"),
-        ("since=2026-02-01&until=2026-01-01", "Until"),
+        ("state=Rosalind", "Status"),
+        ("state=done&state=failed", "Status"),
+        ("since=Rosalind", "From"),
+        ("since=2026-03-08T02:30", "From"),
+        ("until=9999-12-31T23:59", "To"),
+        ("since=2026-02-01&until=2026-01-01", "To"),
         ("before=-1", "before"),
         ("state=done&before=7", "before"),
         ("stat=Rosalind", "stat"),
@@ -82,10 +88,10 @@ async def test_a_sender_stays_text(desk):
 async def test_a_search_that_was_cut_short_does_not_say_none(desk, monkeypatch):
     await fail(desk.site.store, 1)
     await desk.sign_in()
-    assert "No stored message matches" in await desk.said("/messages", {"since": "2999-01-01"})
+    assert "No messages match your search" in await desk.said("/messages", {"since": "2999-01-01"})
     monkeypatch.setattr(message_search, "GROUPS_MAX", 0)
     page = await desk.said("/messages", {"since": "2999-01-01"})
-    assert ("cut short" in page, "No stored message" in page) == (True, False)
+    assert ("may be incomplete" in page, "No messages match" in page) == (True, False)
 
 
 async def test_files_that_wait_for_their_turn_are_found(desk):
@@ -96,6 +102,8 @@ async def test_files_that_wait_for_their_turn_are_found(desk):
     link = re.search(r'href="([^"]+)">elm</a>.*?class="n">3<', (await desk.browser.get("/")).text, re.DOTALL)[1]
     assert re.findall(r"file-\d", (await desk.browser.get(html.unescape(link))).text) == ["file-2", "file-1", "file-0"]
     page = await desk.said("/messages", {"sender": "elm"})
-    assert (">3 messages</a>" in page, "No stored message" in page) == (True, False)
-    assert "Earlier messages of this sender: 2." in (await desk.browser.post("/find", {"reference": "file-2"})).text
-    assert "may be in a file that waits" in await desk.said("/find", {"reference": "week.dat"})
+    assert (">3 messages</a>" in page, "No messages match" in page) == (True, False)
+    assert (
+        "Messages ahead of it from this sender: 2." in (await desk.browser.post("/find", {"reference": "file-2"})).text
+    )
+    assert "may be in a file that is still waiting" in await desk.said("/find", {"reference": "week.dat"})

@@ -22,7 +22,7 @@ async def test_an_address_is_found_but_in_no_page_or_url(desk):
     assert answer.headers["location"] == f"{PAGE}?only=2"
     page = (await desk.browser.get(answer.headers["location"])).text
     assert ("b***@ward.example" in page, "bo@" in page, "A***@" in page) == (True, False, False)
-    assert "not among the stopped" in await desk.said(PAGE, {"domain": "eve@ward.example"})
+    assert "is not suppressed" in await desk.said(PAGE, {"domain": "eve@ward.example"})
     assert (await desk.browser.post(PAGE, {"domain": "Zoe Example"})).headers["location"] == PAGE
 
 

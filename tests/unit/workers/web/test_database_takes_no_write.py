@@ -35,7 +35,7 @@ async def test_a_full_disk_is_named_until_it_has_space(snapshots, monkeypatch):
     with monkeypatch.context() as disk:
         disk.setattr("tempfile.TemporaryFile", lambda **_: open("/dev/full", "wb"))  # noqa: PTH123, SIM115
         ready, metrics = await monitor.get("/ready"), (await monitor.get("/metrics")).text
-        assert (ready.status, "disk of the database is full" in ready.text) == (503, True)
+        assert (ready.status, "disk for the database is full" in ready.text) == (503, True)
         assert 'pmp_need{need="disk_full",urgency="now"} 1.0' in metrics
         assert list(await needs_of(snapshots)) == ["disk_full"]
     assert (await monitor.get("/ready")).status == 200

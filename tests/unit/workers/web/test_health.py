@@ -43,7 +43,7 @@ async def test_a_stopped_broker_makes_a_worker_alive_but_not_ready(store: Store)
     queues["pmp.mail"] = False
     ready = await monitor.get("/ready")
     assert ((await monitor.get("/live")).status, ready.status) == (200, 503)
-    assert ready.text == "RabbitMQ does not deliver from: pmp.mail.\n"
+    assert ready.text == "RabbitMQ is not delivering messages from: pmp.mail.\n"
 
 
 async def test_a_database_that_is_away_makes_a_process_not_ready(store: Store) -> None:
@@ -77,7 +77,7 @@ async def test_a_frozen_postgres_delays_no_answer(fresh_postgres_url, monkeypatc
         line.cut_all()
         ready, metrics = await asyncio.gather(*asked)
         assert not late
-        assert (ready.status, ready.text) == (503, "The database does not answer in time.\n")
+        assert (ready.status, ready.text) == (503, "The database did not respond in time.\n")
         assert "pmp_need{" not in metrics.text
         assert "pmp_open{" not in metrics.text
         monkeypatch.setattr("workers.web.health._PATIENCE_SECONDS", 10)

@@ -40,7 +40,7 @@ def test_these_settings_are_safe(settings: dict[str, Any]) -> None:
         (GOOD | {"console_url": "http://ops.example.org"}, "https://"),
         (GOOD | {"oidc_issuer": ""}, "PMP_OIDC_ISSUER"),
         (GOOD | {"console_rights": {}}, "PMP_CONSOLE_RIGHTS"),
-        (GOOD | {"oidc_issuer": "http://login.example.org"}, "must be verified TLS"),
+        (GOOD | {"oidc_issuer": "http://login.example.org"}, "must use verified TLS"),
     ],
 )
 def test_these_settings_are_refused(settings: dict[str, Any], named: str) -> None:

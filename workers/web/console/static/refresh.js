@@ -4,8 +4,8 @@ const updates = document.getElementById("updates");
 let isPaused = false;
 
 function show() {
-  pause.textContent = isPaused ? "Go on with updates" : "Pause updates";
-  updates.textContent = isPaused ? "Updates are paused." : "This page updates itself.";
+  pause.textContent = isPaused ? "Resume updates" : "Pause updates";
+  updates.textContent = isPaused ? "Updates are paused." : "This page refreshes automatically.";
 }
 
 async function refresh() {
@@ -16,7 +16,7 @@ async function refresh() {
     if (!answer.ok && answer.status !== 400) throw new Error(answer.status);
     page = new DOMParser().parseFromString(await answer.text(), "text/html");
   } catch {
-    updates.textContent = "No answer since then. This is the last state.";
+    updates.textContent = "The console is not responding, so this page may be out of date.";
     return;
   }
   show();
