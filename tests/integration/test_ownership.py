@@ -104,7 +104,7 @@ async def test_while_the_broker_is_away_only_a_created_store_is_held_back_and_ot
         await other.write(lambda tx: identity.propose(tx, new_id()))
         await ownership.claim_at_start()
         line.is_away = False
-        with pytest.raises(MarkRefused, match="but PMP_STORE names the database"):
+        with pytest.raises(MarkRefused, match="but PMP_STORE points to the database"):
             await ownership.run_once()
 
 

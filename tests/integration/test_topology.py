@@ -171,7 +171,9 @@ async def test_a_wrong_amqp_url_is_a_matter_of_settings(management: Management, 
     stranger = parts._replace(netloc=f"guest:hunter2@{parts.hostname}:{parts.port}")
     url = urlunsplit(stranger) if wrong == "the password" else amqp_url + "-nowhere"
     for asked in (declare(url, management, plan(["mail"])), examine(plan(["mail"]), url, None)):
-        with pytest.raises(Misconfigured, match="refuses the") as caught:
+        with pytest.raises(
+            Misconfigured, match=r"rejected the credentials|denied access to the virtual host"
+        ) as caught:
             await asked
         assert "hunter2" not in str(caught.value)
 

@@ -171,8 +171,8 @@ async def finds_the_address_that_refuses_mail(system: RunningSystem) -> None:
     )
     (refused,) = listed.document
     assert (refused["name"], refused["state"]) == ("ticket.opened", "refused")
-    assert "earlier emails to this address came back" in refused["reply"]
-    assert "earlier emails to this address came back" in shown.out
+    assert "earlier emails to this address bounced" in refused["reply"]
+    assert "earlier emails to this address bounced" in shown.out
     assert not [mail for mail in system.sink.mails if mail.recipient == refused["destination"]]
 
 

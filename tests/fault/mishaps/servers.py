@@ -126,7 +126,7 @@ async def _name_a_folder_as_the_documents(stage):
 MISHAPS = (
     Mishap(
         "the portal's certificate lacks its key", _leave_out_the_key,
-        Refusal("PMP_PORTAL_CERTIFICATE.*no private key", ("portal",)), _renew, _set_up("portal"),
+        Refusal("PMP_PORTAL_CERTIFICATE.*not contain a private key", ("portal",)), _renew, _set_up("portal"),
     ),
     Mishap(
         "the console's certificate is missing", _delete,
@@ -138,7 +138,7 @@ MISHAPS = (
     ),
     Mishap(
         "the portal's renewal keeps the old key", _keep_the_old_key,
-        Alert("server_fails", "PMP_PORTAL_CERTIFICATE.*does not fit"), _renew_and_look, _serving("portal"),
+        Alert("server_fails", "PMP_PORTAL_CERTIFICATE.*does not match"), _renew_and_look, _serving("portal"),
     ),
     Mishap(
         "the API's certificate is about to expire", _writes(partial(whole_pem, age=85 * DAY, left=5 * DAY)),
@@ -162,12 +162,12 @@ MISHAPS = (
     ),
     Mishap(
         "the API's port is taken when all roles start", _start_without_the_port,
-        Alert("server_fails", "PMP_ENTRANCE_LISTEN. was taken"), _free_the_port_and_restart, nothing,
+        Alert("server_fails", "PMP_ENTRANCE_LISTEN. was already in use"), _free_the_port_and_restart, nothing,
     ),
     *(
         Mishap(
             f"the {name} server loses its port", _close_the_port,
-            Alert("server_fails", "has ended: Its port was closed"), partial(_start, name), _serving(name),
+            Alert("server_fails", "has stopped: Its port was closed"), partial(_start, name), _serving(name),
         )
         for name in ("portal", "sftp", "console")
     ),

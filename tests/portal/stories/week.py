@@ -200,7 +200,7 @@ async def _calls(site, page, come_in):
 
     await come_in()
     await check_as_shown(page)
-    for section in ("Refused patient searches", "Parts of the system that fail"):
+    for section in ("Refused patient searches", "Failing system components"):
         await press(page, "Mark as done")
         await expect(page.get_by_role("heading", level=1)).to_have_text(section)
         for box in await page.get_by_role("checkbox").all():

@@ -68,7 +68,7 @@ def test_the_portal_starts_with_its_example_settings_and_the_public_key_alone(mo
         ({"portal_listen": ""}, "PMP_PORTAL_LISTEN"),
         ({"portal_listen": "0.0.0.0:443"}, "PMP_PORTAL_CERTIFICATE"),
         ({"portal_url": "http://pmp.example.org"}, "https://"),
-        ({"portal_url": "https://example.org/pmp"}, "no path"),
+        ({"portal_url": "https://example.org/pmp"}, "must not include a path"),
         ({"programme": {"second_factor_required": False}}, "SECOND_FACTOR_REQUIRED"),
     ],
 )

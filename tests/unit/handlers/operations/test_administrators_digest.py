@@ -37,7 +37,9 @@ async def test_rule_11_each_administrator_gets_one_a_day(bench: Bench) -> None:
     await bench.change(DEAD)
     await bench.sweep(TODAY, "administrators_digest")
     assert bench.sent == [("administrators.digest", "a@example.org"), ("administrators.digest", "b@example.org")]
-    assert bench.digest == {"Messages that failed (1)": ["1 of ticket.opened: invalid, the oldest 2 days ago"]}
+    assert bench.digest == {
+        "Messages that could not be processed (1)": ["1 ticket.opened message failed with invalid (oldest: 2 days ago)"]
+    }
     assert await bench.sweep(TODAY, "administrators_digest") == []
 
 
@@ -47,10 +49,10 @@ async def test_rule_60_it_contains_the_heads_of_the_audit_trail(bench: Bench) ->
     heads = audit.format_heads(await bench.store.read(audit.heads))
     assert await bench.sweep(TODAY, "administrators_digest") == []
     await bench.sweep(TODAY + timedelta(days=6), "administrators_digest")
-    assert bench.digest == {"Heads of the audit trail (1)": [heads]}
+    assert bench.digest == {"Audit trail checkpoint (1)": [heads]}
     await bench.change(DEAD)
     await bench.sweep(TODAY + timedelta(days=7), "administrators_digest")
-    assert bench.digest["Heads of the audit trail"] == [heads]
+    assert bench.digest["Audit trail checkpoint"] == [heads]
     assert heads in build_preview(bench.written[-1]).text
 
 
@@ -96,7 +98,7 @@ async def test_a_long_section_is_shortened(bench: Bench) -> None:
         await bench.change(DEAD.replace("invalid", f"invalid_{number}"))
     await bench.sweep(TODAY, "administrators_digest")
     text = bench.written[-1].content.decode()
-    assert f"Messages that failed ({ROWS_MAX + 7})" in text
+    assert f"Messages that could not be processed ({ROWS_MAX + 7})" in text
     assert "and 7 more" in text
 
 
@@ -108,9 +110,14 @@ async def test_a_heading_counts_things_not_rows(bench: Bench) -> None:
         await bench.send(MailBounced(address=f"bo{number}@example.org", permanence="permanent"))
     await bench.sweep(TODAY, "administrators_digest")
     assert bench.digest == {
-        "Messages that failed (3)": ["3 of ticket.opened: invalid, the oldest 2 days ago"],
-        "Emails that were not sent (3)": ["2 held, the oldest 1 day ago", "1 refused, the oldest 1 day ago"],
-        "Addresses that reject email (3)": ["pharmacies, applicants or former users: 3"],
+        "Messages that could not be processed (3)": [
+            "3 ticket.opened messages failed with invalid (oldest: 2 days ago)"
+        ],
+        "Emails that were not sent (3)": [
+            "2 emails on hold (oldest: 1 day ago)",
+            "1 email rejected (oldest: 1 day ago)",
+        ],
+        "Undeliverable email addresses (3)": ["Addresses of pharmacies, applicants or former users: 3"],
     }
 
 
@@ -121,7 +128,7 @@ async def test_rule_11_every_section_says_what_to_do(bench: Bench) -> None:
     await bench.sweep(TODAY, "administrators_digest")
     preview = build_preview(bench.written[-1])
     for shown in (" ".join(preview.text.split()), preview.html):
-        assert "Forward this list to your system operator." in shown
+        assert "Please forward this list to your system operator." in shown
 
 
 def test_every_section_has_its_own_heading_and_place() -> None:

@@ -221,7 +221,9 @@ def test_a_process_that_never_gets_its_store_is_69(store: Path, pmp: Pmp, monkey
     with locked(store):
         code, out, err = pmp("scheduler")
     assert (code, out, "Traceback" in err) == (69, "", False)
-    assert err.splitlines()[-1].startswith("pmp: No connection to the database for 0.1 s (PMP_STORE_PATIENCE_SECONDS).")
+    assert err.splitlines()[-1].startswith(
+        "pmp: Could not connect to the database within 0.1 s (PMP_STORE_PATIENCE_SECONDS)."
+    )
 
 
 def test_check_needs_nothing(site: Path, pmp: Pmp) -> None:

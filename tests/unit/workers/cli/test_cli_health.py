@@ -37,10 +37,10 @@ def test_the_exit_code_tells_how_urgent_it_is(site: Path, pmp: Pmp) -> None:
     change(site, "DELETE FROM deferred")
     change(site, "UPDATE outbox SET state = 'sent'")
     code, out, _ = pmp("health")
-    assert (code, out.startswith("WARNING: 1 message failed, the oldest")) == (1, True)
+    assert (code, out.startswith("WARNING: 1 message failed (oldest:")) == (1, True)
     change(site, "DELETE FROM processes")
     code, out, _ = pmp("health")
-    assert (code, out.startswith("CRITICAL: No worker runs")) == (2, True)
+    assert (code, out.startswith("CRITICAL: No worker is running")) == (2, True)
 
 
 async def metrics(site: Path) -> str:
@@ -54,7 +54,7 @@ def test_a_mail_server_that_is_down_raises_both_alarms(site: Path, pmp: Pmp) -> 
     """It refuses everything for 14 minutes. The alarm rules are tested with the same metric that the web role reports."""
     in_store(site, lambda tx: at_night(tx, real_time(), failures=0))
     code, out, _ = pmp("health")
-    assert (code, out.startswith("CRITICAL: Emails are not sent: 312 due")) == (2, True)
+    assert (code, out.startswith("CRITICAL: Emails are not being sent: 312 pending")) == (2, True)
     assert f"{NEED} 1.0" in asyncio.run(metrics(site))
     assert NEED in RULES_TEST.read_text()
 

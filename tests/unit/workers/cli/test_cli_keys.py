@@ -84,7 +84,7 @@ def test_a_sealing_key_is_retired_only_when_nothing_is_locked(old_site, pmp, mon
 
 
 @pytest.mark.parametrize(
-    ("key_id", "said"), [("k2", "The key k1 is not in PMP_SEALING_KEYS"), ("k1", "key sealing-k1 does not open")]
+    ("key_id", "said"), [("k2", "The key k1 is not in PMP_SEALING_KEYS"), ("k1", "key sealing-k1 cannot decrypt")]
 )
 def test_a_missing_or_replaced_key_is_named(old_site, pmp, monkeypatch, key_id, said):
     monkeypatch.setenv("PMP_SEALING_KEYS", json.dumps({key_id: OTHER}))
@@ -101,7 +101,7 @@ def test_a_wrong_value_is_tried_on_each_kind_of_data_and_is_not_retired(old_site
     monkeypatch.setenv("PMP_SEALING_KEYS", json.dumps({"k2": OTHER, "k1": OTHER}))
     assert {"stored_reports", "dead_letters", "links"} <= set(listed(pmp)["k1"]["does_not_open"])
     code, out, err = pmp("keys", "retire", "k1")
-    assert (code, out, "does not open" in err) == (1, "", True)
+    assert (code, out, "cannot decrypt" in err) == (1, "", True)
 
 
 def test_a_site_goes_on_when_all_its_keys_are_lost(old_site, pmp, monkeypatch):

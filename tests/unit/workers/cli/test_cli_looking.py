@@ -64,17 +64,17 @@ def test_status_says_what_fails(store: Path, pmp: Pmp) -> None:
 
     in_store(store, fail)
     _, out, _ = pmp("status")
-    assert "This part fails: sweep retention. KeyError at here.py:1:f, 2 times in" in out
+    assert "A component is failing: scheduled job retention. KeyError at here.py:1:f (2 times in" in out
     in_store(store, lambda tx: failures.end(tx, "sweep retention", NOW))
-    assert "This part fails" not in pmp("status")[1]
+    assert "A component is failing" not in pmp("status")[1]
 
 
 def test_status_for_people(store: Path, pmp: Pmp) -> None:
     """Ages and causes stand in words, and the next step beside them."""
     _, out, _ = pmp("status")
     assert "A field is at fault. (invalid)" in out
-    assert re.search(r"1 message failed, the oldest 1 h( \d+ min)? ago\. .*→ `pmp dead-letters list`", out)
-    assert "Relays run retries and replays. Does one run? → `pmp relay`" in out
+    assert re.search(r"1 message failed \(oldest: 1 h( \d+ min)? ago\)\. .*→ `pmp dead-letters list`", out)
+    assert "Retries and replays are run by the relay process. Check that a relay is running. → `pmp relay`" in out
 
 
 def test_status_begins_with_one_sentence(site: Path, pmp: Pmp, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -93,7 +93,7 @@ def test_status_begins_with_one_sentence(site: Path, pmp: Pmp, monkeypatch: pyte
     assert ("pmp.ticket" in out, "retention" in out, "app1:1" in out) == (True, True, True)
     change(site, 'UPDATE processes SET queues = \'{"pmp.ticket": "2026-01-01T00:00:00.000000Z"}\'')
     out = pmp("status")[1]
-    assert out.startswith("Not everything runs, and 1 thing needs you:\n- No worker reads any queue for")
+    assert out.startswith("Not everything runs, and 1 thing needs you:\n- No worker has consumed from any queue for")
 
 
 def test_status_shows_how_far_a_rebuild_is(store: Path, pmp: Pmp) -> None:

@@ -29,7 +29,7 @@ def test_a_proof_finds_faults_and_a_trail_that_was_cut_off(site: Path, pmp: Pmp)
     code, out, _ = pmp("prove", "--json")
     found = json.loads(out)
     assert (code, found["faults"], found["audit_breaks"][0]["what"]) == (1, 1, "the row of an expected head is missing")
-    assert "The last proof found 1 fault" in pmp("status")[1]
+    assert "The last integrity check found 1 error" in pmp("status")[1]
 
 
 @pytest.mark.parametrize(("counts", "hidden"), [([], None), ([0, None], None), ([0, 0], 0), ([2, None], 2)])

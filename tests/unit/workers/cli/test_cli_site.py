@@ -115,7 +115,7 @@ def test_a_mistyped_variable_is_told(site: Path, pmp: Pmp, monkeypatch: pytest.M
     monkeypatch.setenv("PMP_AUDIT_KEY", "k3y")
     monkeypatch.setenv("PMP_PRIVATE_RABBITMQ", "installed")
     code, _, err = pmp("settings")
-    assert (code, err) == (0, "warning: PMP_STROE is not a setting. Do you mean PMP_STORE?\n")
+    assert (code, err) == (0, "warning: PMP_STROE is not a setting. Did you mean PMP_STORE?\n")
 
 
 @pytest.mark.parametrize(
@@ -128,7 +128,7 @@ def test_an_address_that_leads_nowhere_is_told(
     """Before anybody tries to connect to it."""
     monkeypatch.setenv(f"PMP_{name}_URL", address)
     code, _, err = pmp("status")
-    assert (code, f"PMP_{name}_URL: must be an address" in err, "Traceback" in err) == (78, True, False)
+    assert (code, f"PMP_{name}_URL: must be a URL" in err, "Traceback" in err) == (78, True, False)
 
 
 @pytest.mark.parametrize(

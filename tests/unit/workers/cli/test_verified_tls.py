@@ -32,7 +32,7 @@ def test_rule_63_an_unverified_connection_to_another_machine_is_refused(
     monkeypatch.setenv("PMP_TRANSPORT", "smtp")
     monkeypatch.setenv(f"PMP_{name}", value)
     code, _, err = pmp("scheduler")
-    assert (code, "the connection to broker must be verified TLS" in err, remedy in err) == (78, True, True)
+    assert (code, "the connection to broker must use verified TLS" in err, remedy in err) == (78, True, True)
     assert f"PMP_{name.replace('HOST', 'TLS')}: " in err
     assert "s3cret" not in err
     assert """PMP_UNVERIFIED_HOSTS='["broker"]'""" in err
@@ -97,5 +97,5 @@ def test_rule_63_the_driver_s_own_variables_lead_elsewhere_too(monkeypatch: pyte
 
 def test_rule_63_a_certificate_file_that_is_missing_is_told() -> None:
     """Without it nothing would be verified."""
-    with pytest.raises(Misconfigured, match="A certificate file of PMP_STORE cannot be used"):
+    with pytest.raises(Misconfigured, match="A certificate file in PMP_STORE cannot be used"):
         postgres_tls("postgresql://db/pmp?sslrootcert=/nowhere.pem", [])

@@ -60,7 +60,9 @@ def test_a_bug_or_a_conflict_is_tried_again(error: Exception, code: str, number:
 def test_after_its_last_attempt_a_message_is_a_dead_letter(number: int) -> None:
     """The reason names the class of the error. The text of the error may contain a person's data."""
     decision = decide_after_failure(ValueError("Ann Lee"), Attempt([TICKET], NOW, number), NOW, POLICY)
-    assert decision == Dead(Reason("handler_failed", f"Handling failed {number} times, last with ValueError."), number)
+    assert decision == Dead(
+        Reason("handler_failed", f"Processing failed {number} times, most recently with ValueError."), number
+    )
 
 
 def test_rule_111_a_question_about_a_patient_never_waits_in_the_store() -> None:
@@ -68,7 +70,7 @@ def test_rule_111_a_question_about_a_patient_never_waits_in_the_store() -> None:
     question = replace(TICKET, kind="history.requested")
     decision = decide_after_failure(KeyError("Lee"), Attempt([question], NOW), NOW, POLICY)
     assert isinstance(decision, Dead)
-    assert decision.reason.text == "Handling failed with KeyError. Ask again with a new message_id."
+    assert decision.reason.text == "Processing failed with KeyError. Send the request again with a new message_id."
 
 
 def test_a_failure_does_not_change_how_long_a_message_waits() -> None:
@@ -103,4 +105,4 @@ def test_a_message_that_waited_too_long_is_a_dead_letter() -> None:
     decision = decide_after_defer(LATER, None, waited(3, NOW), NOW, POLICY)
     assert isinstance(decision, Dead)
     assert decision.reason.code == "registration_unknown"
-    assert "2026-11-24 15:00 UTC" in decision.reason.text
+    assert "November 24, 2026, 3:00 PM UTC" in decision.reason.text

@@ -94,7 +94,7 @@ async def test_a_sealing_key_is_made_anew_only_if_nothing_stored_needs_it_and_ne
         await refuse_lost_key_files(store, site, Path(".local"), said.append)
         assert "a new key is made" in said[0]
         await add_factor(store, "ADA", Vault({"local": b"1" * 32}))
-        with pytest.raises(Misconfigured, match=r"sealing-key is missing\. It is needed by second factors: 1"):
+        with pytest.raises(Misconfigured, match=r"sealing-key is missing\. It is needed by MFA secrets: 1"):
             await refuse_lost_key_files(store, site, Path(".local"), said.append)
 
 
