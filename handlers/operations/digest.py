@@ -17,6 +17,7 @@ from handlers.digest import (
     follow_up_section,
     format_times,
 )
+from handlers.operations.alert_keys import describe_component
 from handlers.operations.component_failures import select_current
 from handlers.program.dates import format_count
 from messages.values.date_display import format_date
@@ -101,7 +102,7 @@ async def failing(context: DigestContext) -> list[DigestEntry]:
 
 def _describe_failure(failure: Failure, context: DigestContext) -> DigestEntry:
     since = format_date(context.policy.local_date(failure.since_at))
-    text = f"{failure.part}: {failure.error}, {format_times(failure.failures)} since {since}"
+    text = f"{describe_component(failure.part)}: {failure.error.removesuffix('.')}, {format_times(failure.failures)} since {since}"
     return DigestEntry(text, task=failure.part, newest=format_db_timestamp(failure.since_at))
 
 
