@@ -225,10 +225,16 @@ class AccountFactorAdded(FromUser):
         "field_missing",
         "locked",
         "wrong",
-        factor_too_weak=("The seed or the recovery codes do not have the required form.", "The text names the form."),
-        seed_not_readable=("The seed was encrypted with another key, or for another message.", "Encrypt it again."),
+        factor_too_weak=(
+            "The seed or the recovery codes are not in the required format.",
+            "Use the format given in the error message.",
+        ),
+        seed_not_readable=(
+            "The seed was encrypted with a different key, or for a different message.",
+            "Encrypt it again.",
+        ),
         recovery_codes_not_readable=(
-            "The codes were encrypted with another key, or for another message.",
+            "The codes were encrypted with a different key, or for a different message.",
             "Encrypt them again.",
         ),
     )
@@ -246,7 +252,9 @@ class AccountFactorAdded(FromUser):
 class AccountFactorRemoved(FromAdministrator):
     """An administrator resets multi-factor authentication for a user who has lost the device (rule 122)."""
 
-    refusals = codes(no_factor=("The account has no second factor.", "There is nothing to do."))
+    refusals = codes(
+        no_factor=("Multi-factor authentication (MFA) is not set up for this account.", "No action is needed.")
+    )
     sample = '{"account_id": "REG-1", "administrator": "admin@example.org", "reason": "Lost phone. We called back."}'
 
     reason: OrBlank[Prose] = None
@@ -275,7 +283,7 @@ class AccountProfileChanged(FromUser):
     def _require_a_change(self) -> AccountProfileChanged:
         changes = self.model_dump(exclude_none=True, exclude={"account_id"})
         if not changes:
-            raise ValueError("reports no change")
+            raise ValueError("must contain at least one change")
         return self
 
 
@@ -363,8 +371,8 @@ class AccountRoleRequested(ChangeOfUser):
         "supervisor_missing",
         "supervisor_unknown",
         role_not_offered=(
-            "The account has this role, or one of the two is an administrator's.",
-            "An administrator's account needs a registration of its own.",
+            "The account already has this role, or the current or requested role is an administrator role.",
+            "An administrator account requires a separate registration.",
         ),
     )
     sample = (
@@ -382,8 +390,8 @@ class AccountDeaNumberRequested(ChangeOfUser):
 
     refusals = codes(
         number_not_needed=(
-            "The account has this number, or its role does not prescribe.",
-            "Check the number, or ask for another role.",
+            "The account already has this number, or its role does not prescribe.",
+            "Check the number, or request a different role.",
         ),
     )
     sample = '{"account_id": "REG-1", "change_id": "C-2", "dea_number": "BE1234563"}'
@@ -418,8 +426,8 @@ class AccountChangeDecided(FromAdministrator):
         "number_unknown",
         "numbers_not_confirmed",
         same_administrator=(
-            "This change needs two administrators, and one person could be behind both of these.",
-            "Let another administrator approve it, or name both in PMP_ADMINISTRATORS.",
+            "This change requires two independent administrators, and one person could control both of these accounts.",
+            "Ask another administrator to approve it, or list both in PMP_ADMINISTRATORS.",
         ),
     )
     events = publishes(
@@ -439,7 +447,7 @@ class AccountChangeDecided(FromAdministrator):
     @model_validator(mode="after")
     def _require_rejection_reason(self) -> AccountChangeDecided:
         if self.decision == "reject" and self.reason is None:
-            raise ValueError("a rejection needs a reason (field reason)")
+            raise ValueError("a rejection requires a reason (field reason)")
         return self
 
 
@@ -465,7 +473,7 @@ class AccountCorrected(FromAdministrator):
         "number_in_use",
         "number_unknown",
         "numbers_not_confirmed",
-        nothing_changed=("The account has these values already.", "There is nothing to do."),
+        nothing_changed=("The account already has these values.", "No action is needed."),
     )
     events = publishes("account.profile_changed", "account.reinstated", "account.suspended")
     returns = StartedCorrection

@@ -89,7 +89,7 @@ class ApprovalDocumentJudged(FromAdministrator):
     @model_validator(mode="after")
     def _require_deficiencies(self) -> ApprovalDocumentJudged:
         if (self.verdict == "deficient") != bool(self.deficiencies):
-            raise ValueError("deficiencies are needed if the document is deficient, and only then")
+            raise ValueError("deficiencies are required for a deficient document, and are not allowed otherwise")
         return self
 
 
@@ -117,9 +117,9 @@ class ApprovalAdministratorDecided(FromAdministrator):
     @model_validator(mode="after")
     def _require_reason_or_question(self) -> ApprovalAdministratorDecided:
         if self.decision == "reject" and self.reason is None:
-            raise ValueError("a rejection needs a reason (field reason)")
+            raise ValueError("a rejection requires a reason (field reason)")
         if (self.decision == "want_information") != (self.question is not None):
-            raise ValueError("the decision want_information needs a question, and no other decision has one")
+            raise ValueError("a question is required for the decision want_information, and is not allowed otherwise")
         return self
 
 
@@ -166,7 +166,7 @@ class ApprovalFollowedUp(Message):
     refusals = codes(
         "not_an_administrator",
         "own_account",
-        section_unknown=("No section of the list has tasks under this name.", "Send the section's follow_up."),
+        section_unknown=("No dashboard section has tasks under this name.", "Send the section's follow_up value."),
     )
     sample = (
         '{"section": "reviews-missed", "tasks": [{"key": "BM5550125", "newest": "2026-01-02"}],'

@@ -29,7 +29,10 @@ __all__ = [
 
 CardNumber = Annotated[
     str,
-    Format(r"^[A-Za-z0-9][A-Za-z0-9 -]{0,39}$", "must have up to 40 letters, digits, spaces or dashes, like MM-123456"),
+    Format(
+        r"^[A-Za-z0-9][A-Za-z0-9 -]{0,39}$",
+        "must contain no more than 40 letters, digits, spaces or hyphens, like MM-123456",
+    ),
     from_text(str.strip),
 ]
 """A number as it is on the card. Comparisons ignore case, spaces and dashes."""
@@ -72,8 +75,8 @@ class CardListLoaded(Message):
     refusals = codes(
         "not_an_administrator",
         ends_many_cards=(
-            "The list would end many valid cards.",
-            "Check it. If it is right, send it with is_confirmed.",
+            "This list would invalidate many cards that are currently valid.",
+            "Check the list. If it is correct, resend it with is_confirmed.",
         ),
     )
     sample = """{"administrator": "a@example.org", "as_of": "2026-11-24T14:00:00Z", "source": "cards.csv", "total": 1,
@@ -98,7 +101,10 @@ class CardUnlistedEnded(Message):
     rights = allow(administrator="administrator")
     refusals = codes(
         "not_an_administrator",
-        not_the_whole_list=("This is not the newest list, or a part of it is missing.", "Load the list again."),
+        not_the_whole_list=(
+            "This is not the most recent list, or part of the list is missing.",
+            "Upload the list again.",
+        ),
     )
     sample = '{"administrator": "a@example.org", "as_of": "2026-11-24T14:00:00Z"}'
 

@@ -34,13 +34,13 @@ __all__ = ["Limits", "decode", "encode", "fault_of", "safe_field_name", "unpacke
 _ERROR_TEXTS: Mapping[str, tuple[str, str]] = MappingProxyType(
     {
         "missing": ("missing", "is missing"),
-        "extra_forbidden": ("unknown_field", "is not a field of this kind; it is number {place} in its object"),
+        "extra_forbidden": ("unknown_field", "is not a field of this message type (position {place} in its object)"),
         "not_sealed": ("not_sealed", "seal the {name} (see `pmp keys public`)"),
         "literal_error": ("not_allowed", "must be one of: {allowed}"),
         "wrong_format": ("wrong_format", "{advice}"),
-        "string_type": ("wrong_type", "must be a text"),
-        "bytes_type": ("wrong_type", "must be a text in Base64"),
-        "bytes_invalid_encoding": ("wrong_format", "must be a text in Base64"),
+        "string_type": ("wrong_type", "must be a string"),
+        "bytes_type": ("wrong_type", "must be a Base64 string"),
+        "bytes_invalid_encoding": ("wrong_format", "must be a Base64 string"),
         "int_type": ("wrong_type", "must be a whole number"),
         "bool_type": ("wrong_type", "must be true or false"),
         "tuple_type": ("wrong_type", "must be a list"),
@@ -53,16 +53,16 @@ _ERROR_TEXTS: Mapping[str, tuple[str, str]] = MappingProxyType(
         "date_parsing": ("wrong_format", "must be a date like 2026-01-31"),
         "datetime_type": ("wrong_format", "must be a date and time like 2026-01-31T10:00:00Z"),
         "datetime_parsing": ("wrong_format", "must be a date and time like 2026-01-31T10:00:00Z"),
-        "timezone_aware": ("wrong_format", "must have a time zone, like 2026-01-31T10:00:00Z"),
+        "timezone_aware": ("wrong_format", "must include a time zone, like 2026-01-31T10:00:00Z"),
         "string_pattern_mismatch": ("wrong_format", "must match the pattern {pattern}"),
         "string_too_short": ("too_short", "must have at least {min_length} characters"),
-        "string_too_long": ("too_long", "must have at most {max_length} characters"),
+        "string_too_long": ("too_long", "must have no more than {max_length} characters"),
         "too_short": ("too_short", "must have at least {min_length} entries"),
-        "too_long": ("too_long", "must have at most {max_length} entries"),
-        "decimal_max_digits": ("too_long", "must have at most {max_digits} digits"),
-        "greater_than": ("too_small", "must be more than {gt}"),
+        "too_long": ("too_long", "must have no more than {max_length} entries"),
+        "decimal_max_digits": ("too_long", "must have no more than {max_digits} digits"),
+        "greater_than": ("too_small", "must be greater than {gt}"),
         "greater_than_equal": ("too_small", "must be at least {ge}"),
-        "less_than_equal": ("too_large", "must be at most {le}"),
+        "less_than_equal": ("too_large", "must be no more than {le}"),
     }
 )
 
@@ -112,17 +112,17 @@ def decode(envelope: Envelope, limits: Limits) -> Message:
     """
     if not envelope.has_own_id:
         raise Malformed(
-            "The property message_id is missing. It identifies the message if it is sent again.",
+            "The message_id property is missing. It is required to identify the message if it is resent.",
             field="message_id",
             code="message_id_missing",
         )
     model = kinds().get(envelope.kind)
     if model is None:
-        raise UnknownKind("There is no kind of message with this name (property type).", field="type")
+        raise UnknownKind("There is no message type with this name (type property).", field="type")
     content_type = envelope.content_type.partition(";")[0].strip().lower()
     if content_type != model.content_type:
         raise Malformed(
-            f"The content type of {model.kind} is {model.content_type}.",
+            f"The content type of {model.kind} must be {model.content_type}.",
             field="content_type",
             code="wrong_content_type",
         )
@@ -168,13 +168,15 @@ def _unpack(envelope: Envelope, limits: Limits, model: type[Message]) -> bytes:
     if envelope.size > bytes_max:
         raise Malformed(f"The body is larger than {bytes_max} bytes.", field="body", code="body_too_large")
     if envelope.whole is not None:  # Only the size and digest of the original body were kept.
-        raise Malformed("The body was not kept whole. It must be sent again.", field="body", code="body_not_kept")
+        raise Malformed(
+            "The body was not retained in full. The message must be resent.", field="body", code="body_not_kept"
+        )
     encoding = envelope.content_encoding
     if encoding.strip().lower() in ("", "identity", "utf-8"):  # some clients put the character set here
         return body
     if not _is_gzip(encoding):
         raise Malformed(
-            "The content encoding is neither empty nor gzip.",
+            "The content encoding must be gzip or empty.",
             field="content_encoding",
             code="wrong_content_encoding",
         )
@@ -183,9 +185,11 @@ def _unpack(envelope: Envelope, limits: Limits, model: type[Message]) -> bytes:
     expected_bytes = unpacked_size(body, encoding)
     unpacked = gunzip(body, min(expected_bytes, bytes_max))
     if len(unpacked) > bytes_max:
-        raise Malformed(f"The body unpacks to more than {bytes_max} bytes.", field="body", code="body_too_large")
+        raise Malformed(f"The uncompressed body is larger than {bytes_max} bytes.", field="body", code="body_too_large")
     if len(unpacked) > expected_bytes:
-        raise Malformed("The gzip data is incomplete or damaged: its size is wrong.", field="body", code="not_gzip")
+        raise Malformed(
+            "The gzip data is incomplete or corrupted: its size is incorrect.", field="body", code="not_gzip"
+        )
     return unpacked
 
 
@@ -211,19 +215,21 @@ def _check_keys(body: bytes, kind: str) -> None:
     """Refuse a key that is given twice, and a body for which pydantic would need too much memory."""
     known_fields, object_count, unknown_count = field_names(), 0, 0
     if len(body) > _COUNTED_BYTES and (body.count(b",") > _VALUES_MAX or body.count(b"[") > _OBJECTS_MAX):
-        raise Malformed("The body has far too many values.", field="body", code="too_many_parts")
+        raise Malformed("The body contains too many values.", field="body", code="too_many_parts")
 
     def check_object(pairs: list[tuple[str, object]]) -> None:
         nonlocal object_count, unknown_count
         names = {name for name, _ in pairs}
         if len(names) < len(pairs):
             repeated = Counter(name for name, _ in pairs).most_common(1)[0][0]
-            fault = FieldFault(safe_field_name(repeated), "field_twice", "is given twice")
-            raise Invalid(f"{kind} names a field twice.", faults=(fault,))
+            fault = FieldFault(safe_field_name(repeated), "field_twice", "appears twice")
+            raise Invalid(f"{kind} contains a duplicate field.", faults=(fault,))
         object_count += 1
         unknown_count += len(names - known_fields)
         if object_count > _OBJECTS_MAX or unknown_count > _UNKNOWN_FIELDS_MAX:
-            raise Malformed("The body has far too many objects or unknown fields.", field="body", code="too_many_parts")
+            raise Malformed(
+                "The body contains too many objects or unknown fields.", field="body", code="too_many_parts"
+            )
 
     try:
         # The hook returns nothing and numbers become their lengths, so the parsed body needs no memory.
@@ -255,7 +261,7 @@ def _translate_validation_error(error: ValidationError, kind: str, body: bytes) 
     document = from_json(body) if any(detail["type"] == "extra_forbidden" for detail in details) else None
     faults = tuple(fault_of(detail, document) for detail in details)
     error_count = error.error_count()
-    text = f"{faults[0].field}: {faults[0].text}." if error_count == 1 else f"{kind} has {error_count} fields at fault."
+    text = f"{faults[0].field}: {faults[0].text}." if error_count == 1 else f"{kind} has {error_count} invalid fields."
     return Invalid(text, faults=faults)
 
 

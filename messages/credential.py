@@ -40,7 +40,7 @@ Number = Annotated[
     str,
     Format(
         r"^[A-Za-z0-9][A-Za-z0-9 .\-/]{0,39}$",
-        "must have up to 40 letters, digits, spaces, dots, dashes or slashes, like CSP.0012345",
+        "must contain no more than 40 letters, digits, spaces, periods, hyphens or slashes, like CSP.0012345",
     ),
     from_text(str.strip),
 ]
@@ -79,7 +79,7 @@ class CredentialChanged(Message):
     @model_validator(mode="after")
     def _require_account_or_number(self) -> CredentialChanged:
         if self.account_id is None and self.number is None:
-            raise ValueError("needs an account_id or a number")
+            raise ValueError("requires an account_id or a number")
         return self
 
     @property

@@ -127,9 +127,11 @@ class DispensationUploadsDelayed(Message):
     server: Annotated[str, Field(pattern=r"^[A-Za-z0-9._-]{1,255}$")]
     complete_files: Annotated[int, Field(ge=0, le=1_000_000_000)]
     unfinished_files: Annotated[int, Field(ge=0, le=1_000_000_000)]
-    disk_fault: _Fault | None = Field(None, description="Why there is no space for uploads. Resend every 20 seconds.")
-    server_fault: _Fault | None = Field(None, description="Any other failure of the server. Resend every 20 seconds.")
-    end_cause: _Fault | None = Field(None, description="Why the server is shutting itself down.")
+    disk_fault: _Fault | None = Field(
+        None, description="The reason that there is no space for uploads. Resend every 20 seconds."
+    )
+    server_fault: _Fault | None = Field(None, description="Any other server failure. Resend every 20 seconds.")
+    end_cause: _Fault | None = Field(None, description="The reason that the server is shutting itself down.")
 
 
 class DispensationZeroReported(Message):
@@ -161,9 +163,9 @@ class DispensationZeroReported(Message):
     def _check_period_length(cls, to_on: date, info: ValidationInfo) -> date:
         days = (to_on - info.data.get("from_on", to_on)).days + 1
         if days < 1:
-            raise ValueError("must not be before the first day")
+            raise ValueError("must not be before the start date")
         if days > _ZERO_DAYS_MAX:
-            raise ValueError("must be within a year of the first day")
+            raise ValueError("must be within one year of the start date")
         return to_on
 
 

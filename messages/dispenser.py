@@ -115,7 +115,7 @@ class _DispenserData(_RegistryChange):
     @model_validator(mode="after")
     def _require_an_identifier(self) -> Self:
         if not (self.dea or self.npi or self.ncpdp):
-            raise ValueError("needs at least one of dea, npi and ncpdp")
+            raise ValueError("requires at least one of dea, npi or ncpdp")
         return self
 
 
@@ -160,7 +160,9 @@ class DispenserChanged(_DispenserData, AboutDispenser):
 class DispenserSenderDecided(AboutDispenser):
     """A broker user is granted or denied permission to report for a dispenser (rule 61)."""
 
-    refusals = codes(sender_unknown=("No broker user of this name may send records.", "Check the name."))
+    refusals = codes(
+        sender_unknown=("No broker user with this name is authorized to submit records.", "Check the user name.")
+    )
     sample = '{"dispenser": "AB1234563", "sender": "gateway", "is_allowed": true}'
 
     sender: ShortLine
@@ -250,7 +252,7 @@ class DispenserExemptionDeclared(AboutDispenser):
         if self.to_on is not None and self.to_on < self.from_on:
             raise ValueError("ends before it begins (to_on, from_on)")
         if self.to_on is None and self.exemption == "temporarily_closed":
-            raise ValueError("a temporary closing needs its last day (to_on)")
+            raise ValueError("a temporary closure requires an end date (to_on)")
         return self
 
 

@@ -92,7 +92,7 @@ _DIGIT_COLUMN_INDEXES: Final = tuple(
 )
 _AMOUNTS: Final = ("quantity", "days_supply", "fill_number", "refills_authorized", "partial_fill")
 _SHORT_ZIP_DIGITS: Final = (3, 4, 7, 8)
-_REMEDY: Final = f"Export the column as text. If the value is right, write true in the column {AS_IS}"
+_REMEDY: Final = f"Export the column as text. If the value is correct, enter true in the {AS_IS} column"
 
 
 class WrongCell(ValueError):
@@ -249,7 +249,7 @@ def _encode_sex_and_species(cells: list[str], *, is_as_is: bool) -> None:
     if (code := species_code(cells[species_index])) is not None:
         cells[species_index] = code
     elif not is_as_is:
-        raise WrongCell("patient.species", f"{UNKNOWN_SPECIES}. Translate other words under [values] in --columns")
+        raise WrongCell("patient.species", f"{UNKNOWN_SPECIES}. Map other words under [values] in --columns")
 
 
 def _is_domestic(country: str) -> bool:
@@ -257,7 +257,7 @@ def _is_domestic(country: str) -> bool:
 
 
 def _build_lost_zeros_error(column: str) -> WrongCell:
-    return WrongCell(column, f"has too few digits, so its leading zeros may be lost. {_REMEDY}")
+    return WrongCell(column, f"has too few digits, so its leading zeros may have been dropped. {_REMEDY}")
 
 
 def _build_ingredient_segments(cell: str) -> Iterator[str]:

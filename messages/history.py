@@ -95,7 +95,7 @@ class AnswerKey(Part):
     @classmethod
     def _reject_private_key(cls, key: Any) -> Any:
         if isinstance(key, dict) and "d" in key:
-            raise ValueError("contains the private key. Send only kty, crv, x and y, and make a new pair of keys")
+            raise ValueError("contains the private key. Generate a new key pair, and send only kty, crv, x and y")
         return key
 
 
@@ -345,8 +345,8 @@ class HistoryRequestsListed(Message):
     answer_key: AnswerKey
 
 
-_Cursor = Annotated[str, Format(r"^[0-9]{1,17}-[0-9]{1,18}$", "must be the value of next in the page before")]
-_PatientId = Annotated[str, Format(r"^[0-9a-f]{32}([0-9a-f]{8})?$", "must be the patient_id of a listed person")]
+_Cursor = Annotated[str, Format(r"^[0-9]{1,17}-[0-9]{1,18}$", "must be the value of next from the previous page")]
+_PatientId = Annotated[str, Format(r"^[0-9a-f]{32}([0-9a-f]{8})?$", "must be the patient_id of a listed patient")]
 _AUDIT_REFUSALS = (
     "account_not_active", "no_queries", "no_reply_to", "not_an_administrator", "not_valid", "period_not_possible",
     "supervisor_missing", "too_old",

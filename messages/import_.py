@@ -314,16 +314,16 @@ class ImportedDispenser(LenientRow):
             explanations = [
                 f", and {name} is not a valid number" for name in ("dea", "npi", "ncpdp") if name in self.left_out
             ]
-            raise ValueError("needs at least one of dea, npi and ncpdp" + "".join(explanations))
+            raise ValueError("requires at least one of dea, npi or ncpdp" + "".join(explanations))
         self._check_exemption()
         return self
 
     def _check_exemption(self) -> None:
         has_any_field = self.exemption or self.exempt_from_on or self.exempt_to_on
         if has_any_field and not (self.exemption and self.exempt_from_on):
-            raise ValueError("an exemption needs both exemption and exempt_from_on")
+            raise ValueError("an exemption requires both exemption and exempt_from_on")
         if self.exemption == "temporarily_closed" and not self.exempt_to_on:
-            raise ValueError("a temporary closing needs exempt_to_on")
+            raise ValueError("a temporary closure requires exempt_to_on")
         if self.exempt_from_on and self.exempt_to_on and self.exempt_to_on < self.exempt_from_on:
             raise ValueError("exempt_to_on is before exempt_from_on")
 
@@ -492,7 +492,7 @@ class ImportFills(TableBatch):
         if self.separator == self.terminator:
             raise ValueError("separator and terminator must differ")
         if self.exemptions and len(self.exemptions) != len(self.rows):
-            raise ValueError("exemptions needs an entry for each row")
+            raise ValueError("exemptions requires an entry for each row")
         return self
 
 
@@ -569,7 +569,7 @@ class ImportWithdrawal(Message):
     rights = allow()
     returns = WithdrawnFills
     refusals = codes(
-        extract_in_future=("The time of the extract has not come yet.", "Correct the time, or the workers' clock.")
+        extract_in_future=("The extract time is in the future.", "Correct the time, or the workers' clock.")
     )
     sample = '{"extracted_at": "2025-12-01T06:00:00Z", "period": {"first_on": "2021-01-01", "last_on": "2025-11-30"}}'
 

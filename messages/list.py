@@ -95,7 +95,7 @@ PUBLIC_LISTS: Final = frozenset({"programme", "terms"})
 Mark = Annotated[
     str,
     StringConstraints(max_length=200),
-    Format(r"^[\x20-\x7e]+$", "must be a text from an earlier page, in printable ASCII"),
+    Format(r"^[\x20-\x7e]+$", "must be a value from an earlier page, in printable ASCII"),
 ]
 """A page cursor (the ``next`` value of the previous page), or a row's ID."""
 
@@ -152,7 +152,7 @@ class ListRequested(Message):
     def _has_one_reader(self) -> ListRequested:
         reader_count = sum(getattr(self, name) is not None for name in self.acted_by)
         if reader_count > 1 or (reader_count == 0 and self.list not in PUBLIC_LISTS):
-            raise ValueError("needs exactly one of reader, applicant, administrator, staff and address")
+            raise ValueError("requires exactly one of reader, applicant, administrator, staff or address")
         return self
 
 

@@ -264,7 +264,7 @@ def flatten_to_line(text: str) -> str:
 def person_name(value: str) -> str:
     """Return the name, or refuse a web or email address. Emails keep a name such as St.Clair from becoming a link."""
     if _WEB_OR_EMAIL_ADDRESS.search(value):
-        raise ValueError("is not a person's name: it has a web or email address")
+        raise ValueError("is not a person's name: it contains a web or email address")
     return value
 
 
@@ -331,7 +331,7 @@ Reference = Annotated[
     str,
     Format(
         r"^[A-Za-z0-9][A-Za-z0-9._:-]{0,63}$",
-        "must have up to 64 letters, digits, dots, dashes, colons or underscores, like REG-2026-1",
+        "must contain no more than 64 letters, digits, periods, hyphens, colons or underscores, like REG-2026-1",
     ),
 ]
 """An ID that the sender chose, for example of a registration, account or ticket."""

@@ -39,10 +39,10 @@ __all__ = [
     "ProposalNumber",
 ]
 
-PatientKey = Annotated[str, Format(r"^[0-9a-f]{32}$", "must have 32 hexadecimal digits in lower case (0 to 9, a to f)")]
+PatientKey = Annotated[str, Format(r"^[0-9a-f]{32}$", "must be 32 lowercase hexadecimal digits (0 to 9, a to f)")]
 """The key that the system computes from a patient's identifying data."""
 PatientId = Annotated[
-    str, Format(r"^[0-9a-f]{32}([0-9a-f]{8})?$", "must have 32 or 40 hexadecimal digits in lower case (0 to 9, a to f)")
+    str, Format(r"^[0-9a-f]{32}([0-9a-f]{8})?$", "must be 32 or 40 lowercase hexadecimal digits (0 to 9, a to f)")
 ]
 """A patient's ID in replies. It is the key, followed by eight more digits if two people share that key."""
 
@@ -73,7 +73,7 @@ class NamedPatient(Part):
     @model_validator(mode="after")
     def _require_id_or_facts(self) -> NamedPatient:
         if (self.patient_id is None) == (self.facts is None):
-            raise ValueError("needs either patient_id or facts, not both")
+            raise ValueError("requires either patient_id or facts, but not both")
         return self
 
 
@@ -151,7 +151,10 @@ class PatientMixReopened(FromAdministrator):
     """An administrator reopens a closed report of a possible patient mix-up (rule 118)."""
 
     about = "proposal"
-    refusals = codes("proposal_unknown", not_closed=("This is not a closed report of two people.", "Check its state."))
+    refusals = codes(
+        "proposal_unknown",
+        not_closed=("This is not a closed review of a possible patient mix-up.", "Check its status."),
+    )
     sample = '{"proposal": 12, "administrator": "admin@example.org", "reason": "The pharmacy called back."}'
 
     proposal: ProposalNumber
@@ -240,5 +243,5 @@ class PatientAlertWithdrawn(Message):
     @model_validator(mode="after")
     def _require_one_actor(self) -> PatientAlertWithdrawn:
         if (self.author is None) == (self.administrator is None):
-            raise ValueError("needs either author or administrator, not both")
+            raise ValueError("requires either author or administrator, but not both")
         return self

@@ -77,5 +77,5 @@ def _collect_check_problems() -> Iterator[Problem]:
 def _generalize_texts(texts: Sequence[str]) -> str:
     """Join message templates, without the placeholders that a real reply fills in."""
     shortened = (re.sub(r" \(\{\w+\}\)|: \{found\}", "", text).replace("{field_name}", "the field") for text in texts)
-    without_placeholders = (re.sub(r"\{\w+\}", "[see the answer]", text) for text in shortened)
+    without_placeholders = (re.sub(r"\{\w+\}", "[see the reply]", text) for text in shortened)
     return " Or: ".join(dict.fromkeys(text[0].upper() + text[1:] for text in without_placeholders))

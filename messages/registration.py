@@ -55,11 +55,11 @@ __all__ = [
 DocumentName = Literal["identity_form", "photo_id", "other"]
 """The notarized identity form, a copy of a photo ID, or another document that was asked for (rule 4)."""
 
-Sha256 = Annotated[str, Format(r"^[0-9a-f]{64}$", "must have 64 hexadecimal digits in lower case (0 to 9, a to f)")]
+Sha256 = Annotated[str, Format(r"^[0-9a-f]{64}$", "must be 64 lowercase hexadecimal digits (0 to 9, a to f)")]
 MediaType = Annotated[
     str,
     StringConstraints(max_length=100),
-    Format(r"^[a-z0-9.+-]+/[a-z0-9.+-]+$", "must be a media type in lower case, like application/pdf"),
+    Format(r"^[a-z0-9.+-]+/[a-z0-9.+-]+$", "must be a lowercase media type, like application/pdf"),
 ]
 Supervisors = Annotated[tuple[Email, ...], Items(20)]
 
@@ -235,7 +235,7 @@ class RegistrationInformationSupplied(FromApplicant):
     @model_validator(mode="after")
     def _require_content(self) -> RegistrationInformationSupplied:
         if self.answer is None and self.applicant is None and not self.supervisors:
-            raise ValueError("needs answer, applicant or supervisors")
+            raise ValueError("requires answer, applicant or supervisors")
         return self
 
 

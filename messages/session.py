@@ -34,9 +34,7 @@ __all__ = [
     "session_hash",
 ]
 
-SessionHash = Annotated[
-    str, Format(r"^[0-9a-f]{64}$", "must have 64 hexadecimal digits in lower case (0 to 9, a to f)")
-]
+SessionHash = Annotated[str, Format(r"^[0-9a-f]{64}$", "must be 64 lowercase hexadecimal digits (0 to 9, a to f)")]
 """The SHA-256 of a session's secret, in hex. The portal makes the secret from 256 random bits, and only the browser keeps it."""
 
 Right = Literal[
@@ -108,7 +106,7 @@ class SessionChecked(Message):
 
     about = ""
     rights = allow()
-    refusals = codes(session_over=("The session is unknown, or it has ended.", "Let the user sign in again."))
+    refusals = codes(session_over=("The session is invalid or has expired.", "Ask the user to sign in again."))
     returns = SignedIn
     sample = f'{{"session": "{session_hash("sample")}"}}'
 
@@ -206,11 +204,20 @@ class SessionLaunched(Message):
         "account_not_active",
         "session_in_use",
         "session_over",
-        launch_used=("The session or the request of this launch was used before.", "Begin a new launch."),
-        not_treating=("The user's role treats no patients or animals.", "Use the portal."),
-        supervisor_unclear=("The delegate has no active supervisor, or several.", "Use the portal."),
-        terms_not_accepted=("The user has not accepted the terms in force.", "Accept them in the portal."),
-        user_unclear=("The identifiers fit several accounts.", "Correct them, or call the program office."),
+        launch_used=(
+            "The session or request for this EHR launch has already been used.",
+            "Start a new launch from the EHR.",
+        ),
+        not_treating=("The user's role does not treat patients or animals.", "Use the portal instead."),
+        supervisor_unclear=("The delegate has no active supervisor, or has more than one.", "Use the portal instead."),
+        terms_not_accepted=(
+            "The user has not accepted the current terms of use.",
+            "Ask the user to accept them in the portal.",
+        ),
+        user_unclear=(
+            "The identifiers match more than one account.",
+            "Correct the identifiers, or call the program office.",
+        ),
     )
     returns = Launched
     refuses_with = DisallowedQuery

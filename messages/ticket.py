@@ -156,7 +156,7 @@ class TicketReplyReceived(Message):
         "reopening_over",
         "ticket_closed",
         "ticket_unknown",
-        not_the_requester=("Someone else opened this ticket.", "Reply as its requester, or open a new ticket."),
+        not_the_requester=("This ticket was opened by someone else.", "Reply as its requester, or open a new ticket."),
     )
     events = publishes("ticket.reply_received")
 

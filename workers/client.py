@@ -190,7 +190,7 @@ class Publisher:
         except TimeoutError:
             if answer is not None:
                 return answer
-            raise timeout_error("No answer came in time. Ask again with the same message_id.") from None
+            raise timeout_error("No reply was received in time. Resend the message with the same message_id.") from None
 
     @contextmanager
     def answers_to(self, message_id: str) -> Iterator[asyncio.Queue[Answer]]:
@@ -226,7 +226,7 @@ class Publisher:
         """
         size = len(message_id.encode())
         if size > MESSAGE_ID_BYTES_MAX:
-            text = f"A message_id has at most {MESSAGE_ID_BYTES_MAX} bytes in UTF-8; this one has {size}."
+            text = f"A message_id cannot exceed {MESSAGE_ID_BYTES_MAX} bytes in UTF-8; this one has {size}."
             raise Invalid(text, field="message_id")
         headers: HeadersType = {"file_name": _sanitize_file_name(file_name)} if file_name else {}
         if self._sealing_key is not None and is_private(kind):  # Queries about patients are encrypted.
@@ -259,13 +259,13 @@ class Publisher:
         try:
             await with_retries(publish)
         except PublishError as error:
-            raise Misconfigured("RabbitMQ has no queue for this kind. Run `pmp doctor`.") from error
+            raise Misconfigured("RabbitMQ has no queue for this message type. Run `pmp doctor`.") from error
         except ChannelAccessRefused as error:
             raise NotAuthorised(
-                "This broker user may not send messages of this kind (rule 61).", field="type"
+                "This broker user is not authorized to send this message type (rule 61).", field="type"
             ) from error
         except _NOT_CONFIRMED as error:
-            raise BrokerAway(f"RabbitMQ did not confirm: {type(error).__name__}.") from error
+            raise BrokerAway(f"RabbitMQ did not confirm the message: {type(error).__name__}.") from error
 
     async def _consume_answers(self, channel: AbstractChannel) -> None:
         replies = await channel.get_queue(DIRECT_REPLY, ensure=False)

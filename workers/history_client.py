@@ -31,7 +31,7 @@ class NotAnswered(Permanent):
     """The question was refused, or it waits. ``answer`` says why."""
 
     def __init__(self, answer: Answer) -> None:
-        super().__init__(answer.text or "There is no report.", field=answer.field, code=answer.code)
+        super().__init__(answer.text or "No patient report was returned.", field=answer.field, code=answer.code)
         self.answer = answer
 
 
@@ -98,4 +98,4 @@ async def ask_privately(publisher: Publisher, kind: type[Message], answers: type
 
 
 def _build_mismatch_error() -> Malformed:
-    return Malformed("This is the answer to another question.")  # Anyone can encrypt to a public key.
+    return Malformed("This reply belongs to a different request.")  # Anyone can encrypt to a public key.

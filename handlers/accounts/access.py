@@ -32,7 +32,7 @@ async def _load_for_decision(context: HandlerContext[M], decision: Decision) -> 
     account = await lock_account(context, context.message.account_id)
     state = NEXT_ACCOUNT_STATE[account.state][decision]
     if state is None:
-        text = f"An account that is {account.state} cannot be {decision} (rule 20)."
+        text = f"This account is {account.state}, so it cannot be {decision} (rule 20)."
         raise Refuse("not_possible", text, field="account_id")
     return account, state
 
@@ -42,7 +42,7 @@ async def suspend_account(context: HandlerContext[AccountSuspended]) -> Done:
     """Suspend an account until a date, or until an administrator reinstates it (rule 20)."""
     until = context.message.until
     if until is not None and until <= context.today:
-        raise Refuse("until_is_past", "A suspension ends after today (rule 20).", field="until")
+        raise Refuse("until_is_past", "The suspension end date must be after today (rule 20).", field="until")
     account, state = await _load_for_decision(context, "suspended")
     await suspensions.begin(context.tx, account.account_id, "administrator", until_on=until, now=context.now)
     template_vars = await _remove_access(context, account, state)
@@ -93,13 +93,14 @@ async def reinstate_account(context: HandlerContext[AccountReinstated]) -> Done:
     if is_suspended and "administrator" not in await suspensions.list_causes(context.tx, account.account_id):
         raise Refuse(
             "credential_lapsed",
-            "The account is suspended until its credential is renewed (rule 21); no administrator suspended it.",
+            "This account was not suspended by an administrator. "
+            "It will remain suspended until its credential is renewed (rule 21).",
             field="account_id",
         )
     if not is_suspended and await registrations.address_in_use(context.tx, account.email):
         raise Refuse(
             "address_in_use",
-            "The account's address is linked to a pending registration or an active account (rule 2).",
+            "This account's email address is already used by a pending registration or an active account (rule 2).",
             field="account_id",
         )
     if not is_suspended:

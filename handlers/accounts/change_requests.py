@@ -26,7 +26,7 @@ def describe_request(request: ChangeRequest) -> str:
     if request.what == "numbers":
         return request.value
     if request.what == "dea_number":
-        return f"Further DEA number: {request.value}"
+        return f"Additional DEA number: {request.value}"
     return f"Email address: {request.value}"
 
 
@@ -35,12 +35,16 @@ async def open_request(context: Context, account: Account, request: ChangeReques
     tx = context.tx
     change_id = request.change_id
     if await change_requests.get(tx, change_id) or await reset_links.get_address_change(tx, change_id):
-        raise Refuse("change_exists", "A change of this id exists already.", field="change_id")
+        raise Refuse("change_exists", "A change request with this ID already exists.", field="change_id")
     same_type = [
         other for other in await change_requests.list_open(tx, account.account_id) if other.what == request.what
     ]
     if len(same_type) >= _OPEN_NUMBERS_MAX:
-        raise Refuse("too_many_requests", f"At most {_OPEN_NUMBERS_MAX} numbers can wait at once.", field="dea_number")
+        raise Refuse(
+            "too_many_requests",
+            f"No more than {_OPEN_NUMBERS_MAX} DEA number requests can be pending at the same time.",
+            field="dea_number",
+        )
     for other in same_type:
         if request.what != "dea_number" or other.value == request.value:
             await end_request(context, account, other, "replaced")

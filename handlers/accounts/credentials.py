@@ -55,7 +55,7 @@ async def change_credential(context: HandlerContext[CredentialChanged]) -> Done:
     ):
         await _set_main_number(context, message.account_id, status)
     elif not is_new:
-        raise Refuse("superseded", "What was true later is known already.", field="as_of")
+        raise Refuse("superseded", "A more recent status is already on file for this credential.", field="as_of")
     changed_count = await _apply_changed_statuses(context)
     if message.account_id is not None:
         changed_count += await update_credential_suspensions(
@@ -116,13 +116,19 @@ async def _resolve_number(context: HandlerContext[CredentialChanged]) -> str:
             base_number, _suffix = split_dea(message.number)
             if not dea_is_valid(base_number):
                 raise Refuse(
-                    "not_a_dea_number", "The number is no DEA number: its check digit is wrong.", field="number"
+                    "not_a_dea_number",
+                    "This is not a valid DEA number because its check digit is incorrect.",
+                    field="number",
                 )
         return message.number
     assert message.account_id is not None  # the model asks for one of the two
     main_number = await credentials.get_number(context.tx, message.account_id, message.credential)
     if main_number is None:
-        raise Refuse("number_unknown", "The account holds no such credential: name its number.", field="number")
+        raise Refuse(
+            "number_unknown",
+            "The account has no credential of this type on file. Please provide the credential number.",
+            field="number",
+        )
     return main_number
 
 

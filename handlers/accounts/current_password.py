@@ -19,7 +19,7 @@ from store.accounts import accounts, logins
 from store.accounts.accounts import Account
 from store.contract import Conflict, Transaction
 
-_WRONG_PASSWORD = Refuse("wrong", "The current password is wrong.", field="current_password")
+_WRONG_PASSWORD = Refuse("wrong", "The current password is incorrect.", field="current_password")
 
 
 class PasswordState(NamedTuple):
@@ -55,7 +55,7 @@ async def check_current_password(context: Context, account: Account, checked: Ch
     if checked is None:
         return
     if checked.compared_with != account.password_hash:
-        raise Conflict("The password changed while it was checked.")
+        raise Conflict("The password was changed while it was being verified.")
     await check_not_locked(context, account.email)
     if not checked.is_right:
         raise await count_login_failure(context, account.email, account, _WRONG_PASSWORD)

@@ -73,7 +73,7 @@ async def request_link(context: HandlerContext[DelegateLinked]) -> Done:
     is_new = await delegates.request_link(context.tx, *ids, now=context.now)
     if message.by == "supervisor":
         if not await delegates.decide(context.tx, *ids, "approved", now=context.now):
-            raise Refuse("already_linked", "The link is approved already.", field="delegate")
+            raise Refuse("already_linked", "This delegate relationship has already been approved.", field="delegate")
         notify_delegate(context, delegate, supervisor, "approved", None)
     elif is_new:
         context.notify(
@@ -83,7 +83,9 @@ async def request_link(context: HandlerContext[DelegateLinked]) -> Done:
             occasion=context.envelope.message_id,
         )
     else:
-        raise Refuse("already_linked", "The link is asked for or approved already.", field="supervisor")
+        raise Refuse(
+            "already_linked", "This delegate relationship has already been requested or approved.", field="supervisor"
+        )
     _publish_link_event(context, "delegate.linked", *ids, state="approved" if message.by == "supervisor" else "asked")
     return DONE
 
@@ -108,7 +110,9 @@ async def decide_link(context: HandlerContext[DelegateDecided]) -> Done:
         await _load_link_accounts(
             context, message.delegate, message.supervisor
         )  # raises a more specific refusal, if one applies
-        raise Refuse("nothing_asked", "No link of these two waits for a decision.", field="delegate")
+        raise Refuse(
+            "nothing_asked", "There is no pending request between this delegate and this supervisor.", field="delegate"
+        )
 
     for delegate_id in decided_ids:
         delegate = await accounts.get(context.tx, delegate_id)
@@ -130,8 +134,12 @@ async def end_link(context: HandlerContext[DelegateUnlinked]) -> Done:
     if not ended_links:
         for field in ("delegate", "supervisor"):
             if await accounts.find_by_address(context.tx, getattr(message, field)) is None:
-                raise Refuse("account_unknown", "No open account or link has this address.", field=field)
-        raise Refuse("not_linked", "There is no link to end.", field="delegate")
+                raise Refuse(
+                    "account_unknown",
+                    "No open account or delegate relationship was found for this email address.",
+                    field=field,
+                )
+        raise Refuse("not_linked", "There is no delegate relationship to remove.", field="delegate")
     for link in ended_links:
         delegate = await accounts.get(context.tx, link.delegate_id)
         supervisor = await accounts.get(context.tx, link.supervisor_id)
@@ -185,11 +193,11 @@ async def confirm_roster(context: HandlerContext[DelegateConfirmed]) -> Done:
     errors = []
     for index, address in enumerate(confirmed_addresses):
         if address not in allowed_addresses:
-            errors.append(FieldFault(f"delegates.{index}", "not_on_roster", "is not on the roster"))
+            errors.append(FieldFault(f"delegates.{index}", "not_on_roster", "is not on the delegate list"))
     if required_addresses - set(confirmed_addresses):
-        errors.append(FieldFault("delegates", "incomplete", "leaves out somebody who is on the roster"))
+        errors.append(FieldFault("delegates", "incomplete", "omits a delegate who is on the current list"))
     if errors:
-        text = "The roster has changed. Read it again, then confirm it (rule 23)."
+        text = "Your delegate list has changed. Please review it again and then confirm it (rule 23)."
         raise Refuse("roster_differs", text, field=errors[0].field, faults=tuple(errors))
 
     await delegates.confirm(context.tx, supervisor.account_id, now=context.now)

@@ -46,7 +46,10 @@ async def request_link(context: HandlerContext[SessionLinkRequested, Link]) -> D
     recent_requests = await entry_links.count_requests(tx, address, context.now - timedelta(hours=1))
     if recent_requests >= policy.resets_per_hour:
         raise Refuse(
-            "too_many_requests", "This address has asked too often within an hour (rule 121).", field="address"
+            "too_many_requests",
+            "Too many sign-in links have been requested for this email address in the past hour. "
+            "Please try again later (rule 121).",
+            field="address",
         )
     expires_at = context.now + timedelta(minutes=policy.reset_minutes)
     await entry_links.insert(tx, link.link_id, address, link.secret_hash, now=context.now, expires_at=expires_at)
@@ -69,9 +72,14 @@ async def open_link(context: HandlerContext[SessionLinkOpened, str]) -> Done:
     message = context.message
     link = await entry_links.get_open(context.tx, message.link_id, context.now)
     if link is None or link.secret_hash != context.prepared:
-        raise Refuse("link_not_valid", "The link is unknown, used, replaced or too old (rule 121).", field="token")
+        raise Refuse(
+            "link_not_valid",
+            "This link is invalid, has expired, has already been used, or was replaced by a newer link. "
+            "Please request a new link (rule 121).",
+            field="token",
+        )
     await check_session_unused(context, message.session)
     if not await entry_links.use(context.tx, message.link_id):
-        raise Conflict("The link was used or replaced at the same time.")
+        raise Conflict("This link was just used or replaced by another request.")
     session = await start_session(context, message.session, holder="link", holder_id="", address=link.address_key)
     return Done((await describe_new_session_user(context, session)).as_json())

@@ -38,15 +38,19 @@ async def start_launch_session(context: HandlerContext[SessionLaunched]) -> Done
         or await launches.get_by_session(tx, message.session)
         or await requests.get(tx, message.request_id)
     ):
-        raise Refuse("launch_used", "This launch or its request was used before (rule 123).", field="request_id")
+        raise Refuse(
+            "launch_used",
+            "This EHR launch or its request has already been used. Please start again from the EHR (rule 123).",
+            field="request_id",
+        )
     await check_session_unused(context, message.session)
     account = await _authorize_user(context)
     supervisor_id = await _find_supervisor_id(context, account)
     if await find_unaccepted_terms(context, account):
-        raise Refuse("terms_not_accepted", "The user has not accepted the terms in force (rule 26).")
+        raise Refuse("terms_not_accepted", "The user has not accepted the current terms of use (rule 26).")
     launch = Launch(message.request_id, message.session, account.account_id, message.ehr, message.subject, context.now)
     if not await launches.insert(tx, launch):
-        raise Conflict("The same launch was used at the same time.")
+        raise Conflict("This EHR launch was just used by another request.")
     session = await start_session(context, message.session, "launch", account.account_id, account.email)
     result = Launched(user=await describe_new_session_user(context, session), on_behalf_of=supervisor_id)
     return Done(result.as_json(), record=account.account_id)
@@ -59,9 +63,13 @@ async def _authorize_user(context: HandlerContext[SessionLaunched]) -> Account:
     if match.doubt:  # the identifiers do not point to exactly one person
         refusal = Refuse("user_unclear", match.doubt, field="identifiers")
     elif account is None or account.state != "active":
-        refusal = Refuse("account_not_active", "No active account has these identifiers.", field="identifiers")
+        refusal = Refuse("account_not_active", "No active account matches these identifiers.", field="identifiers")
     elif context.programme.roles.named(account.role).history not in ("treating", "animals"):
-        refusal = Refuse("not_treating", "This role treats no patients (rule 123).", field="identifiers")
+        refusal = Refuse(
+            "not_treating",
+            "Access from an EHR is available only to roles that treat patients (rule 123).",
+            field="identifiers",
+        )
     else:
         return account
     raise await record_refused_query(context, refusal, match.account_id, None)
@@ -77,7 +85,10 @@ async def _find_supervisor_id(context: AnyContext, account: Account) -> str | No
     links = await delegates.list_supervisors(context.tx, account.account_id)
     supervisors = [link.supervisor_id for link in links if link.state == "approved" and link.is_supervisor_active]
     if len(supervisors) != 1:
-        raise Refuse("supervisor_unclear", "A delegate needs exactly one supervisor for a launch (rule 123).")
+        raise Refuse(
+            "supervisor_unclear",
+            "A delegate must have exactly one active supervisor to open the PMP from an EHR (rule 123).",
+        )
     return supervisors[0]
 
 

@@ -20,7 +20,10 @@ from store.contract import format_db_timestamp
 def lockout_refusal(until: datetime) -> Refuse:
     """Return the refusal for a locked address."""
     return Refuse(
-        "locked", "Too many failed logins (rule 37).", is_kept=True, result={"locked_until": format_db_timestamp(until)}
+        "locked",
+        "There have been too many failed sign-in attempts (rule 37).",
+        is_kept=True,
+        result={"locked_until": format_db_timestamp(until)},
     )
 
 

@@ -49,8 +49,13 @@ from store.accounts.sessions import Session
 from store.contract import Conflict, Transaction
 from store.registration.registrations import Registration
 
-_WRONG_LOGIN = Refuse("wrong", "Address and password do not belong together.")
-_CODE_REQUIRED = Refuse("code_required", "The account has a second factor (rule 122).", field="code", is_kept=True)
+_WRONG_LOGIN = Refuse("wrong", "The email address or password is incorrect.")
+_CODE_REQUIRED = Refuse(
+    "code_required",
+    "This account uses multi-factor authentication (MFA), so a verification code is required (rule 122).",
+    field="code",
+    is_kept=True,
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -128,7 +133,7 @@ async def log_in(context: HandlerContext[AccountLoginAttempted, LoginCredentials
     owner = await _lock_owner(context.tx, owner)
     current_hash = owner.password_hash if owner is not None else None
     if password.compared_with != current_hash:
-        raise Conflict("The password changed while it was checked.")
+        raise Conflict("The password was changed while it was being verified.")
     if message.session is not None:
         await check_session_unused(context, message.session)
     await check_not_locked(context, message.address)
@@ -181,9 +186,9 @@ async def count_portal_failure(context: HandlerContext[AccountLoginFailed]) -> D
 def _check_usable(context: AnyContext, account: Account) -> None:
     """Refuse an account that is not active, or whose password has expired."""
     if account.state != "active":
-        raise Refuse("not_active", "The account is not active (rule 20).", is_kept=True)
+        raise Refuse("not_active", "This account is not active (rule 20).", is_kept=True)
     if context.today >= account.password_expires_on:
-        text = "The password has expired; a reset gives a new one (rule 35)."
+        text = "The password has expired. Please reset it to sign in (rule 35)."
         raise Refuse("expired", text, is_kept=True, result={"expired_on": account.password_expires_on.isoformat()})
 
 
@@ -222,7 +227,7 @@ async def enter_code(context: HandlerContext[SessionCodeEntered, str]) -> Done:
     ends_at = context.now + timedelta(hours=context.policy.session_hours)
     session = replace(pending_session, holder="account", seen_at=context.now, ends_at=ends_at)
     if not await sessions.save(context.tx, session):
-        raise Conflict("The session ended at the same time.")
+        raise Conflict("The session ended while this request was being processed.")
     outcome = await _complete_login(context, account, session)
     return replace(outcome, record=account.account_id)  # ``record`` names the account in the audit trail
 
@@ -274,7 +279,7 @@ async def publish_terms(context: HandlerContext[AccountTermsPublished]) -> Done:
     if not await terms.publish(
         context.tx, message.version, message.effective_on, by=message.administrator, now=context.now, text=message.text
     ):
-        raise Refuse("version_exists", "Terms of this version are published already.", field="version")
+        raise Refuse("version_exists", "This version of the terms of use has already been published.", field="version")
     context.publish("account.terms_published", {"version": message.version})
     return Done(brings=(f"terms:{message.version}",))  # wakes the acceptances that arrived first
 
@@ -286,7 +291,11 @@ async def accept_terms(context: HandlerContext[AccountTermsAccepted]) -> Done:
     if await accounts.get(context.tx, message.account_id) is None:
         raise ACCOUNT_UNKNOWN
     if await terms.get(context.tx, message.version) is None:
-        raise Defer("terms_unknown", "No terms of this version are published.", waits_for=f"terms:{message.version}")
+        raise Defer(
+            "terms_unknown",
+            "This version of the terms of use has not been published.",
+            waits_for=f"terms:{message.version}",
+        )
     accepted_at = min(message.accepted_at, context.now)
     await terms.accept(context.tx, message.account_id, message.version, accepted_at=accepted_at, now=context.now)
     return DONE

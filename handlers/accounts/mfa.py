@@ -31,7 +31,9 @@ _SEED_PREFIX = "seed "
 """Prefixed to a seed before encryption, so that the stored ciphertext cannot be replayed as the secret of a message."""
 _FAILURES_MAX = 100
 """A password reset ends a lockout, so whoever reads the mailbox could guess forever. NIST 800-63B, 3.2.2 allows 100 failures."""
-_WRONG_CODE = Refuse("code_wrong", "The code is wrong, too old, or was used before (rule 122).", field="code")
+_WRONG_CODE = Refuse(
+    "code_wrong", "The verification code is incorrect, has expired, or has already been used (rule 122).", field="code"
+)
 
 
 def decrypt_code(sealed: str | None, context: PrepareContext) -> str | None:
@@ -63,11 +65,17 @@ async def consume_mfa_code(context: AnyContext, account: Account, factor: Factor
 
 def _decrypt_seed(factor: Factor, vault: Vault) -> str:
     if factor.failures >= _FAILURES_MAX:
-        raise Refuse("code_unusable", "Too many codes of the app were wrong. Use a recovery code.", field="code")
+        raise Refuse(
+            "code_unusable",
+            "Too many incorrect verification codes have been entered. Please use a recovery code.",
+            field="code",
+        )
     try:
         return vault.decrypt(factor.seed).removeprefix(_SEED_PREFIX)
     except SealBroken as error:
-        raise Refuse("code_unusable", f"The seed of the app {error}. Use a recovery code.", field="code") from None
+        raise Refuse(
+            "code_unusable", f"The authenticator app's setup key {error}. Please use a recovery code.", field="code"
+        ) from None
 
 
 @dataclass(frozen=True, slots=True)
@@ -82,11 +90,14 @@ def prepare_factor(message: AccountFactorAdded, context: PrepareContext) -> NewF
     """Check that the user's app produces the right code for the seed. Then encrypt the seed and hash the recovery codes."""
     seed = without_separators(decrypt_secret(message.seed, "seed", context).secret)
     if not one_time_codes.is_seed(seed):
-        raise Refuse("factor_too_weak", "The seed must have 32 or 64 characters of base32.", field="seed")
+        raise Refuse("factor_too_weak", "The seed must be 32 or 64 base32 characters long.", field="seed")
     recovery_text = decrypt_secret(message.recovery_codes, "recovery_codes", context).secret
     codes = {without_separators(code) for code in recovery_text.split()}
     if len(codes) != RECOVERY_CODES or not all(map(one_time_codes.is_recovery_code, codes)):
-        text = f"Give {RECOVERY_CODES} different recovery codes of 16 to 64 letters and digits, separated by spaces."
+        text = (
+            f"Provide {RECOVERY_CODES} different recovery codes, separated by spaces. "
+            "Each must have 16 to 64 letters and digits."
+        )
         raise Refuse("factor_too_weak", text, field="recovery_codes")
     time_step = one_time_codes.find_time_step(seed, decrypt_code(message.code, context) or "", context.received_at)
     if time_step is None:
@@ -109,7 +120,10 @@ async def add_factor(context: HandlerContext[AccountFactorAdded, NewFactor]) -> 
     prepared = context.prepared
     account = await lock_account(context, message.account_id)
     if prepared.password is None and await factors.get(context.tx, account.account_id) is not None:
-        text = "The account has a second factor. Replacing it needs the current password (rule 122)."
+        text = (
+            "Multi-factor authentication (MFA) is already set up for this account. "
+            "The current password is required to replace it (rule 122)."
+        )
         raise Refuse("field_missing", text, field="current_password")
     await check_current_password(context, account, prepared.password)
     await factors.put(context.tx, prepared.factor)
@@ -127,7 +141,9 @@ async def remove_factor(context: HandlerContext[AccountFactorRemoved]) -> Done:
     message = context.message
     account = await lock_account(context, message.account_id)
     if await factors.get(context.tx, account.account_id) is None:
-        raise Refuse("no_factor", "The account has no second factor.", field="account_id")
+        raise Refuse(
+            "no_factor", "Multi-factor authentication (MFA) is not set up for this account.", field="account_id"
+        )
     await factors.remove(context.tx, account.account_id)
     await sessions.end_all_for_holder(context.tx, account.account_id)
     await logins.clear(context.tx, account.email)

@@ -21,7 +21,7 @@ from store.reviews import additional_dea_numbers
 NUMBER_LABELS: Final = {
     "dea_number": "DEA number",
     "npi": "NPI",
-    "institution_dea_suffix": "institution's DEA number and suffix",
+    "institution_dea_suffix": "institutional DEA number and suffix",
 }
 
 
@@ -31,7 +31,10 @@ async def check_numbers_unused(tx: Transaction, account_id: str, new_numbers: Co
     for number in new_numbers:
         holders = await numbers.find_holders(tx, number)
         if any(holder.is_open and holder.registration_id != account_id for holder in holders):
-            text = "Another open account has this NPI or DEA number (rule 3). One of the two must be closed first."
+            text = (
+                "Another open account already has this NPI or DEA number (rule 3). "
+                "One of the two accounts must be closed first."
+            )
             raise Refuse("number_in_use", text, field=field)
 
 

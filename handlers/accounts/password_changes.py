@@ -31,7 +31,12 @@ from store.contract import Conflict, Transaction
 from store.registration import registrations
 from store.registration.registrations import Registration
 
-_LINK_NOT_VALID = Refuse("link_not_valid", "The link is unknown, used, replaced or too old (rule 36).", field="token")
+_LINK_NOT_VALID = Refuse(
+    "link_not_valid",
+    "This link is invalid, has expired, has already been used, or was replaced by a newer link. "
+    "Please request a new link (rule 36).",
+    field="token",
+)
 
 
 def make_reset_link(_: AccountPasswordResetRequested, context: PrepareContext) -> Link:
@@ -50,7 +55,12 @@ async def request_reset(context: HandlerContext[AccountPasswordResetRequested, L
     link = context.prepared
     recent_requests = await reset_links.count_requests(context.tx, address, context.now - timedelta(hours=1))
     if recent_requests >= policy.resets_per_hour:
-        raise Refuse("too_many_requests", "This address has asked too often within an hour (rule 36).", field="address")
+        raise Refuse(
+            "too_many_requests",
+            "Too many password resets have been requested for this email address in the past hour. "
+            "Please try again later (rule 36).",
+            field="address",
+        )
     account = await accounts.find_by_address(context.tx, address)
     applicant = await applicants.find_by_address(context.tx, address)
     account_id = account.account_id if account is not None else ""
@@ -115,7 +125,7 @@ async def reset_password(context: HandlerContext[AccountPasswordReset, NewPasswo
         raise _LINK_NOT_VALID
     _check_unchanged(owner, context.prepared)
     if not await reset_links.use(context.tx, reset_link.link_id):
-        raise Conflict("The link was used or replaced at the same time.")
+        raise Conflict("This link was just used or replaced by another request.")
     await logins.clear(context.tx, owner.email)
     if isinstance(owner, Account):
         return await _store_for_account(context, owner, context.prepared, context.today)
@@ -160,7 +170,7 @@ async def set_password(context: HandlerContext[AccountPasswordSet, PasswordChang
     """Set a new password. It expires after 90 days (rule 32)."""
     account = await lock_account(context, context.message.account_id)
     if account.state in ("revoked", "deactivated"):
-        raise Refuse("account_closed", f"The account is {account.state} (rule 20).", field="account_id")
+        raise Refuse("account_closed", f"This account is {account.state} (rule 20).", field="account_id")
     await check_current_password(context, account, context.prepared.current)
     new_password = context.prepared.new
     if isinstance(new_password, Refuse):
@@ -169,13 +179,13 @@ async def set_password(context: HandlerContext[AccountPasswordSet, PasswordChang
     set_at = min(context.message.set_at or context.now, context.now)
     set_on = context.policy.local_date(set_at)
     if set_on < account.password_set_on:
-        raise Refuse("superseded", "A later password is set already.", field="set_at")
+        raise Refuse("superseded", "A newer password has already been set.", field="set_at")
     return await _store_for_account(context, account, new_password, set_on)
 
 
 def _check_unchanged(owner: Account | Registration, new_password: NewPassword) -> None:
     if owner.password_hash != new_password.compared_with:
-        raise Conflict("The password changed while the new one was hashed.")
+        raise Conflict("The password was changed by another request while the new password was being saved.")
 
 
 async def _store_for_account(context: AnyContext, account: Account, password: NewPassword, set_on: date) -> Done:

@@ -47,9 +47,9 @@ def list_unmet_requirements(password: str, policy: Policy) -> tuple[str, ...]:
     """Return what the password lacks, in words for the user (rule 30)."""
     requirements = (
         (len(password) >= policy.password_length_min, f"at least {policy.password_length_min} characters"),
-        (any(character.isupper() for character in password), "an upper-case letter"),
-        (any(character.islower() for character in password), "a lower-case letter"),
-        (any(not character.isalnum() and not character.isspace() for character in password), "a symbol"),
+        (any(character.isupper() for character in password), "an uppercase letter"),
+        (any(character.islower() for character in password), "a lowercase letter"),
+        (any(not character.isalnum() and not character.isspace() for character in password), "a special character"),
     )
     return tuple(text for is_met, text in requirements if not is_met)
 
@@ -106,9 +106,13 @@ def _decrypt_new_password(sealed: str, context: PrepareContext) -> str:
     """Return a new password in clear text. Refuse a weak one (rule 30)."""
     password = decrypt_secret(sealed, "password", context).secret
     if unmet_requirements := list_unmet_requirements(password, context.programme.policy):
-        raise Refuse("password_too_weak", f"Use {join_with_and(unmet_requirements)} (rule 30).", field="password")
+        raise Refuse(
+            "password_too_weak",
+            f"The password must contain {join_with_and(unmet_requirements)} (rule 30).",
+            field="password",
+        )
     if is_common_password(password):
-        text = "The password is a common word with few changes, so it is easy to guess. Choose another one (rule 30)."
+        text = "This password is too easy to guess because it is based on a common word. Please choose a different password."
         raise Refuse("password_too_common", text, field="password")
     return password
 
@@ -123,7 +127,11 @@ def hash_new_password(sealed: str, current_hash: str | None, context: PrepareCon
     password = _decrypt_new_password(sealed, context)
     vault = context.programme.vault
     if current_hash is not None and vault.is_hash_of(current_hash, password):
-        raise Refuse("password_unchanged", "The new password equals the previous one (rule 31).", field="password")
+        raise Refuse(
+            "password_unchanged",
+            "The new password must be different from the previous password (rule 31).",
+            field="password",
+        )
     return NewPassword(vault.hash(password), compared_with=current_hash)
 
 
@@ -138,7 +146,8 @@ def check_password(
     minutes = context.programme.policy.login_sealed_minutes
     if abs(context.received_at - contents.sealed_at) > timedelta(minutes=minutes):
         text = (
-            f"The password was not sealed within {minutes} minutes of its arrival: seal it again, and check the clock."
+            f"The password was not sealed within {minutes} minutes of its arrival. "
+            "Check your system clock, and seal the password again."
         )
         if field == "current_password":
             raise Refuse("current_password_not_readable", text, field=field)

@@ -23,11 +23,11 @@ _PREFIXES: Final = {NPI: "NPI:", DEA: "DEA:", LICENSE: "license:", ACCOUNT: "acc
 _VALUE_LENGTH_MAX: Final = 56
 """With the longest prefix, this fills the 64 characters of an ID."""
 _SHARED_NUMBER: Final = (
-    "Two accounts have this NPI, DEA number or license, so it does not say who asks. "
-    "Call the program office, or send the account's id."
+    "More than one account has this NPI, DEA number or license number, so the requester cannot be identified. "
+    "Please call the program office, or send the account ID."
 )
 _DIFFERENT_PERSONS: Final = (
-    "The identifiers of one practitioner belong to different persons. Correct them in the health record system."
+    "The identifiers sent for this practitioner belong to different people. Please correct them in the EHR."
 )
 
 

@@ -35,12 +35,17 @@ from store.accounts.reset_links import SentLink
 from store.contract import Conflict, Transaction
 from store.registration import agencies
 
-_LINK_NOT_VALID = Refuse("link_not_valid", "The link is unknown, used, replaced or too old (rule 22).", field="token")
+_LINK_NOT_VALID = Refuse(
+    "link_not_valid",
+    "This link is invalid, has expired, has already been used, or was replaced by a newer link. "
+    "Please request a new link (rule 22).",
+    field="token",
+)
 
 
 def _check_open(account: Account) -> None:
     if account.state not in ("active", "suspended"):
-        raise Refuse("account_closed", "The account is revoked or deactivated (rule 20).", field="account_id")
+        raise Refuse("account_closed", "This account has been revoked or deactivated (rule 20).", field="account_id")
 
 
 _STATUS_FIELDS = ("employment", "role")
@@ -102,7 +107,9 @@ async def keep_eligibility(context: HandlerContext[AccountEligibilityKept]) -> D
     )
     was_delisted = await agencies.keep_account_open(context.tx, account.email, context.today)
     if not was_delisted and not was_reported:
-        raise Refuse("nothing_to_look_at", "No change of this account waits for an administrator.", field="account_id")
+        raise Refuse(
+            "nothing_to_look_at", "This account has no changes pending administrator review.", field="account_id"
+        )
     await record_account_change(
         context, account.account_id, "eligibility_kept", "reported" if was_reported else "delisted", administrator
     )
@@ -172,7 +179,11 @@ async def check_address_set_by_administrator(
     """Refuse a new address that the account cannot get, or that is or was the administrator's own."""
     await _check_new_address(context.tx, account, address)
     if await is_same_person(context, administrator, None, address):
-        raise Refuse("own_account", "Nobody moves an account to their own address (rule 125).", field="new_email")
+        raise Refuse(
+            "own_account",
+            "You cannot change another user's account to your own email address (rule 125).",
+            field="new_email",
+        )
 
 
 def _compute_link_expiry(context: Context) -> datetime:
@@ -187,7 +198,7 @@ def _send_link(context: Context, link: Link, address: str) -> None:
 async def _check_new_address(tx: Transaction, account: Account, address: str) -> None:
     _check_open(account)
     if normalize_address(address) == normalize_address(account.email):
-        raise Refuse("address_unchanged", "The new address is the present one.", field="new_email")
+        raise Refuse("address_unchanged", "The new email address is the same as the current one.", field="new_email")
     await check_address_free(tx, address, field="new_email")
 
 
@@ -248,7 +259,7 @@ async def _confirm_started_change(context: HandlerContext[AccountEmailChangeConf
 async def change_account_address(context: Context, account: Account, link: SentLink) -> None:
     """Consume the link and give the account its new address. End the old address's sessions and links, and notify it."""
     if not await reset_links.use_address_change(context.tx, link.link_id):
-        raise Conflict("The link was used or replaced at the same time.")
+        raise Conflict("This link was just used or replaced by another request.")
     await accounts.set_email(context.tx, account.account_id, link.new_email)
     await reset_links.invalidate_all(context.tx, account.account_id)
     await sessions.end_all_for_holder(context.tx, account.account_id)

@@ -21,7 +21,9 @@ from store.accounts import launches, sessions
 from store.accounts.sessions import Holder, Session
 from store.contract import Conflict
 
-SESSION_OVER = Refuse("session_over", "The session is unknown, or it has ended (rule 120).", field="session")
+SESSION_OVER = Refuse(
+    "session_over", "The session is invalid or has expired. Please sign in again (rule 120).", field="session"
+)
 _TIME_FOR_CODE = timedelta(minutes=10)  # enough to fetch a phone or the recovery codes
 _ACTIVITY_WRITE_INTERVAL = timedelta(seconds=30)  # so that most checks write nothing
 
@@ -29,7 +31,7 @@ _ACTIVITY_WRITE_INTERVAL = timedelta(seconds=30)  # so that most checks write no
 async def check_session_unused(context: Context, session_hash: str) -> None:
     """Refuse a new session with the hash of another one. Somebody else may know that one's secret."""
     if await sessions.get(context.tx, session_hash) is not None:
-        raise Refuse("session_in_use", "Another session has this hash.", field="session")
+        raise Refuse("session_in_use", "Another session already uses this hash.", field="session")
 
 
 async def start_session(context: Context, session_hash: str, holder: Holder, holder_id: str, address: str) -> Session:
@@ -37,7 +39,7 @@ async def start_session(context: Context, session_hash: str, holder: Holder, hol
     lifetime = _TIME_FOR_CODE if holder == "code" else timedelta(hours=context.policy.session_hours)
     session = Session(session_hash, holder, holder_id, address, seen_at=context.now, ends_at=context.now + lifetime)
     if not await sessions.insert(context.tx, session):
-        raise Conflict("Another session with this hash began at the same time.")
+        raise Conflict("Another session with this hash was started at the same time.")
     return session
 
 

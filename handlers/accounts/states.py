@@ -20,19 +20,19 @@ NEXT_ACCOUNT_STATE: Mapping[State, Mapping[Decision, State | None]] = MappingPro
 })  # fmt: skip
 
 REASON_TEXTS: Mapping[str, str] = MappingProxyType({
-    "agreement_breach": "The account was not used as the terms of use require.",
-    "policy_breach": "The account was not used as our policy requires.",
-    "not_cooperating": "An investigation or audit still needs your answer.",
-    "credential_lost": "Our records show that a registration or license you need has ended.",
-    "on_request": "You asked us to.",
-    "left_profession": "Our records show that you left the profession.",
+    "agreement_breach": "The account was used in violation of the terms of use.",
+    "policy_breach": "The account was used in violation of program policy.",
+    "not_cooperating": "We have not received your response to an investigation or audit.",
+    "credential_lost": "Our records show that a required registration or license is no longer active.",
+    "on_request": "This change was made at your request.",
+    "left_profession": "Our records show that you have left the profession.",
     "not_eligible": "You are no longer eligible for access.",
-    "other": "An administrator made this decision.",
+    "other": "This decision was made by a program administrator.",
 })  # fmt: skip
 """The text in emails for each reason of rule 20."""
 
 CREDENTIAL_NAMES: Mapping[str, str] = MappingProxyType({
-    "csp": "controlled-substance registration",
+    "csp": "controlled substance registration",
     "dea": "DEA registration",
     "license": "state license",
 })  # fmt: skip

@@ -38,7 +38,7 @@ async def refuse_own_address(context: AnyContext, address: str, *, field: str) -
         return
     for spelling in (address, _SUBADDRESS.sub("", address)):
         if await is_same_person(context, administrator, None, spelling):
-            text = "You cannot add your own address as a contact. Ask another administrator to add it (rule 61)."
+            text = "You cannot add your own email address as a contact. Please ask another administrator to add it (rule 61)."
             raise Refuse("own_contact", text, field=field)
 
 

@@ -21,6 +21,7 @@ from messages.asap.validation_errors import show_number_or_describe
 from messages.asap.values import Pharmacy, ZeroReport
 from messages.dispensation import DispensationFileUploaded, DispensationZeroReported
 from messages.message import normalize_address
+from messages.values.date_display import format_date
 from store.contract import format_db_timestamp
 from store.dispensing import dispensations, dispensers, submissions
 from store.dispensing.dispensers import Dispenser
@@ -47,7 +48,9 @@ async def file_uploaded(context: HandlerContext[DispensationFileUploaded, Parsed
     for pharmacy in read.pharmacies:
         for fault in pharmacy.faults:
             if fault.severity == "error" and fault.field in _NUMBER_FIELDS:
-                raise Refuse("not_your_pharmacy", f"{fault.message} Nothing of the file is stored.", field="content")
+                raise Refuse(
+                    "not_your_pharmacy", f"{fault.message} No records in this file were accepted.", field="content"
+                )
     numbers = {pharmacy.dispenser for pharmacy in read.pharmacies}
     numbers |= await _find_voided_pharmacies(context, read, contact)
     _refuse_other_pharmacies(numbers, own_pharmacies, "content")
@@ -69,12 +72,14 @@ async def zero_reported(context: HandlerContext[DispensationZeroReported]) -> Do
     if registered is None:
         raise defer_until_registered(message.dispenser)
     if message.to_on > context.received_on:
-        raise Refuse("in_the_future", "The last day must be today or earlier.", field="to_on")
+        raise Refuse("in_the_future", "The end date must be today or earlier.", field="to_on")
     if message.is_from_form:
         filled_on = await dispensations.last_filled_on(context.tx, registered.dispenser, message.from_on, message.to_on)
         if filled_on:
-            day = f"{filled_on:%B} {filled_on.day}, {filled_on.year}"
-            text = f"You reported a fill on {day}. Choose days without a fill, or withdraw it first."
+            text = (
+                f"You reported a prescription filled on {format_date(filled_on)}. "
+                "Please choose dates on which nothing was dispensed, or void that record first."
+            )
             raise Refuse("zero_report_refused", text, field="from_on" if filled_on == message.from_on else "to_on")
     return await store_submission(
         context,
@@ -89,14 +94,21 @@ async def _load_own_pharmacies(context: AnyContext, contact: str) -> Mapping[str
     """Return the contact's pharmacies by each of their numbers."""
     pharmacies = await dispensers.load_by_contact(context.tx, contact)
     if not pharmacies:
-        raise Refuse("not_your_pharmacy", "No registered pharmacy has this address as its contact.", field="contact")
+        raise Refuse(
+            "not_your_pharmacy",
+            "This email address is not listed as the contact for any registered pharmacy.",
+            field="contact",
+        )
     return {number: pharmacy for pharmacy in pharmacies for number in pharmacy.numbers}
 
 
 def _refuse_other_pharmacies(numbers: Collection[str], own: Mapping[str, Dispenser], field: str) -> None:
     """Refuse other numbers. The text is the same whether or not another pharmacy has the number."""
     if others := sorted(number for number in numbers if number not in own):
-        text = f"You are not the contact of the pharmacy with the number {show_number_or_describe(others[0])}. Nothing is stored."
+        text = (
+            f"You are not listed as a contact for the pharmacy with the number {show_number_or_describe(others[0])}. "
+            "No records were accepted."
+        )
         raise Refuse("not_your_pharmacy", text, field=field)
 
 

@@ -14,7 +14,9 @@ from store.dispensing.dismissed_errors import RejectedRecord
 from store.dispensing.dispensers import Dispenser
 
 _NOT_OPEN: Final = Refuse(
-    "no_open_errors", "This error is already closed, or you cannot report for its pharmacy here.", field="error_id"
+    "no_open_errors",
+    "This error has already been closed, or you are not authorized to report for this pharmacy here.",
+    field="error_id",
 )
 """Both cases get the same refusal, so that it reveals nothing about another pharmacy's errors."""
 

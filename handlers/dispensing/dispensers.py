@@ -28,7 +28,7 @@ from messages.message import normalize_address
 from store.dispensing import dispensers, publishers, submissions
 from store.dispensing.dispensers import Dispenser
 
-UNKNOWN = Defer("dispenser_unknown", "No dispenser of this number is registered.")
+UNKNOWN = Defer("dispenser_unknown", "No dispenser is registered with this number.")
 
 
 @handles(DispenserRegistered)
@@ -39,7 +39,7 @@ async def registered(context: HandlerContext[DispenserRegistered]) -> Done:
     if message.is_new and holders:
         raise _refuse_taken_number(next(iter(holders)))
     if len({holder.dispenser for holder in holders.values()}) > 1:
-        raise Refuse("number_taken", "Its numbers belong to more than one registered dispenser.", field="dea")
+        raise Refuse("number_taken", "These identifiers belong to more than one registered dispenser.", field="dea")
     existing = next(iter(holders.values()), None)
     key = await _choose_key(context) if existing is None else existing.dispenser
     added_submitters = await publishers.load_dispenser_publishers(context.tx, key)
@@ -52,7 +52,7 @@ async def registered(context: HandlerContext[DispenserRegistered]) -> Done:
     result: dict[str, JsonValue] = {"dispenser": key}
     if not submitters:
         result["warning"] = (
-            "Nobody may report for this dispenser: name its broker users in the field submitters (rule 61)."
+            "No submitter is authorized to report for this dispenser. List its broker users in the submitters field (rule 61)."
         )
     return Done(result, brings=brings)
 
@@ -187,7 +187,7 @@ async def exemption_ended(context: HandlerContext[DispenserExemptionEnded]) -> D
     if existing is None:
         raise UNKNOWN
     if not await dispensers.end_exemption(context.tx, existing.dispenser, ended_on=context.message.ended_on):
-        raise Refuse("no_exemption", "No exemption of this dispenser holds beyond that day.", field="ended_on")
+        raise Refuse("no_exemption", "This dispenser has no exemption that extends beyond that date.", field="ended_on")
     context.publish("dispenser.exemption_ended", {"dispenser": existing.dispenser})
     return DONE
 
@@ -201,7 +201,9 @@ async def closed(context: HandlerContext[DispenserClosed]) -> Done:
     closed_on = context.message.closed_on
     stops_reminders = context.message.stops_reminders
     if stops_reminders and closed_on > context.today:
-        raise Refuse("in_the_future", "Reminders can stop only when the dispenser has closed.", field="closed_on")
+        raise Refuse(
+            "in_the_future", "Reminders cannot be stopped before the dispenser's closing date.", field="closed_on"
+        )
     if not await dispensers.close(
         context.tx,
         existing.dispenser,
@@ -210,6 +212,6 @@ async def closed(context: HandlerContext[DispenserClosed]) -> Done:
         corrects=context.message.administrator is not None,
         stops_reminders=stops_reminders,
     ):
-        raise Refuse("closed_before", "The dispenser has closed before.", field="dispenser")
+        raise Refuse("closed_before", "This dispenser has already been closed.", field="dispenser")
     context.publish("dispenser.closed", {"dispenser": existing.dispenser, "closed_on": closed_on.isoformat()})
     return DONE

@@ -117,7 +117,7 @@ def name_file(error: UncorrectedSubmission) -> str:
     """Return what people call the file of an open error."""
     if error.file_name:
         return error.file_name
-    return f"file {error.transaction_control}" if error.transaction_control else "a file without a name"
+    return f"file {error.transaction_control}" if error.transaction_control else "an unnamed file"
 
 
 def _find_arrived_records(failed_file: FailedFile, arrivals: Iterable[Arrival]) -> set[AwaitedRecord]:

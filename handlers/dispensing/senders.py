@@ -57,7 +57,7 @@ async def _sender_decided(context: HandlerContext[DispenserSenderDecided]) -> Do
     elif await is_sender(context, message.sender):
         await publishers.allow(context.tx, message.sender, dispenser.dispenser)
     else:
-        raise Refuse("sender_unknown", "No sender of this name may send records.", field="sender")
+        raise Refuse("sender_unknown", "No submitter with this name is authorized to submit records.", field="sender")
     return DONE
 
 

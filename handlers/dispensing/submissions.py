@@ -55,7 +55,7 @@ from store.messaging import receipts
 
 def defer_until_registered(*numbers: str) -> Defer:
     """Return the outcome that waits until the dispenser of these numbers is registered."""
-    text = "A dispenser of this submission is not registered yet (check R21)."
+    text = "A dispenser in this submission is not registered yet (check R21)."
     return Defer("dispenser_unknown", text, waits_for=f"dispenser:{next(filter(None, numbers), '')}")
 
 

@@ -20,7 +20,7 @@ from store.accounts import addresses
 from store.help_desk import conduct
 from store.help_desk.conduct import Act, Case, CaseStep, Complaint
 
-CASE_UNKNOWN: Final = Defer("case_unknown", "No case of this id has been reported.")
+CASE_UNKNOWN: Final = Defer("case_unknown", "No complaint with this ID has been filed.")
 
 
 @handles(ConductReported)
@@ -38,7 +38,7 @@ async def open_case(context: HandlerContext[ConductReported]) -> Done:
     )
     case = await conduct.insert(context.tx, report, year=context.today.year, now=context.now, seq=context.seq)
     if case is None:
-        raise Refuse("case_exists", "A case of this id was reported already.", field="case_id")
+        raise Refuse("case_exists", "A complaint with this ID has already been filed.", field="case_id")
     await announce_case(context, case)
     # ``brings`` wakes the messages about this case that arrived before it existed.
     return Done({"reference": case.reference}, brings=(f"case_id:{case.case_id}",))

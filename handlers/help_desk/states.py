@@ -18,11 +18,19 @@ from store.help_desk.conduct import Act as CaseAct
 from store.help_desk.conduct import State as CaseState
 from store.help_desk.tickets import Act, State, Ticket
 
-IS_RESOLVED = Refuse("ticket_resolved", "The ticket is resolved; reopen it first (rule 75).", field="ticket_id")
-IS_CLOSED = Refuse("ticket_closed", "The ticket is closed; reopen it, or open a new one (rule 75).", field="ticket_id")
-IS_OPEN = Refuse("ticket_open", "The ticket is open.", field="ticket_id")
-NOT_RESOLVED = Refuse("ticket_not_resolved", "A ticket is resolved before it is closed (rule 74).", field="ticket_id")
-CASE_IS_CLOSED = Refuse("case_closed", "The case has its outcome; only notes are added to it.", field="case_id")
+IS_RESOLVED = Refuse(
+    "ticket_resolved", "This ticket has been resolved. Please reopen it first (rule 75).", field="ticket_id"
+)
+IS_CLOSED = Refuse(
+    "ticket_closed", "This ticket is closed. Please reopen it or open a new ticket (rule 75).", field="ticket_id"
+)
+IS_OPEN = Refuse("ticket_open", "This ticket is already open.", field="ticket_id")
+NOT_RESOLVED = Refuse(
+    "ticket_not_resolved", "A ticket must be resolved before it can be closed (rule 74).", field="ticket_id"
+)
+CASE_IS_CLOSED = Refuse(
+    "case_closed", "An outcome has already been recorded for this complaint. You can only add notes.", field="case_id"
+)
 
 
 def _build_transitions(otherwise: State | Refuse, **exceptions: State | Refuse) -> Mapping[Act, State | Refuse]:
@@ -52,7 +60,8 @@ def next_ticket_state(ticket: Ticket, action: Act, today: date, policy: Policy) 
     if new_state == "open" and ticket.ended_at is not None and today > compute_reopen_deadline(ticket.ended_at, policy):
         return Refuse(
             "reopening_over",
-            f"A ticket is reopened within {policy.ticket_reopen_days} days of its end; open a new one (rule 75).",
+            f"A ticket can be reopened only within {policy.ticket_reopen_days} days after it is resolved or closed. "
+            "Please open a new ticket (rule 75).",
             field="ticket_id",
         )
     return new_state

@@ -36,8 +36,8 @@ from messages.ticket import (
 from store.help_desk import ticket_targets, tickets
 from store.help_desk.tickets import Act, Ticket, TicketStep
 
-TICKET_UNKNOWN: Final = Defer("ticket_unknown", "No ticket of this id has been opened.")
-_TARGET_NAMES: Final = {"vendor": "the system's vendor", "state_bureau": "the state's IT bureau"}
+TICKET_UNKNOWN: Final = Defer("ticket_unknown", "No ticket with this ID has been opened.")
+_TARGET_NAMES: Final = {"vendor": "the system vendor", "state_bureau": "the state's IT bureau"}
 _EMAIL_BATCH_INTERVAL: Final = timedelta(minutes=10)
 """Emails about steps are sent on ten-minute boundaries of the clock, so that several steps are combined into one email."""
 
@@ -52,7 +52,7 @@ async def open_ticket(context: HandlerContext[TicketOpened]) -> Done:
     message = context.message
     ticket = await tickets.insert(context.tx, message, year=context.today.year, now=context.now, seq=context.seq)
     if ticket is None:
-        raise Refuse("ticket_exists", "A ticket of this id is open already.", field="ticket_id")
+        raise Refuse("ticket_exists", "A ticket with this ID has already been opened.", field="ticket_id")
     deadline_texts = await _begin_targets(context, ticket)
     opening = next_help_desk_opening(context.now, context.policy)  # None while the help desk is open
     template_vars = {
@@ -96,7 +96,7 @@ async def recategorize_ticket(context: HandlerContext[TicketRecategorised]) -> D
     message = context.message
     previous = ticket.category
     if previous == message.category:
-        raise Refuse("same_category", "The ticket is in that category already.", field="category")
+        raise Refuse("same_category", "This ticket is already in that category.", field="category")
     await ticket_targets.end(context.tx, ticket, "recategorised", context.now)
     ticket = replace(ticket, category=message.category, period=ticket.period + 1)
     ticket = await _store_step(context, ticket, "recategorised", message.reason)
@@ -187,7 +187,9 @@ async def _load_for_step(context: HandlerContext[Any], action: Act) -> Ticket:
         raise TICKET_UNKNOWN
     reply_author = context.message.requester_email if action == "reply_received" else None
     if reply_author is not None and normalize_address(reply_author) != normalize_address(ticket.requester_email):
-        raise Refuse("not_the_requester", "Only the person who opened a ticket replies to it.", field="requester_email")
+        raise Refuse(
+            "not_the_requester", "Only the person who opened this ticket can reply to it.", field="requester_email"
+        )
     new_state = next_ticket_state(ticket, action, context.today, context.policy)
     if isinstance(new_state, Refuse):
         raise new_state

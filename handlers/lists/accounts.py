@@ -60,7 +60,7 @@ def _search_parameters(request: ListRequested) -> Mapping[str, str]:
 
 @newest_first(owners.account, page=1, query="lists_accounts.one", values=lambda request: {"only": request.reader or ""})
 async def account(context: AnyContext, rows: Sequence[Row]) -> Sequence[ListedAccount]:
-    """One's own profile, credentials, training and changes."""
+    """Your profile, credentials, training and account changes."""
     return [await _describe_account(context, row, is_for_staff=False) for row in rows]
 
 
@@ -74,7 +74,7 @@ async def account(context: AnyContext, rows: Sequence[Row]) -> Sequence[ListedAc
     values=_search_parameters,
 )
 async def accounts(context: AnyContext, rows: Sequence[Row]) -> Sequence[ListedAccount]:
-    """All accounts, the newest first. `search` takes parts of a name or address, or a whole number."""
+    """All accounts, newest first. `search` accepts part of a name or email address, or a complete identifier."""
     return [await _describe_account(context, row, is_for_staff=True) for row in rows]
 
 

@@ -15,7 +15,7 @@ from store.history import cards
 
 @computed_list(owners.administrator, is_slow=True)
 async def card_list(context: AnyContext, _: Sequence[Row]) -> Sequence[ListedCards]:
-    """Size and origin of the newest list of medical marijuana cards."""
+    """Size and source of the most recent list of medical marijuana cards."""
     newest = await cards.newest_list(context.tx)
     if newest is None:
         return []

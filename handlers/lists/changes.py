@@ -30,7 +30,7 @@ from store.contract import Row
 
 @newest_first(owners.administrator, page=20, query="change_requests.open", is_slow=True)
 async def changes(context: AnyContext, rows: Sequence[Row]) -> Sequence[ListedChange]:
-    """Open requests for a new role, a further DEA number, a new address or a correction of numbers, the newest first."""
+    """Pending requests for a new role, an additional DEA number, a new email address or a correction, newest first."""
     return [await describe_change_request(context, change_requests.from_row(row), is_for_staff=True) for row in rows]
 
 

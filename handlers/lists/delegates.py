@@ -21,7 +21,7 @@ from store.contract import Row
 
 @newest_first(owners.account, page=50, query="lists_delegates.open")
 async def delegates(context: AnyContext, rows: Sequence[Row]) -> Sequence[DelegateLink]:
-    """One's own delegates and supervisors, and requests for a link."""
+    """Your delegates and supervisors, and pending delegate requests."""
     confirmed_at = await links.get_roster_period_start(context.tx, context.message.reader)
     due_on = None
     if confirmed_at is not None:
@@ -43,7 +43,7 @@ async def delegates(context: AnyContext, rows: Sequence[Row]) -> Sequence[Delega
 
 @newest_first(owners.account, page=50, query="lists_delegates.ended")
 async def ended_links(_: AnyContext, rows: Sequence[Row]) -> Sequence[EndedLink]:
-    """One's own links that were refused or have ended."""
+    """Your delegate relationships that were declined or have ended."""
     return [row_to_model(EndedLink, row, **_describe_both_people(row)) for row in rows]
 
 

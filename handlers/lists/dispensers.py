@@ -56,7 +56,7 @@ def _search_parameters(request: ListRequested) -> Mapping[str, Value]:
     """Return the search as a number, and as the patterns of its words."""
     words = build_search_parameters(request.search or "")
     if request.search and request.state:
-        raise Refuse("not_valid", "This list takes a state or a search, not both.", field="state")
+        raise Refuse("not_valid", "This list can be filtered by state or by search, but not by both.", field="state")
     return {"number": normalize_identifier(request.only or request.search or ""), **words}
 
 
@@ -70,7 +70,7 @@ def _search_parameters(request: ListRequested) -> Mapping[str, Value]:
     values=_search_parameters,
 )
 async def dispensers(context: AnyContext, rows: Sequence[Row]) -> Sequence[ListedDispenser]:
-    """Dispensers by name, or those of a `state`; `search` takes parts of a name or address, or a number."""
+    """Dispensers by name, or filtered by `state`; `search` accepts part of a name or address, or an identifier."""
     dispensers_by_number = await register.load_by_number(context.tx, [_primary_number(row) for row in rows]) or {}
     reporting_statuses = await register.read_with_periods(context.tx, rows)
     # Nobody counts as late for a day whose submissions are still waiting in our own queue.
@@ -166,7 +166,7 @@ def _error_parameters(request: ListRequested) -> Mapping[str, Value]:
     values=_error_parameters,
 )
 async def uncorrected_files(context: AnyContext, rows: Sequence[Row]) -> Sequence[UncorrectedFile]:
-    """Open errors by file and pharmacy; `only` takes a file, `search` a number."""
+    """Uncorrected errors by file and pharmacy; `only` accepts a file, and `search` accepts an identifier."""
     dispensers_by_number = await register.load_by_number(context.tx, {row["number"] for row in rows}) or {}
     items = []
     for row in rows:
@@ -191,7 +191,7 @@ async def uncorrected_files(context: AnyContext, rows: Sequence[Row]) -> Sequenc
 
 @computed_list(owners.administrator)
 async def senders(context: AnyContext, _: Sequence[Row]) -> Sequence[ListedSender]:
-    """Senders of records in the settings; `only` takes any sender."""
+    """Data submitters in the settings; `only` accepts any submitter."""
     names = configured_senders(context.programme)
     only = context.message.only
     if only:

@@ -15,7 +15,7 @@ from store.measures.figures import load_quarter
 
 @computed_list(owners.administrator)
 async def figures(context: AnyContext, _: Sequence[Row]) -> Sequence[ListedFigures]:
-    """Measures of the last eight quarters, with small cells hidden."""
+    """Statistics for the last eight quarters, with small counts suppressed."""
     is_on = context.policy.figures_page
     quarter_names = map(str, reversed(shown_quarters(context.today))) if is_on else ()
     quarters = tuple([await load_quarter(context.tx, name) for name in quarter_names])

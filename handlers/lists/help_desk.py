@@ -29,7 +29,7 @@ _BLANKED_STAFF_FIELDS: Final = dict.fromkeys(("assignee", "escalated_to", "respo
 
 @newest_first(owners.requester, page=20, query="lists_help_desk.own_tickets")
 async def tickets(context: AnyContext, rows: Sequence[Row]) -> Sequence[ListedTicket]:
-    """One's own tickets with the answers."""
+    """Your help desk tickets and their responses."""
     items = []
     for row in rows:
         step_rows = await context.tx.rows("lists_help_desk.ticket_steps", no=row["no"])
@@ -59,7 +59,7 @@ def _choose_ticket_query(request: ListRequested) -> str:
     query=_choose_ticket_query,
 )
 async def open_tickets(context: AnyContext, rows: Sequence[Row]) -> Sequence[ListedTicket]:
-    """All open tickets, or those of a `state`; `search` takes a ticket's number or its requester's address."""
+    """All open tickets, or tickets filtered by `state`; `search` accepts a ticket number or the requester's email address."""
     return [await _describe_ticket_for_staff(context, row) for row in rows]
 
 
@@ -71,7 +71,7 @@ def _choose_case_query(request: ListRequested) -> str:
 
 @oldest_first(owners.administrator, page=20, states=("open", "referred", "closed"), query=_choose_case_query)
 async def conduct_cases(context: AnyContext, rows: Sequence[Row]) -> Sequence[ConductCase]:
-    """Misconduct cases without an outcome, or those of a `state`; never one about the reader."""
+    """Complaints without an outcome, or filtered by `state`. Complaints about the reader are excluded."""
     reader = context.message.administrator
     return [
         await _describe_case(context, row)

@@ -19,13 +19,13 @@ from store.contract import Row
 
 @newest_first(owners.account, page=50, states=("open", "closed"), query="lists_investigators.cases")
 async def cases(_: AnyContext, rows: Sequence[Row]) -> Sequence[ListedCase]:
-    """One's own cases of law enforcement."""
+    """Your law enforcement cases."""
     return [row_to_model(ListedCase, row) for row in rows]
 
 
 @newest_first(owners.administrator, page=50, is_searchable=True, query="lists_investigators.agencies")
 async def agencies(context: AnyContext, rows: Sequence[Row]) -> Sequence[ListedAgency]:
-    """Agencies that sent a list; with `only`, its people and their training."""
+    """Agencies that have submitted a personnel list; with `only`, one agency's personnel and their training."""
     return [row_to_model(ListedAgency, row, members=await _list_members(context, row)) for row in rows]
 
 

@@ -28,17 +28,18 @@ from store.registration import registrations
 from store.reviews import reviews
 
 READERS: Final[Mapping[str, str]] = MappingProxyType({
-    "anyone": "anyone: no reader is needed",
+    "anyone": "anyone: no reader is required",
     "prescriber": "`reader`: a prescriber, or a delegate with `on_behalf_of`",
     "account": "`reader`: any account",
-    "requester": "`reader`, `applicant` or `address`: who opened them",
+    "requester": "`reader`, `applicant` or `address`: the person who opened the tickets",
     "applicant": "`applicant`: the registration itself",
     "administrator": "`administrator`",
     "staff": "`staff` or `administrator`",
     "contact": "`reader` or `address`: a pharmacy's contact",
     **dict.fromkeys(
         ("submitter", "reporter", "uploader"),
-        "the sender itself, or `reader` or `address`: a pharmacy's contact, or who gets a sender's reports",
+        "the submitter itself, or `reader` or `address`: a pharmacy's contact, or a "
+            "recipient of a submitter's file status reports",
     ),
 })  # fmt: skip
 """For the documentation: which request field identifies the reader, by the name of the function that checks it."""
@@ -133,5 +134,5 @@ def _require_field(context: AnyContext, field: str) -> str:
     """Return the field of the request that identifies the reader. Refuse the request if it is missing."""
     value: str | None = getattr(context.message, field)
     if value is None:
-        raise Refuse("field_missing", f"This list needs the field {field}.", field=field)
+        raise Refuse("field_missing", f"The {field} field is required for this list.", field=field)
     return value

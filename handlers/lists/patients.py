@@ -41,7 +41,7 @@ async def reviews_due(context: AnyContext, rows: Sequence[Row]) -> Sequence[DueR
 
 @newest_first(owners.prescriber, page=25, by_day=True)
 async def alerts(context: AnyContext, rows: Sequence[Row]) -> Sequence[RaisedAlert]:
-    """Clinical alerts about one's own patients."""
+    """Clinical alerts about your patients."""
     return [
         row_to_model(RaisedAlert, row, patient=await _describe_recent_patient(context, row["patient_id"]))
         for row in rows
@@ -52,7 +52,7 @@ async def alerts(context: AnyContext, rows: Sequence[Row]) -> Sequence[RaisedAle
     owners.administrator, page=25, query=lambda request: "lists.posted_alert" if request.only else "lists.posted_alerts"
 )
 async def posted_alerts(context: AnyContext, rows: Sequence[Row]) -> Sequence[PostedAlert]:
-    """Alerts that users posted about patients."""
+    """Patient alerts that users have posted."""
     items = []
     for row in rows:
         _, patient_id = await patients.resolve(context.tx, row["patient_key"], row["part"])
@@ -62,7 +62,7 @@ async def posted_alerts(context: AnyContext, rows: Sequence[Row]) -> Sequence[Po
 
 @newest_first(owners.account, page=25)
 async def own_alerts(context: AnyContext, rows: Sequence[Row]) -> Sequence[PostedAlert]:
-    """One's own alerts about patients, also withdrawn ones."""
+    """Patient alerts that you have posted, including withdrawn alerts."""
     items = []
     for row in rows:
         patient = ListedPatient(patient_id=row["patient_key"] + row["part"])

@@ -16,7 +16,7 @@ from store.contract import Row
 
 @computed_list(owners.anyone)
 async def programme(context: AnyContext, _: Sequence[Row]) -> Sequence[ListedProgramme]:
-    """Roles with their fields and steps, the password rules, and the program's contact."""
+    """Roles with their fields and steps, the password rules, and the program's contact information."""
     policy = context.policy
     current_terms = await terms.get_current(context.tx, context.today)
     # An empty password meets no requirement, so checking it lists them all.

@@ -18,19 +18,19 @@ from store.contract import Row
 
 @newest_first(owners.administrator, page=25, query="lists_patients.open", values=lambda _: {"is_mix": 1})
 async def mixed_patients(_: AnyContext, rows: Sequence[Row]) -> Sequence[ListedProposal]:
-    """Open reports that may show two people."""
+    """Possible patient mix-ups that are pending review."""
     return [_describe_proposal(row) for row in rows]
 
 
 @newest_first(owners.administrator, page=25, query="lists_patients.open", values=lambda _: {"is_mix": 0})
 async def duplicate_patients(_: AnyContext, rows: Sequence[Row]) -> Sequence[ListedProposal]:
-    """Open proposals to merge two patients, the most likely first."""
+    """Possible patient matches that are pending review, most likely first."""
     return [_describe_proposal(row) for row in rows]
 
 
 @newest_first(owners.administrator, page=25, query="lists_patients.decided")
 async def decided_proposals(_: AnyContext, rows: Sequence[Row]) -> Sequence[ListedProposal]:
-    """Decisions to merge or separate patients, the latest first."""
+    """Decisions to merge or separate patient records, newest first."""
     return [_describe_proposal(row) for row in rows]
 
 

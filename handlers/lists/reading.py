@@ -204,8 +204,8 @@ def _build_filter_parameters(
     """Return the filters as the queries take them: empty if not given, and ``search`` also as a pattern for LIKE."""
     state, search = (message.state, message.search) if isinstance(message, ListRequested) else (None, None)
     if state and state not in definition.states:
-        offered = f"one of {', '.join(definition.states)}" if definition.states else "no state"
-        raise Refuse("not_valid", f"This list takes {offered}.", field="state")
+        offered = f"one of {', '.join(definition.states)}" if definition.states else "no state filter"
+        raise Refuse("not_valid", f"This list accepts {offered}.", field="state")
     if search and not definition.is_searchable:
         raise Refuse("not_valid", "This list cannot be searched.", field="search")
     words = " ".join((search or "").lower().split())
@@ -218,7 +218,7 @@ def _parse_cursor(cursor: str | None, first_cursor: str | int) -> str | int:
     if cursor is None or isinstance(first_cursor, str):
         return cursor or first_cursor
     if not cursor.isdecimal() or int(cursor) > _NUMERIC_CURSOR_MAX:
-        raise Refuse("not_valid", "This is not the value of `next` in a page of this list.", field="after")
+        raise Refuse("not_valid", "This is not the `next` value from a page of this list.", field="after")
     return int(cursor)
 
 

@@ -34,7 +34,7 @@ from store.registration import registrations as stored
 
 @oldest_first(owners.applicant, page=1, query="lists_registrations.own")
 async def registration(context: AnyContext, rows: Sequence[Row]) -> Sequence[ListedRegistration]:
-    """One's own registration: its state, and what is missing."""
+    """Your registration, with its status and any missing items."""
     return [await _describe_registration(context, row, is_for_administrator=False) for row in rows]
 
 
@@ -59,7 +59,7 @@ def _choose_query(request: ListRequested) -> str:
     is_slow=True,
 )
 async def registrations(context: AnyContext, rows: Sequence[Row]) -> Sequence[ListedRegistration]:
-    """Registrations with form, documents and warnings. Without a filter, those that wait for a decision."""
+    """Registrations with their forms, documents and warnings. Without a filter, only those pending a decision."""
     return [await _describe_registration(context, row, is_for_administrator=True) for row in rows]
 
 

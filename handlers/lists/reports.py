@@ -35,7 +35,7 @@ from store.dispensing.drugs import load_by_ndc
     other_queries={"pharmacy": "lists.submissions_of_pharmacy", "contact": "lists.submissions_of_contact"},
 )
 async def submissions(context: AnyContext, rows: Sequence[Row]) -> Sequence[Submission]:
-    """One's own files and lists of records, with their reports."""
+    """Your submissions and their file status reports."""
     items = []
     for row, visible_numbers in await _pair_with_visible_pharmacies(context, rows):
         report = json.loads(row["report"])
@@ -95,7 +95,7 @@ async def _pair_with_visible_pharmacies(
 
 @newest_first(owners.reporter, page=50, other_queries={"pharmacy": "lists.open_errors_of_pharmacy"})
 async def open_errors(context: AnyContext, rows: Sequence[Row]) -> Sequence[OpenError]:
-    """One's own records and failed files that are not stored yet, and what is wrong with them."""
+    """Your rejected records and files that have not been corrected yet, with their errors."""
     reports = await stored.load_reports(context.tx, {row["seq"] for row in rows})
     return [await _describe_error(context, row, reports[row["seq"]]) for row in rows]
 
@@ -137,7 +137,7 @@ def _list_validation_errors(report: Mapping[str, Any], row: Row) -> Sequence[Map
 
 @oldest_first(owners.reporter, page=50, other_queries={"pharmacy": "lists.missing_days_of_pharmacy"})
 async def missing_days(context: AnyContext, rows: Sequence[Row]) -> Sequence[MissingDays]:
-    """One's own pharmacies without a report for some days."""
+    """Your pharmacies that have unreported days."""
     # Nobody counts as late for a day whose submissions are still waiting in our own queue.
     processed_before = await find_unprocessed_day(context.tx, context.today, context.policy)
     items = []
@@ -166,7 +166,7 @@ async def missing_days(context: AnyContext, rows: Sequence[Row]) -> Sequence[Mis
 
 @computed_list(owners.contact)
 async def pharmacies(context: AnyContext, _: Sequence[Row]) -> Sequence[OwnPharmacy]:
-    """One's own pharmacies, their next deadline, and whether the sender may report for them."""
+    """Your pharmacies, their next deadlines, and whether the submitter is authorized to report for them."""
     (address,) = await owners.contact(context)
     policy = context.policy
     own_pharmacies = await dispensers.load_by_contact(context.tx, address)
@@ -195,6 +195,6 @@ async def pharmacies(context: AnyContext, _: Sequence[Row]) -> Sequence[OwnPharm
 
 @computed_list(owners.contact)
 async def drugs(context: AnyContext, _: Sequence[Row]) -> Sequence[ListedDrug]:
-    """One monitored drug; `only` takes its NDC, without hyphens."""
+    """One monitored drug; `only` accepts its NDC, without hyphens."""
     drugs_by_ndc = await load_by_ndc(context.tx, [context.message.only or ""]) or {}
     return [ListedDrug(ndc=ndc, name=drug.name) for ndc, drug in drugs_by_ndc.items()]

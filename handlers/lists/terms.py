@@ -20,7 +20,7 @@ from store.contract import Row
     query=lambda request: "lists_terms.in_force" if request.state else "lists_terms.every",
 )
 async def terms(context: AnyContext, rows: Sequence[Row]) -> Sequence[ListedTerms]:
-    """All versions of the terms of use, with their texts."""
+    """All versions of the terms of use, with their full text."""
     current_terms = await stored.get_current(context.tx, context.today)
     return [
         row_to_model(ListedTerms, row, in_force=current_terms is not None and current_terms.version == row["version"])

@@ -39,7 +39,7 @@ _PAGES_ABOUT_PEOPLE: Final = frozenset({"admin_account", "admin_change", "admin_
 
 @computed_list(owners.administrator, is_slow=True)
 async def today(context: Context, _: Sequence[Row]) -> Sequence[TodaySection]:
-    """Sections of the daily email, urgent first; `only` takes a `follow_up`."""
+    """Sections of the dashboard and daily email, most urgent first; `only` accepts a `follow_up`."""
     tx = context.tx
     last_digest_on = await sweep_runs.find_previous_run_date(tx, "administrators_digest", context.today)
     reader = only = None
@@ -78,7 +78,9 @@ async def _load_section(digest: DigestContext, section: Section) -> tuple[Sectio
         return await section.find(digest), section.to_do
     snapshot = await load_section_rows(digest, section)
     if snapshot is None:
-        return _placeholder("Not checked yet."), "This is checked once a day, for the daily email."
+        return _placeholder(
+            "This check has not run yet."
+        ), "This check runs once a day, when the daily email is prepared."
 
     checked_on, stored = snapshot
     current = stored
@@ -86,12 +88,12 @@ async def _load_section(digest: DigestContext, section: Section) -> tuple[Sectio
         # Drop the tasks that were done since then. Rows that did not fit into the email are assumed to be still open.
         still_open = await open_tasks(digest, section.follow_up, stored.entries)
         current = replace(still_open, number=still_open.number + stored.left_out, left_out=stored.left_out)
-    checked_text = f"This is checked once a day, last on {format_long_date(checked_on)}."
+    checked_text = f"This check runs once a day. It last ran on {format_long_date(checked_on)}."
     if current.rows:
         return current, f"{section.to_do} {checked_text}"
     if stored.rows:
-        return _placeholder("All that was found then is done."), checked_text
-    return _placeholder("Nothing was found then."), checked_text
+        return _placeholder("All items from the last check have been completed."), checked_text
+    return _placeholder("The last check found no items."), checked_text
 
 
 def _placeholder(text: str) -> SectionRows:
@@ -119,7 +121,7 @@ async def _describe_entry(tx: Transaction, entry: DigestEntry, section: Section)
         if len(holders) == 1:
             name = await _find_person_name(tx, holders[0].registration_id)
             return build_row(text=text, reference=holders[0].registration_id, name=name, about="account")
-        sentence += "; no single account has this number"
+        sentence += "; this number does not match exactly one account"
     return build_row(text=f"{section.about} {sentence}".lstrip())
 
 

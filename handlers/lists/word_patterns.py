@@ -29,7 +29,7 @@ def build_search_parameters(search: str) -> dict[str, str]:
     """Return the patterns as the values ``word_1`` to ``word_4`` of a query. Refuse a search with more words, or none."""
     patterns = word_patterns(search)
     if len(patterns) > _WORDS_MAX or (search and not patterns):
-        raise Refuse("not_valid", f"Search for one to {_WORDS_MAX} words.", field="search")
+        raise Refuse("not_valid", f"Enter between 1 and {_WORDS_MAX} search terms.", field="search")
     patterns += [""] * (_WORDS_MAX - len(patterns))
     return {f"word_{position}": pattern for position, pattern in enumerate(patterns, 1)}
 

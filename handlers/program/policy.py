@@ -86,135 +86,174 @@ class Policy(BaseModel):
 
     model_config = ConfigDict(frozen=True)
 
-    time_zone: str = Field("America/New_York", description="The time zone of the program. Calendar days follow it.")
+    time_zone: str = Field("America/New_York", description="The program's time zone, which determines calendar dates.")
     password_days: Length = Field(90, description="Days until a password expires (rule 32).")
-    password_warning_days: Days = Field(9, description="Days before the expiry with a daily warning (rule 33).")
-    password_length_min: int = Field(
-        8, ge=1, le=128, description="The least number of characters in a password (rule 30)."
+    password_warning_days: Days = Field(
+        9, description="How many days before a password expires the daily warnings begin (rule 33)."
     )
+    password_length_min: int = Field(8, ge=1, le=128, description="The minimum password length (rule 30).")
     login_failures_max: int = Field(
-        4, ge=1, le=100, description="The number of failed logins that lock an address (rule 37)."
+        4,
+        ge=1,
+        le=100,
+        description="The number of failed sign-in attempts after which an email address is locked out (rule 37).",
     )
     login_window_minutes: Positive = Field(
-        7 * 24 * 60, description="How long a failed login counts (rule 37). Failed logins are kept for a week at most."
+        7 * 24 * 60,
+        description=(
+            "How long a failed sign-in attempt counts toward a lockout (rule 37). "
+            "Failed attempts are kept for up to a week."
+        ),
     )
     lock_minutes: Positive = Field(
-        10, description="How long the first lock of an address lasts (rule 37). Each further lock lasts twice as long."
+        10, description="The duration of the first lockout (rule 37). Each additional lockout lasts twice as long."
     )
     login_sealed_minutes: Positive = Field(
-        5, description="The greatest age of a sealed password when the login arrives (rule 38)."
+        5, description="The maximum age of a sealed password when the sign-in request arrives (rule 38)."
     )
-    reset_minutes: Positive = Field(20, description="How long a link for a new password works (rule 36).")
-    resets_per_hour: Positive = Field(3, description="How many such links an address may request in an hour (rule 36).")
-    session_idle_minutes: Positive = Field(15, description="Minutes without activity that end a session (rule 120).")
-    session_hours: Positive = Field(12, description="Hours after which a session ends in any case (rule 120).")
+    reset_minutes: Positive = Field(20, description="How long a password reset link is valid (rule 36).")
+    resets_per_hour: Positive = Field(
+        3, description="The maximum number of password reset links per email address per hour (rule 36)."
+    )
+    session_idle_minutes: Positive = Field(
+        15, description="Minutes of inactivity after which a session expires (rule 120)."
+    )
+    session_hours: Positive = Field(
+        12, description="The maximum duration of a session in hours, regardless of activity (rule 120)."
+    )
     second_factor_required: bool = Field(
-        default=True, description="Whether a session has no rights until its account has a second factor (rule 122)."
+        default=True,
+        description=(
+            "Whether a user must set up multi-factor authentication (MFA) before a session has any permissions (rule 122)."
+        ),
     )
-    address_change_hours: Positive = Field(24, description="How long a link to a new email address works (rule 22).")
+    address_change_hours: Positive = Field(
+        24, description="How long the link that confirms a new email address is valid (rule 22)."
+    )
     credential_warning_days: tuple[Days, ...] = Field(
-        (30, 14, 7, 1), description="Days before a credential expires on which its holder gets a warning (rule 21)."
+        (30, 14, 7, 1), description="How many days before a credential expires its holder is warned (rule 21)."
     )
     invite_unregistered: bool = Field(
-        default=False, description="Whether CSP holders without an account get reminders by email (rule 5)."
+        default=False, description="Whether CSP holders without an account receive email reminders (rule 5)."
     )
-    invitation_days: Length = Field(30, description="The least number of days between two such reminders (rule 5).")
+    invitation_days: Length = Field(
+        30, description="The minimum number of days between reminders to a CSP holder without an account (rule 5)."
+    )
     verification_hours: int = Field(
-        48, ge=1, le=720, description="How long a link works that verifies an address (rule 13)."
+        48, ge=1, le=720, description="How long an email verification link is valid (rule 13)."
     )
     verification_pause_minutes: int = Field(
-        2, ge=0, le=1440, description="The pause before another such link may be requested (rule 13)."
+        2, ge=0, le=1440, description="The minimum time between requests for an email verification link (rule 13)."
     )
     registration_reminder_days: tuple[Days, ...] = Field(
-        (7, 14), description="Days of waiting after which an applicant is reminded of what is missing (rule 12)."
+        (7, 14), description="Days after which an applicant is reminded of missing items (rule 12)."
     )
     registration_expiry_days: Length = Field(
-        30, description="Days of waiting for the applicant after which a registration expires (rule 12)."
+        30, description="Days without action by the applicant after which a registration expires (rule 12)."
     )
     registration_late_days: Days = Field(
-        14, description="Days of waiting for an administrator after which a registration is late (rule 11)."
+        14, description="Days pending administrator review after which a registration is late (rule 11)."
     )
     registration_overdue_days: Days = Field(
-        21, description="Days of waiting for an administrator after which a registration is overdue (rule 11)."
+        21, description="Days pending administrator review after which a registration is overdue (rule 11)."
     )
     roster_days: Length = Field(
         180, description="Days after which a supervisor must confirm the list of delegates again (rule 23)."
     )
     roster_reminder_days: int = Field(
-        30, ge=1, le=366, description="Days between two reminders to confirm that list (rule 23)."
+        30, ge=1, le=366, description="Days between reminders to confirm the list of delegates (rule 23)."
     )
     defer_seconds: Positive = Field(
         60,
-        description="The first wait of a message whose prerequisite is missing. Each further wait lasts twice as long.",
+        description="The first retry delay for a message whose prerequisite is missing. The delay doubles with each retry.",
     )
-    defer_days: Days = Field(7, description="Days that a message waits for its prerequisite. Then it is a dead letter.")
+    defer_days: Days = Field(
+        7, description="Days that a message waits for its prerequisite before it becomes a dead letter."
+    )
     retry_seconds: int = Field(
         5,
         ge=1,
         le=3600,
-        description="The first wait of a message that failed. Each further wait lasts four times as long.",
+        description="The first retry delay for a message that failed. Each additional delay is four times as long.",
     )
     retry_attempts_max: int = Field(
-        5, ge=1, le=10, description="Attempts to handle a message that fails. Then it is a dead letter."
+        5,
+        ge=1,
+        le=10,
+        description="The number of attempts to process a failing message before it becomes a dead letter.",
     )
     state: str = Field("CT", description="The state whose holidays are not business days (rules 40 and 72).")
     begins_on: Annotated[date, Field(ge=date(1970, 1, 1), le=date(2199, 12, 31))] | None = Field(
         None,
-        description="The first day of duty after a switch from another system, such as 2027-03-01. Nothing earlier is late "
-        "or missed, and until then sweeps send no email to users or pharmacies.",
+        description=(
+            "The cutover date from another system, such as 2027-03-01. Nothing before this date is considered late or "
+            "missed, and until then scheduled jobs send no email to users or pharmacies."
+        ),
     )
-    closing_days: frozenset[date] = Field(frozenset(), description="Further days on which the program is closed.")
+    closing_days: frozenset[date] = Field(
+        frozenset(), description="Additional days on which the program office is closed."
+    )
     help_desk_opens: time = Field(
         time(8), description="When the help desk opens, in the time zone of the program (rule 72)."
     )
     help_desk_closes: time = Field(time(17), description="When the help desk closes (rule 72).")
     ticket_response: ResponseTargets = Field(
         default_factory=ResponseTargets,
-        description="The time to answer a ticket, by category (rule 71), such as TICKET_RESPONSE__HIGH=3 hours. For critical "
-        "tickets the clock never stops.",
+        description=(
+            "The target response time for a ticket, by category (rule 71), such as TICKET_RESPONSE__HIGH=3 hours. "
+            "For critical tickets, the clock never stops."
+        ),
     )
     ticket_resolution: ResolutionTargets = Field(
-        default_factory=ResolutionTargets, description="The time to solve a ticket, by category (rule 71)."
+        default_factory=ResolutionTargets, description="The target resolution time for a ticket, by category (rule 71)."
     )
     ticket_warning_percent: int = Field(
         80,
         ge=1,
         le=99,
-        description="The part of that time after which the administrators get a warning, in percent (rule 74).",
+        description="The percentage of the target time after which administrators are warned (rule 74).",
     )
-    ticket_reopen_days: Days = Field(14, description="Days after its end in which a ticket can be reopened (rule 75).")
+    ticket_reopen_days: Days = Field(
+        14, description="Days during which a resolved or closed ticket can be reopened (rule 75)."
+    )
     authorisation_failures_max: Positive = Field(
         5,
-        description="Messages without permission that a sender may send in a day. More open a conduct case (rules 25 and 61).",
+        description=(
+            "The number of unauthorized messages allowed per sender per day. "
+            "Exceeding it opens a complaint (rules 25 and 61)."
+        ),
     )
     mails_per_recipient_hour: Positive = Field(
         30,
-        description="Emails to one recipient in an hour. Further ones are delayed, except urgent ones.",
+        description="The maximum number of emails per recipient per hour. Additional emails are delayed unless they are urgent.",
     )
     transient_bounces_max: int = Field(
         5,
         ge=2,
-        description="How many transient bounces count as a permanent one.",
+        description="The number of soft bounces that are treated as a hard bounce.",
     )
-    transient_bounce_days: Days = Field(30, description="Days in which these transient bounces must happen.")
+    transient_bounce_days: Days = Field(30, description="The period, in days, within which soft bounces are counted.")
     inbox_days: int = Field(
         400,
         ge=90,
         le=36_600,
-        description="Days in which the inbox recognizes a repeated message. Then only its sender and time are kept (rule 50).",
+        description=(
+            "Days during which the inbox detects a duplicate message. "
+            "Afterward, only its sender and time are kept (rule 50)."
+        ),
     )
     report_years: int = Field(
-        6, ge=6, le=100, description="Years for which the stored copy of a history report is kept (rule 112)."
+        6, ge=6, le=100, description="Years for which the stored copy of a patient report is kept (rule 112)."
     )
-    refused_days: int = Field(30, ge=1, le=90, description="Days for which a refused message is kept for operators.")
+    refused_days: int = Field(30, ge=1, le=90, description="Days for which a rejected message is kept for operators.")
     outbox_days: int = Field(
-        90, ge=14, le=36_600, description="Days for which the texts of emails, events and answers are kept."
+        90, ge=14, le=36_600, description="Days for which the content of emails, events and replies is kept."
     )
     review_supply_days_max: Days = Field(
-        3, description="Days of supply that need no review before the prescription (rule 51)."
+        3, description="The largest days' supply that can be prescribed without a PMP review (rule 51)."
     )
     review_window_days: Days = Field(
-        1, description="Days before the prescription in which the review may happen (rule 51)."
+        1, description="How many days before the prescription the PMP review can take place (rule 51)."
     )
     review_days: Length = Field(90, description="Days between two reviews of a treatment (rules 52 and 55).")
     review_days_schedule_v: Length = Field(
@@ -231,34 +270,46 @@ class Policy(BaseModel):
         "replaces the weekly email with daily delivery.",
     )
     treatment_gap_days: Days = Field(30, description="Days without supply after which a treatment has ended (rule 54).")
-    treatment_prolonged_days: Days = Field(90, description="Days after which a treatment is prolonged (rule 54).")
+    treatment_prolonged_days: Days = Field(
+        90, description="Days after which a treatment is considered prolonged (rule 54)."
+    )
     alert_window_days: Length = Field(
-        90, description="Days in which an alert counts prescribers and dispensers (rule 29)."
+        90, description="The period, in days, over which a clinical alert counts prescribers and dispensers (rule 29)."
     )
     alert_prescribers: int = Field(
-        0, ge=0, description="The number of prescribers for an alert (rule 29). 0 switches this limit off."
+        0,
+        ge=0,
+        description="The number of prescribers that triggers a clinical alert (rule 29). 0 disables this threshold.",
     )
     alert_dispensers: int = Field(
         0,
         ge=0,
-        description="The number of dispensers for an alert (rule 29). If both limits are set, both must be reached.",
+        description=(
+            "The number of dispensers that triggers a clinical alert (rule 29). "
+            "If both thresholds are set, both must be reached."
+        ),
     )
     alert_opioid_with_benzodiazepine: bool = Field(
         False, description="Whether overlapping supplies of an opioid and a benzodiazepine raise an alert (rule 29)."
     )
     alert_daily_mme: int = Field(
-        0, ge=0, description="Daily morphine milligram equivalents that raise an alert (rule 29). 0 switches this off."
+        0, ge=0, description="The MME/day that triggers a clinical alert (rule 29). 0 disables this threshold."
     )
     figures_page: bool = Field(
-        False, description='Whether a sweep computes the quarters for the administrators\' page "Figures" (rule 128).'
+        False,
+        description=(
+            "Whether a scheduled job computes quarterly measures for the administrators' Statistics page (rule 128)."
+        ),
     )
     figures_email: bool = Field(
-        False, description="Whether prescribers get an email with their figures after each quarter (rule 128)."
+        False, description="Whether prescribers receive an email with their statistics after each quarter (rule 128)."
     )
     check_severities: dict[str, Setting] = Field(
         default_factory=dict,
-        description='Severities of checks by id, such as {"F10": "file"}. They are file, error, warning or off. The checks R02, '
-        "R03, R08, R11, R18 and those that every file needs cannot change.",
+        description=(
+            'The severity of each check by ID, such as {"F10": "file"}: file, error, warning or off. '
+            "R02, R03, R08, R11, R18 and the checks that every file must pass cannot be changed."
+        ),
     )
     asap_versions: frozenset[str] = Field(
         frozenset(VERSIONS), min_length=1, description="The accepted ASAP versions of files (check F02, rule 45)."
@@ -267,44 +318,53 @@ class Policy(BaseModel):
         NDC_DIGITS,
         ge=11,
         le=12,
-        description="Digits of an NDC (check R09). After a change the table of monitored drugs is loaded again.",
+        description="The number of digits in an NDC (check R09). Reload the drug table after changing this setting.",
     )
     drug_table_days_max: int = Field(
-        35, ge=1, le=3650, description="Days after which the table of drugs is too old, and needs a person (rule 44)."
+        35,
+        ge=1,
+        le=3650,
+        description="Days after which the drug table is considered out of date and raises an operator alert (rule 44).",
     )
     faults_listed_max: int = Field(
         100,
         ge=1,
         le=1000,
-        description="The number of errors that a report lists (rule 47). It always says how many there are.",
+        description="The maximum number of errors listed in a file status report (rule 47). The total is always shown.",
     )
     file_segments_max: int = Field(
-        1_000_000, ge=100, description="The largest number of segments in a file (check F15)."
+        1_000_000, ge=100, description="The maximum number of segments in a file (check F15)."
     )
     segment_chars_max: int = Field(
-        8_192, ge=1024, le=65_536, description="The largest number of characters in a segment (check F15)."
+        8_192, ge=1024, le=65_536, description="The maximum number of characters in a segment (check F15)."
     )
     file_unpacked_bytes_max: int = Field(
         64 * 1024 * 1024,
         ge=1024,
         le=96 * 1024 * 1024,
-        description="The largest size of an unpacked file in bytes (check F15).",
+        description="The maximum uncompressed size of a file, in bytes (check F15).",
     )
 
     short_supply_hours: int = Field(
         48,
         ge=0,
         le=8784,
-        description="A supply of at most so many hours is exempt or not reportable (rules 43 and 44).",
+        description="A supply for this many hours or fewer is exempt or not reportable (rules 43 and 44).",
     )
-    veterinarian_report_days: Length = Field(7, description="Days in which a veterinarian must report again (rule 41).")
+    veterinarian_report_days: Length = Field(
+        7, description="The maximum number of days between a veterinarian's submissions (rule 41)."
+    )
     overdue_notice_days: tuple[Annotated[int, Field(ge=1, le=366)], ...] = Field(
         (1, 3, 5),
         min_length=1,
-        description="Business days on which an overdue dispenser gets an email (rule 42). Later the administrators see it in "
-        "their list.",
+        description=(
+            "Business days on which an overdue dispenser receives an email (rule 42). "
+            "After that, it appears in the administrators' list."
+        ),
     )
-    error_reminder_days: Days = Field(7, description="Days with a daily reminder of records in error (rule 47).")
+    error_reminder_days: Days = Field(
+        7, description="The number of days on which a daily reminder about rejected records is sent (rule 47)."
+    )
     unregistered_submitter: Literal["accept", "warn", "refuse"] = Field(
         "refuse",
         description="What happens to records if their dispenser is not registered for the sender (rule 61).",
@@ -314,17 +374,18 @@ class Policy(BaseModel):
     )
 
     history_days: Length = Field(
-        365, description="Days that a patient's history covers if the request names no period."
+        365, description="The number of days that a patient report covers if the request has no date range."
     )
-    history_days_max: Length = Field(1096, description="The largest number of days that a patient's history covers.")
+    history_days_max: Length = Field(1096, description="The maximum number of days that a patient report can cover.")
     history_searches_max: Positive = Field(
-        30, description="Searches that one user may make in 10 minutes. It slows down the misuse of a stolen account."
+        30,
+        description="The maximum number of searches per user in 10 minutes. This limits the misuse of a stolen account.",
     )
     history_choice_minutes: Positive = Field(
-        15, description="How long a user may choose from a list of persons (rule 83)."
+        15, description="How long a user has to select from a list of matching patients (rule 83)."
     )
     history_collect_days: Length = Field(
-        30, description="Days in which an investigator may collect an approved history (rule 97)."
+        30, description="Days during which an investigator can retrieve an approved patient report (rule 97)."
     )
 
     @field_validator("check_severities", mode="before")
@@ -344,7 +405,7 @@ class Policy(BaseModel):
     @classmethod
     def _versions_are_known(cls, value: frozenset[str]) -> frozenset[str]:
         if value - set(VERSIONS):
-            raise ValueError(f"must be some of {', '.join(VERSIONS)}")
+            raise ValueError(f"must be one or more of {', '.join(VERSIONS)}")
         return value
 
     @model_validator(mode="after")

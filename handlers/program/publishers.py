@@ -68,9 +68,9 @@ class Publishers:
         missing = [user for user in allowed if user not in self._speaks_for and self._needs_groups(user)]
         if missing:
             raise Misconfigured(
-                f"PMP_SPEAKS_FOR does not say for whom these broker users may speak: {', '.join(missing)}. "
+                f"PMP_SPEAKS_FOR does not specify on whose behalf these broker users can act: {', '.join(missing)}. "
                 f'Example: PMP_SPEAKS_FOR={{"{missing[0]}": ["applicants", "account_holders"]}}. '
-                f"The groups are {', '.join(GROUPS)}; [] means nobody."
+                f"The groups are {', '.join(GROUPS)}; [] means no one."
             )
 
     def __iter__(self) -> Iterator[str]:
@@ -108,17 +108,17 @@ class Publishers:
         """
         if envelope.sender == UNKNOWN_SENDER:
             raise NotAuthorised(
-                "The property user_id is missing. Set it to your broker user (rule 61).", field="user_id"
+                "The user_id property is missing. Set it to your broker user name (rule 61).", field="user_id"
             )
         if not self._may_send(envelope.sender, envelope.kind):
             if envelope.sender in self._added:
                 raise NotAuthorised(
-                    f"This sender may send only {_ADDED_USER_PREFIX}*, without {_SERVER_ONLY_KIND} (rule 61).",
+                    f"This sender is authorized to send only {_ADDED_USER_PREFIX}*, except {_SERVER_ONLY_KIND} (rule 61).",
                     field="type",
                 )
             raise NotAuthorised(
-                "This sender may not send messages of this kind (rule 61). "
-                f"The setting PMP_PUBLISHERS says what the broker user {envelope.sender} may send.",
+                "This sender is not authorized to send this message type (rule 61). "
+                f"The PMP_PUBLISHERS setting lists what the broker user {envelope.sender} can send.",
                 field="type",
             )
 
@@ -134,8 +134,8 @@ class Publishers:
         group = message.acted_by[field]
         if not self._may_speak_for(sender, group):
             raise NotAuthorised(
-                f"This sender may not speak for {group.replace('_', ' ')} (rule 61). "
-                f"The setting PMP_SPEAKS_FOR says for whom the broker user {sender} may speak.",
+                f"This sender is not authorized to act on behalf of {group.replace('_', ' ')} (rule 61). "
+                f"The PMP_SPEAKS_FOR setting lists on whose behalf the broker user {sender} can act.",
                 field=field,
             )
 
@@ -159,10 +159,10 @@ def _validate_patterns(allowed: Mapping[str, Collection[str]]) -> None:
     """Reject the placeholder for unknown senders as a user name, and any pattern that matches no kind."""
     for user, patterns in allowed.items():
         if user == UNKNOWN_SENDER:
-            raise Misconfigured(f"PMP_PUBLISHERS: {user} is no broker user: RabbitMQ does not check it.")
+            raise Misconfigured(f"PMP_PUBLISHERS: {user} is not a broker user, so RabbitMQ does not authenticate it.")
         for pattern in patterns:
             if not any(_pattern_matches(pattern, kind) for kind in kinds()):
-                raise Misconfigured(f"PMP_PUBLISHERS: no kind is named {pattern} (publisher {user}).")
+                raise Misconfigured(f"PMP_PUBLISHERS: no message type matches {pattern} (publisher {user}).")
 
 
 def _list_acting_groups(model: type[Message]) -> set[str]:

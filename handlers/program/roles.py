@@ -102,7 +102,7 @@ class Roles:
         """
         role = self.find(name)
         if role is None:
-            raise Misconfigured("A role that is in use is not in the table of roles any more (PMP_ROLES_FILE).")
+            raise Misconfigured("A role that is in use is no longer in the role table (PMP_ROLES_FILE).")
         return role
 
 
@@ -129,9 +129,9 @@ def load_roles(file: Path | None) -> Roles:
     try:
         overrides = parse_toml(file.read_bytes())
     except OSError as error:
-        raise Misconfigured(f"The table of roles cannot be read: {error.strerror}.") from None
+        raise Misconfigured(f"The role table cannot be read: {error.strerror}.") from None
     except Malformed as error:
-        raise Misconfigured(f"The table of roles cannot be read. {error.text}") from None
+        raise Misconfigured(f"The role table cannot be read. {error.text}") from None
     profiles = dict(standard["profile"])
     for name, profile in overrides.get("profile", {}).items():
         profiles[name] = {**profiles.get(name, {}), **profile}
@@ -142,10 +142,10 @@ def _build_roles(table: Mapping[str, Any]) -> Roles:
     roles_by_name = {}
     for name, profile in table["role"].items():
         if profile not in table["profile"]:
-            raise Misconfigured(f"The role {name} has a profile that the table of roles does not hold.")
+            raise Misconfigured(f"The role {name} has a profile that is not defined in the role table.")
         try:
             roles_by_name[name] = Role(name=name, profile=profile, **table["profile"][profile])
         except ValidationError as error:
             location = ".".join(str(segment) for segment in error.errors()[0]["loc"])
-            raise Misconfigured(f"The profile {profile} in the table of roles is wrong at {location}.") from None
+            raise Misconfigured(f"The profile {profile} in the role table is invalid at {location}.") from None
     return Roles(roles_by_name)

@@ -32,7 +32,7 @@ IDENTITY_FIELD_LABELS: Final = {
     "last_name": "Last name",
     "license_number": "License number",
     "dea_number": "DEA number",
-    "institution_dea_number": "Institution's DEA number",
+    "institution_dea_number": "Institutional DEA number",
     "institution_dea_suffix": "DEA suffix",
     "npi": "NPI",
     "csp_number": "CSP number",
@@ -95,6 +95,6 @@ async def recheck_credentials(context: Context, account_id: str, changed: Collec
         # A new number for which the licensing system has reported no status counts as valid.
         has_unreported_number = kind in changed and kind not in reported_kinds
         if kind not in required_kinds or has_unreported_number:
-            reason = f"Your access no longer depends on the {CREDENTIAL_NAMES[kind]} that has ended."
+            reason = f"Your access no longer depends on the {CREDENTIAL_NAMES[kind]} that is no longer active."
             account = await lock_account(context, account_id)  # its state may have changed above
             await end_suspension(context, account, cause, reason, actor=by)

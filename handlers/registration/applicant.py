@@ -56,7 +56,7 @@ async def register(context: HandlerContext[RegistrationSubmitted, str]) -> Done:
     message = context.message
     registration_id = context.message.registration_id
     if await registrations.get(context.tx, registration_id) is not None:
-        raise Refuse("registration_exists", "A registration of this id exists already.", field="registration_id")
+        raise Refuse("registration_exists", "A registration with this ID already exists.", field="registration_id")
     if not message.hides_accounts:
         await check_address_free(context.tx, message.email, field="email")
     role, form = await _validate_role_and_form(context, message)
@@ -131,33 +131,41 @@ def require_role(context: AnyContext, name: str) -> Role:
     role = context.programme.roles.find(name)
     if role is None:
         names = ", ".join(sorted(offered_role.name for offered_role in context.programme.roles))
-        raise Refuse("role_unknown", f"There is no such role (rule 3). The roles are: {names}.", field="role")
+        raise Refuse(
+            "role_unknown", f"This role does not exist (rule 3). The available roles are: {names}.", field="role"
+        )
     return role
 
 
 def check_named_supervisors(supervisors: Collection[str], role: Role) -> None:
     """Refuse a form that names no supervisor although the role needs one, or the other way around (rule 7)."""
     if role.supervisor and not supervisors:
-        raise Refuse("supervisor_missing", "This role names at least one supervisor (rule 7).", field="supervisors")
+        raise Refuse("supervisor_missing", "This role requires at least one supervisor (rule 7).", field="supervisors")
     _refuse_unneeded_supervisors(supervisors, role)
 
 
 def _refuse_unneeded_supervisors(supervisors: Collection[str], role: Role) -> None:
     if supervisors and not role.supervisor:
-        raise Refuse("no_supervisors", "This role has no supervisor (rule 7).", field="supervisors")
+        raise Refuse("no_supervisors", "This role cannot have a supervisor (rule 7).", field="supervisors")
 
 
 @handles(RegistrationEmailVerified, prepare=hash_token)
 async def verify_address(context: HandlerContext[RegistrationEmailVerified, str]) -> Done:
     """Store that the address is verified, and ask the supervisors for approval (rules 7, 13)."""
     if context.message.must_exist and await registrations.get(context.tx, context.message.registration_id) is None:
-        raise Refuse("link_unknown", "No link was sent for this id (rule 13).", field="registration_id")
+        raise Refuse(
+            "link_unknown", "No verification link was sent for this registration ID (rule 13).", field="registration_id"
+        )
     registration = await load_for_step(context, "email_verified")
     token_hash = context.prepared
     if token_hash != registration.verification_hash:
-        raise Refuse("link_unknown", "The link is not the one that was sent last (rule 13).", field="token")
+        raise Refuse(
+            "link_unknown",
+            "This is not the most recent verification link. Please use the link in the latest email (rule 13).",
+            field="token",
+        )
     if registration.verification_ends_at is None or context.now >= registration.verification_ends_at:
-        raise Refuse("link_expired", "The link has expired; a new one can be requested (rule 13).", field="token")
+        raise Refuse("link_expired", "This link has expired. Please request a new link (rule 13).", field="token")
     verified = replace(registration, verified_at=context.now)
     if verified.hides_accounts:
         saved = await _compare_with_accounts(context, verified)
@@ -184,8 +192,10 @@ async def _compare_with_accounts(context: AnyContext, registration: Registration
     if conflicting_fields := await find_fields_with_used_numbers(context, registration.applicant):
         labels = join_with_and([NUMBER_LABELS[name] for name in conflicting_fields])
         question = (
-            f"Another account has the {labels} on your form. If you mistyped, correct your "
-            "details. If that account is yours, withdraw this registration and sign in to it. Otherwise, tell us in your answer."
+            f"Another account already has the {labels} that you entered. "
+            "If you made a typing error, please correct your information. "
+            "If that account is yours, withdraw this registration and sign in to that account. "
+            "Otherwise, please explain in your response."
         )
         await registrations.add_question(tx, registration_id, question, by="system", now=context.now)
     saved = await save_registration(context, registration)
@@ -205,7 +215,9 @@ async def send_new_link(context: HandlerContext[RegistrationVerificationRequeste
     if registration.verification_ends_at is not None:
         last_sent_at = registration.verification_ends_at - lifetime
         if context.now < last_sent_at + pause:
-            raise Refuse("too_soon", "A link was sent a moment ago.", field="registration_id")
+            raise Refuse(
+                "too_soon", "A link was just sent. Please wait before requesting another one.", field="registration_id"
+            )
     link = new_link(context.programme.vault, "/verify", registration.registration_id)
     changed = replace(registration, verification_hash=link.secret_hash, verification_ends_at=context.now + lifetime)
     notices.send_verification_link(context, await save_registration(context, changed), link)
@@ -218,7 +230,7 @@ async def store_document(context: HandlerContext[RegistrationDocumentReceived]) 
     message = context.message
     registration = await load_for_step(context, "document_received")
     if not await documents.insert(context.tx, message, seq=context.seq):
-        raise Refuse("document_exists", "The registration has a document of this id.", field="document_id")
+        raise Refuse("document_exists", "This registration already has a document with this ID.", field="document_id")
     if registration.state != "approved":
         await save_registration(context, registration)
     context.publish(
@@ -244,7 +256,7 @@ async def store_information(context: HandlerContext[RegistrationInformationSuppl
         form = await validate_form(context, message.applicant, role, hides_accounts=registration.is_unproven)
     _refuse_unneeded_supervisors(message.supervisors, role)
     if message.supervisors and registration.is_unproven:
-        raise Refuse("not_ready", "Confirm your email address first (rule 127).", field="supervisors")
+        raise Refuse("not_ready", "Please verify your email address first (rule 127).", field="supervisors")
     supervisors = await load_supervisors(context, message.supervisors)
     was_asked = await registrations.has_open_question(context.tx, registration.registration_id)
     if not was_asked and _identity_values(form) != _identity_values(registration.applicant):

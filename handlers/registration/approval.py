@@ -44,7 +44,7 @@ async def decide_as_supervisor(context: HandlerContext[ApprovalSupervisorDecided
     ids = registration_id, supervisor.account_id
     decision: Literal["approved", "refused"] = "approved" if message.decision == "approve" else "refused"
     if not await delegates.decide(context.tx, *ids, decision, now=context.now, reason=message.reason):
-        text = "This supervisor was not asked, or has decided already (rule 7)."
+        text = "This supervisor has no pending request from the applicant, or has already responded (rule 7)."
         raise Refuse("nothing_asked", text, field="supervisor")
     if registration.state != "approved":
         has_supervisor = any(link.is_open for link in await delegates.list_supervisors(context.tx, registration_id))
@@ -66,7 +66,7 @@ async def judge_document(context: HandlerContext[ApprovalDocumentJudged]) -> Don
     message = context.message
     registration = await load_for_step(context, "document_judged")
     if not await documents.record_decision(context.tx, message, now=context.now):
-        raise Refuse("document_unknown", "The registration has no document of this id.", field="document_id")
+        raise Refuse("document_unknown", "This registration has no document with this ID.", field="document_id")
     if registration.state != "approved":
         await save_registration(context, registration, has_new_request=message.verdict == "deficient")
     elif message.verdict == "deficient":
@@ -99,7 +99,11 @@ async def _approve(context: HandlerContext[ApprovalAdministratorDecided], regist
     today = context.today
     message = context.message
     if message.form_version not in (None, hash_form(registration.applicant)):
-        raise Refuse("form_changed", "The applicant has corrected the form since you read it.", field="form_version")
+        raise Refuse(
+            "form_changed",
+            "The applicant has updated the registration since you opened it. Please review it again.",
+            field="form_version",
+        )
     # ``agency_confirmed`` names the law enforcement agency that lists the applicant, if the form has another name for it.
     if message.agency_confirmed and get_requested_role(context, registration).agency_list:
         form = registration.applicant.model_copy(update={"agency_name": message.agency_confirmed})

@@ -89,11 +89,14 @@ async def _reject(context: _DecisionContext, account: Account, request: ChangeRe
 def _explain_if_outdated(context: _DecisionContext, request: ChangeRequest, *, approved: ChangeRequest) -> str | None:
     """Return why the approval of another request has made this one impossible, in words for the user. None if it has not."""
     if approved.correction and request.form and would_undo_correction(request.form, approved.correction):
-        return "We corrected your numbers, and this request has other ones. Please check them, and ask again."
+        return (
+            "We have corrected the identification numbers on your account, and they no longer match this request. "
+            "Please check the numbers and submit a new request."
+        )
     if approved.what == "role" and request.what == "dea_number":
         new_role = context.programme.roles.named(approved.value)
         if not new_role.has_dea_number:
-            return "Your new role has no DEA number."
+            return "Your new role does not use a DEA number."
     return None
 
 
@@ -101,7 +104,9 @@ async def _check_ready(context: _DecisionContext, account: Account, request: Cha
     """Refuse the approval if a requirement is unmet, a number is someone else's, or a second administrator is needed."""
     message = context.message
     if unmet := await list_request_requirements(context, account, request):
-        text = "The request still lacks: " + "; ".join(requirement.text for requirement in unmet) + "."
+        text = (
+            "This request is still missing the following: " + "; ".join(requirement.text for requirement in unmet) + "."
+        )
         raise Refuse("not_ready", text, field=unmet[0].field, faults=tuple(requirement.fault for requirement in unmet))
     if request.started_by is None:
         registration = await as_registration(context, account, request)
@@ -109,12 +114,13 @@ async def _check_ready(context: _DecisionContext, account: Account, request: Cha
         return
     if not await are_independent(context, request.started_by, message.administrator):
         text = (
-            "This change needs a second administrator. It cannot be the one who started it, and no single "
-            "administrator may have both authorized and approved the accounts of the two (rule 125)."
+            "This change must be approved by a second administrator. The approver cannot be the administrator who "
+            "started the change, and the two administrators' accounts cannot have been both authorized and approved by "
+            "one person (rule 125)."
         )
         raise Refuse("same_administrator", text, field="administrator")
     if not await is_administrator(context, request.started_by):
-        text = "Who started this change is no longer an administrator. Start it again (rule 125)."
+        text = "The person who started this change is no longer an administrator. Please start the change again (rule 125)."
         raise Refuse("not_ready", text, field="change_id")
     if request.what == "numbers":
         await check_correction(context, account, request, is_confirmed=bool(message.numbers_confirmed))
@@ -127,7 +133,7 @@ async def _apply_change(context: _DecisionContext, account: Account, request: Ch
     if request.what == "address":
         await reset_links.insert_address_change(context.tx, build_confirmation_link(request), context.now)
         await change_account_address(context, account, build_confirmation_link(request))
-        return [f"Earlier address: {account.email}"]
+        return [f"Previous email address: {account.email}"]
     if context.message.numbers_confirmed:
         await numbers.confirm(context.tx, account.account_id, by=context.message.administrator)
     if request.correction is not None:
@@ -171,7 +177,7 @@ async def _change_role(
     context.publish("account.role_changed", {"account_id": account.account_id, "role": role.name})
 
     changed_values = describe_differences(approved.model_dump(), form.model_dump())
-    return [f"Earlier role: {role_title(account.role)}", *changed_values, *newer_data.describe()]
+    return [f"Previous role: {role_title(account.role)}", *changed_values, *newer_data.describe()]
 
 
 def _replace_outdated_numbers(requested: Applicant, approved: Applicant, newer_data: NewerData) -> Applicant:

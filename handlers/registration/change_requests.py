@@ -36,10 +36,15 @@ from store.registration.registrations import Registration
 from store.reviews import reviews
 
 _LINK_OPEN: Final = Requirement(
-    "email_verification", "email_unverified", "new_email", "Confirmation through the link to the new address"
+    "email_verification",
+    "email_unverified",
+    "new_email",
+    "Verification of the new email address, using the link that was sent to it",
 )
 _LINK_EXPIRED: Final = replace(
-    _LINK_OPEN, code="link_expired", text="The link to the new address has expired, so the change must be started again"
+    _LINK_OPEN,
+    code="link_expired",
+    text="The verification link sent to the new email address has expired, so the change must be started again",
 )
 
 
@@ -52,10 +57,10 @@ async def request_role(context: HandlerContext[AccountRoleRequested]) -> Done:
     current_role = context.programme.roles.named(account.role)
     # ``authorised`` marks a role that needs the program manager's authorization.
     if role.is_admin or role.authorised or current_role.is_admin:
-        text = "An administrator's account needs a registration of its own, and keeps its role (rule 10)."
+        text = "An administrator account requires a separate registration, and its role cannot be changed (rule 10)."
         raise Refuse("role_not_offered", text, field="role")
     if role == current_role:
-        raise Refuse("role_not_offered", "The account has this role already.", field="role")
+        raise Refuse("role_not_offered", "This account already has this role.", field="role")
     registration = await load_approved_registration(context, account)
     _check_same_person(message.applicant, registration.applicant)
     form = await validate_form(context, message.applicant, role, own_id=account.account_id)
@@ -67,7 +72,7 @@ async def request_role(context: HandlerContext[AccountRoleRequested]) -> Done:
     check_named_supervisors(supervisor_addresses, role)
     supervisors = await load_supervisors(context, message.supervisors)
     if account in supervisors:
-        raise Refuse("not_a_supervisor", "Nobody is their own supervisor (rule 7).", field="supervisors")
+        raise Refuse("not_a_supervisor", "You cannot be your own supervisor (rule 7).", field="supervisors")
 
     request = ChangeRequest(message.change_id, account.account_id, "role", role.name, context.now, form=form)
     await _store_request(context, account, request)
@@ -85,12 +90,17 @@ async def request_role(context: HandlerContext[AccountRoleRequested]) -> Done:
 def _check_same_person(form: Applicant, approved: Applicant) -> None:
     """Refuse another name or birth date, because the identity documents prove those of the approved form (rule 4)."""
     errors = tuple(
-        FieldFault(f"applicant.{name}", "not_valid", "must be as on the approved form")
+        FieldFault(f"applicant.{name}", "not_valid", "must match the approved registration")
         for name in ("first_name", "last_name", "date_of_birth")
         if getattr(approved, name) and getattr(form, name) not in (None, getattr(approved, name))
     )
     if errors:
-        raise Refuse("form_invalid", "The form names another person (rule 4).", errors[0].field, errors)
+        raise Refuse(
+            "form_invalid",
+            "The name or date of birth does not match the approved registration (rule 4).",
+            errors[0].field,
+            errors,
+        )
 
 
 @handles(AccountDeaNumberRequested)
@@ -99,14 +109,18 @@ async def request_dea_number(context: HandlerContext[AccountDeaNumberRequested])
     message = context.message
     account = await lock_account(context, message.account_id)
     if not context.programme.roles.named(account.role).has_dea_number:
-        raise Refuse("number_not_needed", "This role has no DEA number. Ask for another role.", field="dea_number")
+        raise Refuse(
+            "number_not_needed",
+            "This role does not use a DEA number. Please request a different role first.",
+            field="dea_number",
+        )
     registration = await load_approved_registration(context, account)
     normalized = await validate_form_values(context, registration, {"dea_number": message.dea_number})
     number = normalized["dea_number"]
     personal_numbers = await reviews.load_prescriber_numbers(context.tx, account.account_id)
     current_numbers = filter(None, [*personal_numbers, registration.applicant.institution_dea_number])
     if normalize_identifier(number) in map(normalize_identifier, current_numbers):
-        raise Refuse("number_not_needed", "The account has this number already.", field="dea_number")
+        raise Refuse("number_not_needed", "This account already has this number.", field="dea_number")
     request = ChangeRequest(message.change_id, account.account_id, "dea_number", number, context.now)
     await _store_request(context, account, request)
     return DONE
@@ -124,7 +138,7 @@ async def withdraw_change(context: HandlerContext[AccountChangeWithdrawn]) -> Do
     """End a request at the user's wish."""
     account, request = await load_open_request(context)
     if request.what == "numbers":  # otherwise someone who took another person's number could keep it
-        raise Refuse("nothing_asked", "Only administrators end a correction.", field="change_id")
+        raise Refuse("nothing_asked", "Only an administrator can cancel a correction.", field="change_id")
     await end_request(context, account, request, "withdrawn")
     await record_account_change(
         context, account.account_id, "change_withdrawn", "reported", "user", describe_request(request)
@@ -137,7 +151,9 @@ async def load_open_request(context: AnyContext) -> tuple[Account, ChangeRequest
     account = await lock_account(context, context.message.account_id)
     request = await change_requests.get(context.tx, context.message.change_id)
     if request is None or request.account_id != account.account_id or request.state != "open":
-        raise Refuse("nothing_asked", "This request was decided, withdrawn or replaced.", field="change_id")
+        raise Refuse(
+            "nothing_asked", "This request has already been decided, withdrawn or replaced.", field="change_id"
+        )
     return account, request
 
 
@@ -167,7 +183,7 @@ async def list_request_requirements(
     if not progress.listed_by:  # the agencies that list the user, if the form names none of them
         return unmet
     # An administrator can confirm a different agency only for a new registration, so the user must correct the request.
-    text = f"A new request that names the agency as its list does: {' or '.join(progress.listed_by)}"
+    text = f"A new request with the agency name as it appears on the agency's list: {' or '.join(progress.listed_by)}"
     return tuple(
         replace(requirement, text=text) if requirement.code == "not_listed" else requirement for requirement in unmet
     )

@@ -81,7 +81,7 @@ async def correct_account(context: HandlerContext[AccountCorrected]) -> Done:
     plan = await _plan_correction(context, account, message)
     await check_numbers(context, plan.checked, are_confirmed=bool(message.numbers_confirmed))
     if not plan.lines:
-        raise Refuse("nothing_changed", "The account has these values already.")
+        raise Refuse("nothing_changed", "This account already has these values.")
     text = "\n".join((*plan.lines, message.reason))
     changes_only_name = not plan.dropped and _NUMBER_FIELD_NAMES.isdisjoint(plan.changed)
     if changes_only_name:
@@ -114,7 +114,10 @@ async def check_correction(context: Context, account: Account, request: ChangeRe
     plan = await _plan_correction(context, account, request.correction)
     await check_numbers(context, plan.checked, are_confirmed=is_confirmed or bool(request.correction.numbers_confirmed))
     if plan.summary != request.value or await _would_replace_newer_number(context, request, plan):
-        text = "The account has changed since this correction was started. Reject it, or start it again (rule 125)."
+        text = (
+            "The account has changed since this correction was started. "
+            "Please reject the correction or start a new one (rule 125)."
+        )
         raise Refuse("not_ready", text, field="change_id")
 
 
@@ -204,9 +207,9 @@ async def _plan_correction(context: Context, account: Account, message: AccountC
     removed_dea_numbers = await _find_additional_numbers_to_remove(context, message)
 
     lines = describe_differences(old_values, new_values)
-    lines += [f"Further DEA number: removed (was {number})" for number in removed_dea_numbers]
+    lines += [f"Additional DEA number: removed (was {number})" for number in removed_dea_numbers]
     if message.numbers_confirmed:
-        lines.append("Numbers confirmed as this user's")
+        lines.append("Identification numbers confirmed as belonging to this user")
 
     fields_to_check = set(edits)
     if fields_to_check & _INSTITUTION_FIELDS:
@@ -241,7 +244,9 @@ async def _find_additional_numbers_to_remove(context: Context, message: AccountC
     }
     keys_to_remove = set(map(normalize_identifier, message.removed_dea_numbers))
     if main_number in keys_to_remove or keys_to_remove - stored_by_key.keys():
-        raise Refuse("number_unknown", "The account has no such further DEA number.", field="removed_dea_numbers")
+        raise Refuse(
+            "number_unknown", "This is not one of the account's additional DEA numbers.", field="removed_dea_numbers"
+        )
     return sorted(stored_by_key[key] for key in keys_to_remove)
 
 

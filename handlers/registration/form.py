@@ -67,17 +67,22 @@ async def validate_form(
     ]
     in_use = []
     if not hides_accounts:
-        text = "belongs to an open account. If that account is yours, sign in to it. Otherwise contact the program"
+        text = (
+            "belongs to an existing account. If that account is yours, please sign in to it. "
+            "Otherwise, contact the program office"
+        )
         for name in await find_fields_with_used_numbers(context, form, own_id):
             in_use.append(FieldFault(f"applicant.{name}", "number_in_use", text))
 
     errors = (*missing, *invalid, *in_use)
     if missing:
-        raise Refuse("form_incomplete", "The form lacks required fields (rule 3).", errors[0].field, errors)
+        raise Refuse("form_incomplete", "Required fields are missing from the form (rule 3).", errors[0].field, errors)
     if invalid:
-        raise Refuse("form_invalid", "The form has impossible values (rule 3).", errors[0].field, errors)
+        raise Refuse("form_invalid", "The form contains invalid values (rule 3).", errors[0].field, errors)
     if in_use:
-        raise Refuse("number_in_use", "An open account has this NPI or DEA number (rule 3).", errors[0].field, errors)
+        raise Refuse(
+            "number_in_use", "An open account already has this NPI or DEA number (rule 3).", errors[0].field, errors
+        )
     return form
 
 
@@ -117,7 +122,10 @@ def find_impossible_values(form: Applicant, today: date) -> Iterator[tuple[str, 
         if birth_date > today:
             yield "date_of_birth", "must be in the past"
         elif not _AGE_MIN_YEARS <= age <= _AGE_MAX_YEARS:
-            yield "date_of_birth", f"must be between {_AGE_MIN_YEARS} and {_AGE_MAX_YEARS} years ago. Check the year"
+            yield (
+                "date_of_birth",
+                f"must be between {_AGE_MIN_YEARS} and {_AGE_MAX_YEARS} years ago. Please check the year",
+            )
     for name, parse in _PARSERS.items():
         if (value := getattr(form, name)) is not None:
             try:
@@ -126,7 +134,7 @@ def find_impossible_values(form: Applicant, today: date) -> Iterator[tuple[str, 
                 yield name, str(error)
     for name in ("csp_number", "license_number", "badge_number", "institution_dea_suffix"):
         if (value := getattr(form, name)) is not None and not normalize_identifier(value):
-            yield name, "must have letters or digits"
+            yield name, "must contain letters or digits"
 
 
 def hash_form(form: Applicant) -> str:
@@ -137,11 +145,15 @@ def hash_form(form: Applicant) -> str:
 async def check_consent(context: Context, consent: Consent) -> None:
     """Refuse consent to terms that were never published (rules 1, 26). A site without terms in force takes any version."""
     if consent.agreed_at > context.now + _CLOCK_SKEW_MAX:
-        raise Refuse("in_the_future", "The terms cannot have been accepted yet.", field="consent.agreed_at")
+        raise Refuse(
+            "in_the_future",
+            "The date on which the terms of use were accepted cannot be in the future.",
+            field="consent.agreed_at",
+        )
     if await terms.get(context.tx, consent.terms_version) is None and await terms.get_current(
         context.tx, context.today
     ):
-        text = "No terms of this version were published (rule 26). The list `programme` names those in force."
+        text = "This version of the terms of use has not been published (rule 26). See the `programme` list for the current one."
         raise Refuse("terms_not_published", text, field="consent.terms_version")
 
 
@@ -174,5 +186,8 @@ async def check_numbers(context: Context, registration: Registration, *, are_con
         return
     warnings = [warning async for warning in find_form_warnings(context, registration)]
     if any(warning.code == "closed_account" for warning in warnings):
-        text = "A closed account under another name had this NPI or DEA number. Confirm that it is the applicant's (rule 3)."
+        text = (
+            "This NPI or DEA number was used by a closed account under a different name. "
+            "Please confirm that it belongs to the applicant (rule 3)."
+        )
         raise Refuse("numbers_not_confirmed", text, field="numbers_confirmed")

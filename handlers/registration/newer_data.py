@@ -40,9 +40,11 @@ class NewerData:
         sentences = []
         for kind, number in self.numbers.items():
             label = IDENTITY_FIELD_LABELS[NUMBER_FIELDS[kind]]
-            sentences.append(f"{label} {number} stays, because it is newer than the number on the request.")
+            sentences.append(f"{label} {number} was kept because it is more recent than the number on the request.")
         for field in sorted(self.profile_fields):
-            sentences.append(f"The current {_PROFILE_LABELS[field]} stays, because it was changed after the request.")
+            sentences.append(
+                f"The current {_PROFILE_LABELS[field]} was kept because it was updated after the request was submitted."
+            )
         return sentences
 
 

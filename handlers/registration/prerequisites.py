@@ -24,10 +24,10 @@ async def store_agency_list(context: HandlerContext[ApprovalAgencyListReceived])
     """Replace the agency's list, and recompute the state of the pending registrations of the people on it (rule 8)."""
     message = context.message
     if message.sent_on > context.today:
-        raise Refuse("in_the_future", "The list cannot have been sent yet.", field="sent_on")
+        raise Refuse("in_the_future", "The date on which the list was sent cannot be in the future.", field="sent_on")
     current_list_date = await agencies.get_list_date(context.tx, message.agency)
     if current_list_date is not None and message.sent_on < current_list_date:
-        raise Refuse("superseded", "The agency has sent a later list.", field="sent_on")
+        raise Refuse("superseded", "The agency has already sent a more recent list.", field="sent_on")
     await agencies.replace_list(context.tx, message, now=context.now, seq=context.seq)
     async for page in registrations.pending_on_list(context.tx, agencies.normalise_agency(message.agency)):
         for registration_id in page:
@@ -48,12 +48,12 @@ async def complete_training(context: HandlerContext[ApprovalTrainingCompleted]) 
     registration_id = context.message.registration_id
     registration = await load_for_step(context, "training_completed")
     if message.trained_on > context.today:
-        raise Refuse("in_the_future", "The training cannot have been completed yet.", field="trained_on")
+        raise Refuse("in_the_future", "The training completion date cannot be in the future.", field="trained_on")
     is_new = await agencies.record_training(
         context.tx, registration_id, trained_on=message.trained_on, by=message.administrator, now=context.now
     )
     if not is_new:
-        raise Refuse("already_trained", "The training is on record already.", field="registration_id")
+        raise Refuse("already_trained", "This training has already been recorded.", field="registration_id")
     if registration.state != "approved":
         await save_registration(context, registration)
     elif get_requested_role(context, registration).training and (
@@ -70,7 +70,7 @@ async def authorise_admin(context: HandlerContext[ApprovalAdminAuthorised]) -> D
     address = context.message.programme_manager
     registration = await load_for_step(context, "admin_authorised")
     if not get_requested_role(context, registration).authorised:
-        raise Refuse("not_needed", "This role needs no authorisation (rule 10).", field="registration_id")
+        raise Refuse("not_needed", "This role does not require authorization (rule 10).", field="registration_id")
     await save_registration(context, replace(registration, authorised_at=context.now, authorised_by=address))
     context.publish("approval.admin_authorised", {"registration_id": registration.registration_id})
     return DONE

@@ -68,17 +68,17 @@ STEP_VERDICTS = _parse_step_table(_STEP_TABLE)
 """The verdict for each step and state. Any verdict other than ``possible`` is the code of a refusal."""
 
 IDENTITY_DOCUMENTS: Mapping[str, str] = MappingProxyType({
-    "identity_form": "Notarized identity-verification form",
+    "identity_form": "Notarized identity verification form",
     "photo_id": "Copy of a government-issued photo ID",
 })  # fmt: skip
 """The two documents that prove who someone is (rule 4)."""
 
 _DEFICIENCIES: Mapping[str, str] = MappingProxyType({
     "signature": "a signature or the notary's seal is missing",
-    "completeness": "it is not complete",
-    "legibility": "it cannot be read",
-    "expired": "it has expired",
-    "other": "it cannot be accepted",
+    "completeness": "the document is incomplete",
+    "legibility": "the document is not legible",
+    "expired": "the document has expired",
+    "other": "the document cannot be accepted",
 })  # fmt: skip
 
 
@@ -148,19 +148,19 @@ def list_unmet_requirements(progress: RegistrationProgress, role: Role) -> tuple
     return tuple(sorted(unmet, key=lambda requirement: requirement.state == "administrator"))
 
 
-_VERIFIED_ADDRESS = Requirement("email_verification", "email_unverified", "email", "Confirmation of the email address")
-_ANSWERED_QUESTION = Requirement("information", "information_wanted", "question", "Your answer to our question")
-_SUPERVISOR_APPROVAL = Requirement("supervisor", "supervisor_missing", "supervisors", "Approval of a supervisor")
+_VERIFIED_ADDRESS = Requirement("email_verification", "email_unverified", "email", "Email address verification")
+_ANSWERED_QUESTION = Requirement("information", "information_wanted", "question", "Your response to our question")
+_SUPERVISOR_APPROVAL = Requirement("supervisor", "supervisor_missing", "supervisors", "Supervisor approval")
 _AGENCY_LIST = Requirement(
     "agency_list",
     "not_listed",
     "applicant.agency_name",
-    "Your name and address on the list that the highest-ranking official of your agency sends in",
+    "Your name and email address on the list submitted by your agency's highest-ranking official",
 )
 _AGENCY_CONFIRMED = Requirement(
-    "administrator", "not_listed", "applicant.agency_name", "Confirmation of the agency whose list has the address"
+    "administrator", "not_listed", "applicant.agency_name", "Confirmation of the agency that listed this email address"
 )
-_AUTHORISATION = Requirement("authorisation", "not_authorised", "role", "Authorisation by the program manager")
+_AUTHORISATION = Requirement("authorisation", "not_authorised", "role", "Authorization by the program manager")
 
 
 def _list_document_requirements(progress: RegistrationProgress, role: Role) -> list[Requirement]:

@@ -29,9 +29,9 @@ from store.registration import agencies, documents, registrations
 from store.registration.registrations import Closed, Registration
 
 _REFUSALS: Mapping[Verdict, str] = MappingProxyType({
-    "already_verified": "The address is verified already.",
-    "nothing_wanted": "Nothing was asked that is still to be answered.",
-    "in_time": "The registration waits on the programme and does not expire.",
+    "already_verified": "This email address has already been verified.",
+    "nothing_wanted": "There is no open question to respond to.",
+    "in_time": "This registration is pending action by the program and does not expire.",
 })  # fmt: skip
 
 
@@ -39,14 +39,14 @@ async def load_for_step(context: AnyContext, step: str) -> Registration:
     """Return the registration of the message if this step is possible in its state. Otherwise refuse or defer the message."""
     registration = await registrations.get(context.tx, context.message.registration_id)
     if registration is None:
-        raise Defer("registration_unknown", "No registration of this id has arrived.")
+        raise Defer("registration_unknown", "No registration with this ID has been received.")
     verdict = STEP_VERDICTS[step][registration.state]
     if verdict == "not_pending" and step in ("document_received", "document_judged"):
         requests = await change_requests.list_open(context.tx, registration.registration_id)
         if any(request.what == "role" for request in requests):  # a new role may need documents (rule 125)
             return registration
     if verdict == "not_pending":
-        raise Refuse(verdict, f"The registration is {registration.state} already.", field="registration_id")
+        raise Refuse(verdict, f"This registration is already {registration.state}.", field="registration_id")
     if verdict == "not_ready":
         await check_ready(context, registration)  # the state may be out of date, so check the facts
     elif verdict != "possible":
@@ -60,7 +60,11 @@ async def check_ready(context: AnyContext, registration: Registration) -> None:
         await load_progress(context.tx, registration), get_requested_role(context, registration)
     )
     if unmet:
-        text = "The registration still lacks: " + "; ".join(requirement.text for requirement in unmet) + "."
+        text = (
+            "This registration is still missing the following: "
+            + "; ".join(requirement.text for requirement in unmet)
+            + "."
+        )
         raise Refuse("not_ready", text, field=unmet[0].field, faults=tuple(requirement.fault for requirement in unmet))
 
 
@@ -107,7 +111,7 @@ async def save_registration(
     restarts_clock = has_state_changed or (has_new_request and state not in WAITS_ON_PROGRAMME)
     saved = replace(changed, state=state, state_since=context.now if restarts_clock else changed.state_since)
     if not await registrations.save(context.tx, saved):
-        raise Conflict("The registration changed at the same time.")
+        raise Conflict("The registration was changed by another request at the same time.")
     saved = replace(saved, revision=saved.revision + 1)
     if state == "documents" and (has_state_changed or has_new_request):
         links = await delegates.list_supervisors(context.tx, saved.registration_id)
@@ -125,7 +129,7 @@ async def close_registration(
         Conflict: the registration changed since it was read. The message is handled again.
     """
     if not await registrations.decide(context.tx, registration, state, now=context.now, by=by, reason=reason):
-        raise Conflict("The registration changed at the same time.")
+        raise Conflict("The registration was changed by another request at the same time.")
     await sessions.end_all_for_holder(context.tx, registration.registration_id)
     if state != "approved":
         await delegates.end_all(context.tx, registration.registration_id, now=context.now)

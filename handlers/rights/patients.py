@@ -23,7 +23,9 @@ async def load_report_reader(context: AnyContext, account_id: str, on_behalf_of:
     supervisor = await accounts.get(context.tx, actor.acts_for) if actor.role.is_delegate else None
     role = context.programme.roles.named(supervisor.role) if supervisor else actor.role
     if role.history in ("cards", "none"):
-        raise Refuse("no_queries", "This role may not ask for a patient's history (rule 101).", field="requester")
+        raise Refuse(
+            "no_queries", "This role is not authorized to request patient reports (rule 101).", field="requester"
+        )
     return actor, role.history
 
 
@@ -33,14 +35,14 @@ async def check_open_case(context: AnyContext, actor: Actor, report_access: Hist
         return
     await _check_training(context, actor)
     if not await reviews.is_case_active(context.tx, number, actor.account_id, today=context.today):
-        raise Refuse("no_active_case", "No case of yours with this number is open (rule 24).", field="case_number")
+        raise Refuse("no_active_case", "You have no open case with this case number (rule 24).", field="case_number")
 
 
 async def check_reviewer(context: AnyContext, account_id: str, field: str) -> Actor:
     """Return a user who treats patients, or a delegate of one (rules 51, 56)."""
     actor = await resolve_actor(context, account_id, context.message.on_behalf_of, field=field)
     if actor.role.queries not in ("yes", "for_supervisor"):
-        raise Refuse("no_reviews", "This role reviews no patients.", field=field)
+        raise Refuse("no_reviews", "This role does not perform PMP reviews.", field=field)
     return actor
 
 
@@ -48,14 +50,14 @@ async def check_investigator(context: AnyContext, account_id: str, field: str) -
     """Refuse a user whose role has no cases (rule 24)."""
     actor = await resolve_actor(context, account_id, None, field=field)
     if actor.role.queries != "with_case":
-        raise Refuse("no_cases", "This role has no cases.", field=field)
+        raise Refuse("no_cases", "Cases are not available for this role.", field=field)
 
 
 async def check_card_checker(context: AnyContext, account_id: str, field: str) -> None:
     """Refuse a user who is not of the marijuana registry (rule 101)."""
     account = await require_active_account(context, account_id, field=field)
     if context.programme.roles.named(account.role).history != "cards":
-        raise Refuse("no_cards", "Only users of the marijuana registry check cards (rule 101).", field=field)
+        raise Refuse("no_cards", "Only medical marijuana registry users can verify cards (rule 101).", field=field)
 
 
 async def check_record_reader(context: AnyContext, account_id: str, field: str) -> None:
@@ -67,9 +69,12 @@ async def check_record_reader(context: AnyContext, account_id: str, field: str) 
         if case_number is None or not await reviews.is_case_active(
             context.tx, case_number, account_id, today=context.today
         ):
-            raise Refuse("no_active_case", "Law enforcement asks with an active case number of its own (rule 24).")
+            raise Refuse(
+                "no_active_case",
+                "A law enforcement request requires the number of one of your own active cases (rule 24).",
+            )
     elif actor.role.queries not in ("yes", "for_supervisor"):
-        raise Refuse("no_queries", "This role may not ask for a patient's record.")
+        raise Refuse("no_queries", "This role is not authorized to request patient records.")
 
 
 async def check_history_reader(context: AnyContext, account_id: str, _: str) -> None:
@@ -101,4 +106,6 @@ async def check_earlier_request(context: AnyContext, account_id: str, request_id
 
 async def _check_training(context: AnyContext, actor: Actor) -> None:
     if not await has_full_access(context.tx, actor.account_id, actor.role):
-        raise Refuse("training_missing", "Full access is granted after the training (rule 8).")
+        raise Refuse(
+            "training_missing", "Full access will be granted after the required training is completed (rule 8)."
+        )

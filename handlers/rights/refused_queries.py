@@ -43,7 +43,10 @@ async def record_refused_query(
                 "unauthorised_use",
                 ground=refusal.code,
                 about=requester,
-                text=f"The account {requester} was refused a patient's record {refusal_count} times in a week: {refusal.text}",
+                text=(
+                    f"The account {requester} was denied access to patient records "
+                    f"{refusal_count} times in one week: {refusal.text}"
+                ),
                 account_id=requester,
             )
     # ``is_kept`` commits these writes although the message is refused.

@@ -15,8 +15,8 @@ async def check_administrator(context: Context, address: str, field: str = "admi
     if not await is_administrator(context, address):
         raise Refuse(
             "not_an_administrator",
-            f"The {field} is no active administrator (rules 6 and 10). Administrators are active accounts of the role "
-            "Admin, and the addresses in PMP_ADMINISTRATORS unless their account is suspended or closed.",
+            f"The {field} is not an active administrator (rules 6 and 10). Administrators are active accounts with the "
+            "Admin role, and the email addresses in PMP_ADMINISTRATORS unless their account is suspended or closed.",
             field=field,
         )
 
@@ -31,8 +31,8 @@ async def check_staff(context: Context, address: str, field: str) -> None:
     if not is_address_allowed(address_status, address, (*support_staff, *context.programme.administrators)):
         raise Refuse(
             "not_an_administrator",
-            f"The {field} is neither an active administrator nor support staff (rules 10 and 73). "
-            "The setting PMP_SUPPORT_STAFF names the staff. A suspended or closed account never acts.",
+            f"The {field} is neither an active administrator nor a member of the support staff (rules 10 and 73). "
+            "Support staff are listed in PMP_SUPPORT_STAFF. A suspended or closed account cannot perform any action.",
             field=field,
         )
 
@@ -44,8 +44,10 @@ async def check_programme_manager(context: Context, address: str, field: str) ->
         await check_administrator(context, address, field)
     elif not is_address_listed(address, [manager]):
         raise Refuse(
-            "not_the_programme_manager", "Only the programme manager authorises an Admin (rule 10).", field=field
+            "not_the_programme_manager",
+            "Only the program manager can authorize an administrator (rule 10).",
+            field=field,
         )
     elif await classify_address(context, address) == "ended":
-        text = "The account of the program manager is suspended or closed (rule 20)."
+        text = "The program manager's account is suspended or closed (rule 20)."
         raise Refuse("not_an_administrator", text, field=field)

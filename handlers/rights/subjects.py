@@ -47,7 +47,11 @@ async def check_not_own_registration(context: AnyContext, address: str, field: s
         return
     is_own = normalize_address(registration.email) == normalize_address(address)
     if is_own or registration.registration_id in await find_own_account_ids(context, address):
-        raise Refuse("own_registration", "Nobody decides on their own registration (rule 6).", field=field)
+        raise Refuse(
+            "own_registration",
+            "You cannot make a decision on your own registration. Please ask another administrator (rule 6).",
+            field=field,
+        )
 
 
 async def _check_account(context: AnyContext, address: str, field: str) -> None:
@@ -58,25 +62,37 @@ async def _check_account(context: AnyContext, address: str, field: str) -> None:
     """
     account_id = context.message.account_id
     if account_id in await find_own_account_ids(context, address):
-        raise Refuse("own_account", "Nobody decides on their own account (rule 20).", field=field)
+        raise Refuse(
+            "own_account",
+            "You cannot make a decision on your own account. Please ask another administrator (rule 20).",
+            field=field,
+        )
     if await accounts.get(context.tx, account_id) is not None:
         return
     registration = await registrations.get(context.tx, account_id)
     if registration is None or registration.state in ("rejected", "withdrawn", "expired"):
-        raise Refuse("account_unknown", "No account or pending registration has this id.", field="account_id")
+        raise Refuse("account_unknown", "No account or pending registration has this ID.", field="account_id")
     raise ACCOUNT_UNKNOWN  # defers the message until the account exists
 
 
 async def _check_case(context: AnyContext, address: str, field: str) -> None:
     accused_id, accused_email = await conduct.reported_person(context.tx, context.message.case_id)
     if await is_same_person(context, address, accused_id, accused_email):
-        raise Refuse("own_case", "Nobody works on a case about themselves (rules 20, 25).", field=field)
+        raise Refuse(
+            "own_case",
+            "You cannot work on a complaint about yourself. Please ask another administrator (rules 20, 25).",
+            field=field,
+        )
 
 
 async def _check_request(context: AnyContext, address: str, field: str) -> None:
     request = await requests.get(context.tx, context.message.request_id)
     if request is not None and request.requester_id in await find_own_account_ids(context, address):
-        raise Refuse("own_request", "Nobody decides on their own request (rule 97).", field=field)
+        raise Refuse(
+            "own_request",
+            "You cannot make a decision on your own request. Please ask another administrator (rule 97).",
+            field=field,
+        )
 
 
 SELF_DECISION_CHECKS: Final[Mapping[Subject, Callable[[AnyContext, str, str], Awaitable[None]]]] = MappingProxyType(

@@ -19,7 +19,7 @@ from store.accounts.accounts import Account
 from store.contract import Transaction
 from store.registration import agencies, registrations
 
-ACCOUNT_UNKNOWN: Final = Defer("account_unknown", "No account of this id exists.")
+ACCOUNT_UNKNOWN: Final = Defer("account_unknown", "No account with this ID exists.")
 
 
 @dataclass(frozen=True, slots=True)
@@ -60,13 +60,21 @@ async def resolve_actor(context: AnyContext, account_id: str, on_behalf_of: str 
     role = context.programme.roles.named(account.role)
     if not role.is_delegate:
         if on_behalf_of not in (None, account_id):
-            raise Refuse("not_a_delegate", "Only a delegate acts for another.", field="on_behalf_of")
+            raise Refuse("not_a_delegate", "Only a delegate can act on behalf of another user.", field="on_behalf_of")
         return Actor(account_id, role, account_id)
     if on_behalf_of is None:
-        raise Refuse("supervisor_missing", "A delegate says for which supervisor it acts.", field="on_behalf_of")
+        raise Refuse(
+            "supervisor_missing",
+            "A delegate must specify the supervisor on whose behalf the request is made.",
+            field="on_behalf_of",
+        )
     since = await delegates.get_approval_time(context.tx, account_id, on_behalf_of)
     if since is None:
-        raise Refuse("not_linked", "The delegate may not act for this supervisor (rules 7, 23).", field="on_behalf_of")
+        raise Refuse(
+            "not_linked",
+            "This delegate is not authorized to act on behalf of this supervisor (rules 7, 23).",
+            field="on_behalf_of",
+        )
     return Actor(account_id, role, on_behalf_of, since)
 
 
@@ -78,7 +86,7 @@ async def has_full_access(tx: Transaction, account_id: str, role: Role) -> bool:
 async def check_applicant(context: AnyContext, registration_id: str, field: str) -> None:
     """Refuse an applicant whose account has lost its access. The registration's state decides the rest."""
     if await _has_lost_access(context, registration_id):
-        raise Refuse("not_pending", "The registration is approved already.", field=field)
+        raise Refuse("not_pending", "This registration has already been approved.", field=field)
 
 
 async def check_applicant_or_user(context: AnyContext, registration_id: str, field: str) -> None:
@@ -91,7 +99,7 @@ async def check_holder(context: AnyContext, account_id: str, field: str) -> Acco
     """Return an active or suspended account. Wait for one that does not exist yet."""
     account = await lock_account(context, account_id)
     if account.state not in ("active", "suspended"):
-        raise Refuse("account_closed", f"The account is {account.state} (rule 20).", field=field)
+        raise Refuse("account_closed", f"This account is {account.state} (rule 20).", field=field)
     return account
 
 
@@ -105,7 +113,7 @@ async def check_active_holder(context: AnyContext, account_id: str, field: str) 
 async def check_holder_by_address(context: AnyContext, address: str, field: str) -> None:
     """Refuse an address without an active or suspended account."""
     if await accounts.find_by_address(context.tx, address) is None:
-        raise Refuse("account_unknown", "No open account has this address.", field=field)
+        raise Refuse("account_unknown", "No open account was found for this email address.", field=field)
 
 
 async def check_user(context: AnyContext, account_id: str, field: str) -> None:
@@ -127,7 +135,7 @@ async def check_contact(context: AnyContext, address: str, field: str) -> None:
     """Refuse the contact of a pharmacy whose access was taken away. The register says for which pharmacies they act."""
     if await is_barred(context, address):
         raise Refuse(
-            "account_not_active", "The account of this address is suspended or revoked (rule 20).", field=field
+            "account_not_active", "The account with this email address is suspended or revoked (rule 20).", field=field
         )
 
 
@@ -135,9 +143,9 @@ async def check_supervisor(context: AnyContext, address: str, field: str) -> Acc
     """Return the account of a supervisor. Refuse an address that has no account, or a role without delegates (rule 7)."""
     account = await accounts.find_by_address(context.tx, address)
     if account is None or account.state != "active":
-        raise Refuse("supervisor_unknown", "No active account has this address (rule 7).", field=field)
+        raise Refuse("supervisor_unknown", "No active account was found for this email address (rule 7).", field=field)
     if not context.programme.roles.named(account.role).delegates:
-        raise Refuse("not_a_supervisor", "The role of this account has no delegates (rule 7).", field=field)
+        raise Refuse("not_a_supervisor", "This account's role cannot have delegates (rule 7).", field=field)
     return account
 
 
@@ -145,9 +153,9 @@ async def check_delegate(context: AnyContext, address: str, field: str) -> Accou
     """Return the account of a delegate. Refuse an address that has no account, or another role (rules 7, 23)."""
     account = await accounts.find_by_address(context.tx, address)
     if account is None or account.state != "active":
-        raise Refuse("delegate_unknown", "No active account has this address (rule 23).", field=field)
+        raise Refuse("delegate_unknown", "No active account was found for this email address (rule 23).", field=field)
     if not context.programme.roles.named(account.role).is_delegate:
-        raise Refuse("not_a_delegate", "The role of this account does not act for others (rule 7).", field=field)
+        raise Refuse("not_a_delegate", "This account does not have a delegate role (rule 7).", field=field)
     return account
 
 
@@ -157,11 +165,11 @@ async def _has_lost_access(context: AnyContext, account_id: str) -> bool:
 
 
 def _not_active_refusal(field: str) -> Refuse:
-    return Refuse("account_not_active", f"The {field} has no active account.", field=field)
+    return Refuse("account_not_active", f"The {field} does not have an active account.", field=field)
 
 
 async def check_address_free(tx: Transaction, address: str, *, field: str) -> None:
     """Refuse an address that a pending registration or an open account has (rule 2)."""
     if await registrations.address_in_use(tx, address):
-        text = "The address is linked to a pending registration or an active account (rule 2)."
+        text = "This email address is already used by a pending registration or an active account (rule 2)."
         raise Refuse("address_in_use", text, field=field)

@@ -126,7 +126,7 @@ class Vault:
         """Return the public half of the newest key. Portals need it."""
         for key_id, key in self._keys.items():
             return SealingKey(key_id, bytes(key.public_key))
-        raise Misconfigured("No sealing key is set (PMP_SEALING_KEYS); `pmp keys new` makes one.")
+        raise Misconfigured("No sealing key is set (PMP_SEALING_KEYS). Run `pmp keys new` to create one.")
 
     def open(self, sealed: str, envelope: Envelope, *, old_sealing_at: datetime | None = None) -> Contents:
         """Return the secret that was sealed for this message, and when it was sealed.
@@ -147,10 +147,12 @@ class Vault:
         try:
             contents = Contents.model_validate_json(text)
         except ValidationError:
-            raise SealBroken("holds no JSON object with sender, kind, message_id, sealed_at and secret") from None
+            raise SealBroken(
+                "does not contain a JSON object with sender, kind, message_id, sealed_at and secret"
+            ) from None
         for name in ("sender", "kind", "message_id"):
             if getattr(contents, name) != getattr(envelope, name):
-                raise SealBroken(f"was sealed for another message: its {name} differs")
+                raise SealBroken(f"was sealed for another message: its {name} does not match")
         return contents
 
     def decrypt(self, sealed: str) -> str:
@@ -231,12 +233,12 @@ def _encode_box(key_id: str, box: bytes) -> str:
 def _parse_legacy_box(text: str, envelope: Envelope, sealed_at: datetime | None) -> Contents:
     if sealed_at is None:
         raise SealBroken(
-            "has the old sealing: it holds no JSON object. Seal it as `pmp keys public --help` says, "
-            "or ask the operator to name this broker user in PMP_LEGACY_PUBLISHERS"
+            "uses the legacy sealing format, without a JSON object. Seal it as described in `pmp keys public --help`, "
+            "or ask the operator to add this broker user to PMP_LEGACY_PUBLISHERS"
         )
     message_id, _, secret = text.partition("\0")
     if message_id != envelope.message_id:
-        raise SealBroken("was sealed for another message: its message_id differs")
+        raise SealBroken("was sealed for another message: its message_id does not match")
     return Contents(
         sender=envelope.sender, kind=envelope.kind, message_id=message_id, sealed_at=sealed_at, secret=secret
     )

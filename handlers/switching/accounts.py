@@ -46,10 +46,10 @@ _ESSENTIAL_FIELD_GROUPS: Final = (
 """An open account needs one field of each group that its role requires. Its access and its duties depend on them."""
 _PLACEHOLDER_SUFFIXES: Final = ("NA", "NONE", "NULL")
 """Any letters can be a suffix, but these would turn the prescriber's DEA number into one that no pharmacy reports."""
-_PLACEHOLDER_NAME_TEXT: Final = "is a word for no name"
-_UNMATCHED_LICENSE_TEXT: Final = "matches no license, so a revocation would not suspend this account"
+_PLACEHOLDER_NAME_TEXT: Final = "is a placeholder, not a name"
+_UNMATCHED_LICENSE_TEXT: Final = "does not match any license, so a revocation would not suspend this account"
 _UNCHECKED_LICENSE_TEXT: Final = (
-    "was not checked, because there are no licenses here. Import them, and then this file again"
+    "was not checked because no licenses have been imported. Import the licenses, and then import this file again"
 )
 
 
@@ -57,14 +57,20 @@ def find_account_errors(row: ImportedAccount, roles: Roles, today: date) -> list
     """Return the validation errors that can be found without the database. A closed account needs no complete form."""
     role = roles.find_ignoring_punctuation(row.role)
     if role is None:
-        return [FieldFault("role", "not_valid", "is no role here. `pmp roles` lists them, and --columns maps yours")]
+        return [
+            FieldFault(
+                "role",
+                "not_valid",
+                "is not a known role. Run `pmp roles` to list the roles, and use --columns to map yours",
+            )
+        ]
     errors = _find_missing_essentials(row, role, today)
     for name in placeholder_names(first_name=row.first_name, last_name=row.last_name):
         errors[name] = _PLACEHOLDER_NAME_TEXT
     if row.approved_on > today:
         errors["approved_on"] = "is in the future"
     if row.suspended_until is not None and row.state == "suspended" and row.suspended_until <= today:
-        errors["suspended_until"] = "is over. Clear it, or make the account active"
+        errors["suspended_until"] = "has already passed. Clear the date, or make the account active"
     if (row.suspended_until or row.suspended_for) and row.state == "active":
         errors["state"] = "is active, but suspended_until or suspended_for is filled in"
     return [FieldFault(name, "not_valid", text) for name, text in errors.items()]
@@ -97,7 +103,7 @@ def list_account_warnings(row: ImportedAccount, roles: Roles, today: date) -> li
     warnings = [build_dropped_cell_warning(fault) for fault in impossible]
     for name in missing_fields:
         if name not in already_reported:
-            warnings.append(FieldFault(name, "missing", "is lacking, although this role asks for it"))
+            warnings.append(FieldFault(name, "missing", "is missing, although this role normally requires it"))
     return warnings
 
 
@@ -107,7 +113,7 @@ def _drop_impossible_values(row: ImportedAccount, today: date) -> tuple[Imported
     if row.trained_on is not None and row.trained_on > today:
         reasons["trained_on"] = "is in the future"
     if normalize_identifier(row.institution_dea_suffix or "") in _PLACEHOLDER_SUFFIXES:
-        reasons["institution_dea_suffix"] = "is a word for no suffix"
+        reasons["institution_dea_suffix"] = "is a placeholder, not a suffix"
     if is_placeholder(row.middle_name or ""):
         reasons["middle_name"] = _PLACEHOLDER_NAME_TEXT
     faults = [FieldFault(name, "not_valid", text) for name, text in reasons.items()]
@@ -149,8 +155,8 @@ async def _describe_state_change(context: AnyContext, row: ImportedAccount, curr
     suspension_causes = await suspensions.list_causes(context.tx, row.account_id)
     # ``CREDENTIAL_CAUSES`` maps each kind of credential to its cause of suspension, and ``CREDENTIAL_NAMES`` to its display name.
     lapsed_names = [CREDENTIAL_NAMES[kind] for kind, cause in CREDENTIAL_CAUSES.items() if cause in suspension_causes]
-    reason = f", because its {lapsed_names[0]} has ended or is past its date" if lapsed_names else ""
-    return FieldFault("state", "changed", f"is {row.state}, but the account is {current_state} here{reason}")
+    reason = f", because its {lapsed_names[0]} is inactive or has expired" if lapsed_names else ""
+    return FieldFault("state", "changed", f"is {row.state}, but the account is {current_state} in this system{reason}")
 
 
 async def _store_account(context: AnyContext, row: ImportedAccount) -> bool:
@@ -201,7 +207,7 @@ async def _check_numbers_unused(context: AnyContext, dea_numbers: Iterable[str])
 async def _store_inactive_state(context: AnyContext, row: ImportedAccount, approved_at: datetime) -> None:
     """Add a suspended or closed state to the account's history, and store the suspension."""
     await record_account_change(
-        context, row.account_id, row.state, ground="other", actor=IMPORT, reason="As in the earlier system."
+        context, row.account_id, row.state, ground="other", actor=IMPORT, reason="Imported from the previous system."
     )
     if row.state == "suspended":
         # Its start is unknown. With today's date, the administrators' digest would report it as news.
@@ -216,9 +222,15 @@ async def _check_is_repetition(context: AnyContext, row: ImportedAccount, regist
     if account is None or normalize_address(row.email) not in map(
         normalize_address, (account.email, registration.email)
     ):
-        raise RowRefused("account_id", "exists here with another address. An import changes no account")
+        raise RowRefused(
+            "account_id", "already exists with a different email address. An import does not change existing accounts"
+        )
     if account.state == "active" and row.state != "active":
-        raise RowRefused("state", "differs: the account is active here. An import changes none, so do it in the portal")
+        raise RowRefused(
+            "state",
+            "does not match the existing account, which is active. "
+            "An import does not change existing accounts, so make this change in the portal",
+        )
 
 
 async def _build_registration_form(context: AnyContext, row: ImportedAccount, role: Role) -> Applicant:
@@ -230,7 +242,7 @@ async def _build_registration_form(context: AnyContext, row: ImportedAccount, ro
     except Refuse as refusal:
         field = refusal.faults[0].field.removeprefix("applicant.")
         if row.state in _OPEN_STATES:
-            raise RowRefused(field, "belongs to another open account. No two people share this number") from None
+            raise RowRefused(field, "belongs to another open account. Two people cannot share this number") from None
         return form  # A person may have had another account before the current one.
 
 
@@ -268,17 +280,26 @@ async def _find_link_warnings(context: AnyContext, rows: Mapping[int, ImportedLi
         for name, account_id in (("delegate_id", row.delegate_id), ("supervisor_id", row.supervisor_id)):
             account = await accounts.get(context.tx, account_id)
             if account is not None and account.state != "active":
-                yield position, FieldFault(name, "not_active", f"is {account.state} here, so this link gives no access")
+                yield (
+                    position,
+                    FieldFault(
+                        name,
+                        "not_active",
+                        f"is {account.state} in this system, so this delegate relationship grants no access",
+                    ),
+                )
 
 
 async def _store_link(context: AnyContext, row: ImportedLink) -> bool:
     """Validate and store one link. Return False if the two accounts have or had one."""
     delegate_role = await load_account_role(context, row.delegate_id, field="delegate_id")
     if not delegate_role.is_delegate:
-        raise RowRefused("delegate_id", "is not the account of a delegate")
+        raise RowRefused("delegate_id", "is not a delegate account")
     supervisor_role = await load_account_role(context, row.supervisor_id, field="supervisor_id")
     if not supervisor_role.delegates:
-        raise RowRefused("supervisor_id", "has a role without delegates. The roles file can change that")
+        raise RowRefused(
+            "supervisor_id", "has a role that cannot have delegates. You can change this in the roles file"
+        )
     if row.linked_on > context.today:
         raise RowRefused("linked_on", "is in the future")
     linked_at = context.policy.day_begins(row.linked_on)
@@ -291,5 +312,5 @@ async def load_account_role(context: AnyContext, account_id: str, *, field: str)
     """Return the role of an account in any state. If there is no such account, reject the row because of ``field``."""
     account = await accounts.get(context.tx, account_id)
     if account is None:
-        raise RowRefused(field, "is no account here. Import the accounts first")
+        raise RowRefused(field, "does not match any account. Import the accounts first")
     return context.programme.roles.named(account.role)

@@ -51,7 +51,10 @@ def _list_prerequisites(row: ImportedDispenser) -> list[str]:
 
 async def _warn_of_missing_email(context: AnyContext, rows: Mapping[int, ImportedDispenser]) -> Warnings:
     """Yield a warning for each dispenser that has no email address, either in its row or from before."""
-    text = "is lacking, so this dispenser gets no email and cannot sign in to the portal until you import an address"
+    text = (
+        "is missing, so this dispenser will not receive emails and cannot sign in to the "
+        "portal until you import an email address"
+    )
     for position, row in rows.items():
         if row.contact_email:
             continue
@@ -95,10 +98,10 @@ async def _find_existing(context: AnyContext, row: ImportedDispenser) -> Dispens
     by_number = await dispensers.load_by_number(context.tx, _list_numbers(row)) or {}
     by_key = {dispenser.dispenser: dispenser for dispenser in by_number.values()}
     if len(by_key) > 1:
-        raise RowRefused("", "Its numbers belong to more than one dispenser")
+        raise RowRefused("", "These identifiers belong to more than one dispenser")
     existing = next(iter(by_key.values()), None)
     if existing is not None and existing.dea and row.dea and existing.dea != row.dea:
-        raise RowRefused("dea", "differs from that of the dispenser with the same NPI or NCPDP number")
+        raise RowRefused("dea", "does not match the existing dispenser with the same NPI or NCPDP number")
     return existing
 
 

@@ -55,10 +55,12 @@ _REQUIRED_FIELD_RULES: Mapping[str, str] = MappingProxyType(
     {
         "DSP01": "must be new, revise or void",
         "DSP02": f"must have 1 to {IDENTIFIER_CHARS_MAX} characters on one line",
-        "DSP05": "must be a real day that is not in the future, with a year of four digits, "
-        "like 2021-01-31 or in the date_format of --columns",
+        "DSP05": (
+            "must be a valid date that is not in the future, with a four-digit year, like "
+            "2021-01-31 or in the date_format of --columns"
+        ),
         "DSP06": "must be a whole number from 0 to 99",
-        "DSP09": "must be a number above zero, like 30 or 2.5",
+        "DSP09": "must be a number greater than zero, like 30 or 2.5",
         "DSP13": "must be empty, or a whole number from 0 to 99",
     }
 )
@@ -145,7 +147,9 @@ class _RowReader:
         segments = masked_text.split(self._message.terminator)
         # A segment begins with its three-letter name and the separator.
         if [segment[:4] for segment in segments[:3]] != self._required_prefixes or "\0" in text:
-            raise RowRefused("", "The row must begin with the segments PHA, PAT and DSP, and have no zero byte")
+            raise RowRefused(
+                "", "The row must begin with the PHA, PAT and DSP segments, and must not contain a null byte"
+            )
         pha, pat, dsp, *optional_segments = segments
         pre = ""
         air = ""
@@ -159,7 +163,9 @@ class _RowReader:
             elif name == "CDI":
                 cdi.append(segment)
             else:
-                raise RowRefused("", "After DSP, a row may have only one PRE, one AIR, and CDI")
+                raise RowRefused(
+                    "", "After DSP, a row can have only one PRE segment, one AIR segment, and CDI segments"
+                )
         pre = pre or f"PRE{self._message.separator}"
 
         patient = _flag_placeholder_names(self._reader.patient(pat, position))
@@ -202,7 +208,9 @@ def _convert_from_old_version(record: Record) -> Record:
 def _check_usable(record: Record, *, is_zero: bool) -> None:
     """Reject a record that cannot be identified, or that no search for a patient could find."""
     if not 0 < len(record.dispenser) <= IDENTIFIER_CHARS_MAX:
-        raise RowRefused(JSON_NAMES["PHA03"], "a fill needs the pharmacy's DEA number, NPI or NCPDP number")
+        raise RowRefused(
+            JSON_NAMES["PHA03"], "a dispensation record requires the pharmacy's DEA number, NPI or NCPDP number"
+        )
     for fault in record.faults:
         field = fault.field or ""
         if fault.severity != "error" or field not in _REQUIRED_FIELD_RULES:
@@ -211,7 +219,7 @@ def _check_usable(record: Record, *, is_zero: bool) -> None:
         if not is_empty_status:
             raise RowRefused(JSON_NAMES[field], _REQUIRED_FIELD_RULES[field])
     if is_zero:
-        raise RowRefused(JSON_NAMES["PAT07"], "this is a zero report, and no fill")
+        raise RowRefused(JSON_NAMES["PAT07"], "this is a zero report, not a dispensation record")
     if record.status == "void":
         return
     if not record.pat[_LAST_NAME].strip():
@@ -219,7 +227,7 @@ def _check_usable(record: Record, *, is_zero: bool) -> None:
     if not record.born_on:
         raise RowRefused(
             JSON_NAMES["PAT18"],
-            "must be a real day with a year of four digits, like 1980-01-31 or in the date_format of --columns",
+            "must be a valid date with a four-digit year, like 1980-01-31 or in the date_format of --columns",
         )
 
 

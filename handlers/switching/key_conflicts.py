@@ -23,13 +23,15 @@ from store.switching.imports import FillVersion
 
 _COLUMN: Final = "prescription_number"
 _SAME_KEY: Final = "An earlier row has the same pharmacy, prescription number, date filled, fill number and quantity"
-_HOW_TO_REPLACE: Final = "If this row corrects the earlier one, write revise in the column status"
-_OTHER_PATIENT: Final = f"{_SAME_KEY}, but another patient. Check that this is the right column. {_HOW_TO_REPLACE}"
-_OTHER_DRUG: Final = (
-    f"{_SAME_KEY}, but another drug. Give each drug its own number, and a compound one row with the column ingredients. "
-    f"{_HOW_TO_REPLACE}"
+_HOW_TO_REPLACE: Final = "If this row corrects the earlier row, enter revise in the status column"
+_OTHER_PATIENT: Final = (
+    f"{_SAME_KEY}, but a different patient. Check that this is the correct column. {_HOW_TO_REPLACE}"
 )
-_OTHER_DETAILS: Final = f"{_SAME_KEY}, but other details. This row replaced it"
+_OTHER_DRUG: Final = (
+    f"{_SAME_KEY}, but a different drug. Give each drug its own prescription number, and enter a compound as "
+    f"one row with the ingredients column. {_HOW_TO_REPLACE}"
+)
+_OTHER_DETAILS: Final = f"{_SAME_KEY}, but different details. This row replaced the earlier row"
 
 
 class FillRow(NamedTuple):

@@ -56,7 +56,7 @@ def _describe_state_change(row: ImportedLicense, *, is_suspended: bool) -> Field
         return FieldFault("status", "changed", "is active, so the import reinstated the account with this number")
     consequence = "so the import suspended the account with this number"
     if row.status == "active":
-        return FieldFault("expires_on", "changed", f"is past, {consequence}")
+        return FieldFault("expires_on", "changed", f"has passed, {consequence}")
     return FieldFault("status", "changed", f"is {row.status}, {consequence}")
 
 

@@ -70,13 +70,13 @@ async def _find_prescriber_id(context: AnyContext, row: ImportedReview) -> str:
     role = await load_account_role(context, row.reviewer, field="reviewer")
     if not role.is_delegate:
         if role.queries != "yes":
-            raise RowRefused("reviewer", "has a role that reviews no patients")
+            raise RowRefused("reviewer", "has a role that does not perform PMP reviews")
         if row.on_behalf_of not in (None, row.reviewer):
-            raise RowRefused("on_behalf_of", "is only for the reviews of delegates")
+            raise RowRefused("on_behalf_of", "applies only to reviews by delegates")
         return row.reviewer
     if row.on_behalf_of is None:
-        raise RowRefused("on_behalf_of", "is required for the review of a delegate")
+        raise RowRefused("on_behalf_of", "is required for a review by a delegate")
     supervisor_role = await load_account_role(context, row.on_behalf_of, field="on_behalf_of")
     if not supervisor_role.delegates:
-        raise RowRefused("on_behalf_of", "has a role without delegates")
+        raise RowRefused("on_behalf_of", "has a role that cannot have delegates")
     return row.on_behalf_of

@@ -25,7 +25,7 @@ async def withdraw_fills(context: HandlerContext[ImportWithdrawal]) -> Done:
     """Withdraw some fills of older extracts, and put their number into the audit trail (rule 60)."""
     message = context.message
     if message.extracted_at > context.received_at:
-        raise Refuse("extract_in_future", "The time of the extract has not come yet.", field="extracted_at")
+        raise Refuse("extract_in_future", "The extract time is in the future.", field="extracted_at")
     result = await snapshots.withdraw_missing(context.tx, message, now=context.now, seq=context.seq)
     audit_text = (
         f"{result.withdrawn} fills of {message.period} that the extract of {message.extracted_at.isoformat()} lacks"

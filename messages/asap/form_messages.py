@@ -10,17 +10,29 @@ from typing import Final, Protocol
 from messages.asap.severities import CHECKS
 
 _ERROR_MESSAGES: Final = {
-    "F15": "One of your answers is far too long. Shorten it.",
-    "R09": "Enter the NDC as on the label, with its hyphens, like 0093-0058-01. Without hyphens it needs 11 digits.",
-    "R22": "Enter the prescriber's DEA number. A controlled drug needs it.",
-    "R23": "Enter the prescriber's DEA number. If the drug is not controlled, an NPI or a veterinarian's license is enough.",
-    "R29": "We have no fill with this prescription number, date filled, fill number and quantity. It may be withdrawn already.",
-    "R30": "We already have a fill with this prescription number, date filled, fill number and quantity.",
+    "F15": "One of your entries is too long. Please shorten it.",
+    "R09": (
+        "Enter the NDC as it appears on the label, including hyphens (for example, 0093-0058-01). "
+        "Without hyphens, it must have 11 digits."
+    ),
+    "R22": "Enter the prescriber's DEA number. It is required for a controlled substance.",
+    "R23": (
+        "Enter the prescriber's DEA number. "
+        "If the drug is not a controlled substance, an NPI or a veterinary license number is sufficient."
+    ),
+    "R29": (
+        "No record was found with this prescription number, date filled, fill number and quantity. "
+        "It may have been voided already."
+    ),
+    "R30": "A record with this prescription number, date filled, fill number and quantity is already on file.",
 }
 _WARNING_MESSAGES: Final = _ERROR_MESSAGES | {
-    "R09": "The NDC is not on our list of monitored drugs. Compare it with the label.",
-    "R25": "The state or the ZIP code is not one of the US. For an address abroad, add the country.",
-    "R32": "We have another fill with this prescription number, fill number, prescriber and drug. Withdraw one if it is wrong.",
+    "R09": "This NDC is not on our list of monitored drugs. Please check it against the label.",
+    "R25": "The state or ZIP code is not valid for a US address. For an international address, please add the country.",
+    "R32": (
+        "Another record with this prescription number, fill number, prescriber and drug is already on file. "
+        "If either record is incorrect, please void it."
+    ),
 }
 
 

@@ -203,7 +203,7 @@ def _check_creation_time(header: Header, rules: CheckRules) -> Iterator[Finding]
     # In the evening, a header in UTC has tomorrow's date, whether or not its time ends with Z.
     tomorrow = rules.today + _ONE_DAY
     if not created_on:
-        yield Finding("F12", "TH05", describe_value(header.created_on), "a real date, CCYYMMDD")
+        yield Finding("F12", "TH05", describe_value(header.created_on), "a valid date, CCYYMMDD")
     elif created_on > tomorrow.isoformat():
         yield Finding("F12", "TH05", "a date after today", "today or earlier")
     elif rules.now is not None:

@@ -91,16 +91,22 @@ class FileReport:
     def text(self) -> str:
         """Return the outcome for people, with what to do."""
         if self.form == "failed" and any(fault.check == "F11" for fault in self.faults):
-            return "The transaction number was used before. Nothing of it is stored: send it again under a new number."
+            return (
+                "This transaction control number has already been used, so no records were accepted. "
+                "Please resubmit the file with a new control number."
+            )
         if self.form == "failed":
-            return "The file failed as a whole. Nothing of it is stored: correct it and send all of it again."
+            return (
+                "The entire file was rejected, and no records were accepted. "
+                "Please correct the errors and resubmit the entire file."
+            )
         if self.form == "test":
-            return "This is a test file. It was checked, and nothing of it is stored."
+            return "This is a test file. It was validated, but no records were saved."
         if self.form == "void":
             return _VOID_TEXTS[self.status]
         sentences = (
-            _summarize_counts(_RECORD_PHRASES, self._record_count, self._rejected_record_count),
-            _summarize_counts(_ZERO_REPORT_PHRASES, self.zero_reports, self.zero_reports_in_error),
+            _summarize_counts("record", self._record_count, self._rejected_record_count),
+            _summarize_counts("zero report", self.zero_reports, self.zero_reports_in_error),
         )
         return " ".join(filter(None, sentences))
 
@@ -131,25 +137,20 @@ class FileReport:
 
 _VOID_TEXTS: Mapping[Status, str] = MappingProxyType(
     {
-        "accepted": "The void is accepted.",
-        "partly_accepted": "Not all of the transaction is withdrawn: the faults say why.",
-        "refused": "Nothing is withdrawn: the faults say why.",
+        "accepted": "The void was accepted.",
+        "partly_accepted": "Some records in the transaction were not voided. See the listed errors for details.",
+        "refused": "No records were voided. See the listed errors for details.",
     }
 )
 
 
-_RECORD_PHRASES = ("record", "is accepted", "are accepted", "is not accepted", "are not accepted")
-_ZERO_REPORT_PHRASES = ("zero report", "counts", "count", "does not count", "do not count")
-
-
-def _summarize_counts(phrases: tuple[str, str, str, str, str], total: int, in_error: int) -> str:
+def _summarize_counts(noun: str, total: int, in_error: int) -> str:
     """Return a sentence that says how many items were accepted or rejected, or an empty string if there are none."""
-    noun, is_good, are_good, is_bad, are_bad = phrases
     if not total:
         return ""
     if not in_error:
-        return f"The {noun} {is_good}." if total == 1 else f"All {total} {noun}s {are_good}."
+        return f"The {noun} was accepted." if total == 1 else f"All {total} {noun}s were accepted."
     subject = f"The {noun}" if total == 1 else f"{in_error} of {total} {noun}s"
     if in_error == 1:
-        return f"{subject} {is_bad}: correct it and send it again."
-    return f"{subject} {are_bad}: correct them and send them again."
+        return f"{subject} was rejected. Please correct and resubmit it."
+    return f"{subject} were rejected. Please correct and resubmit them."

@@ -62,19 +62,19 @@ def _explain_invalid_setting(check: str, setting: object) -> str:
     """Return why the check cannot have this severity, or an empty string if it can."""
     reason = ""
     if check not in CHECKS:
-        reason = "is no check"
+        reason = "is not a known check"
     elif setting not in get_args(Setting):
         reason = f"must be one of {', '.join(get_args(Setting))}"
     elif check in FIXED and setting != "file":
-        reason = "always fails the file"
+        reason = "always rejects the file"
     elif check in IDENTIFYING and setting != "error":
-        reason = "always keeps the record out"
+        reason = "always rejects the record"
     elif check in STORAGE_CHECKS and setting != CHECKS[check].severity:
-        reason = "is decided by the store and stays as it is"
+        reason = "is determined by the database and cannot be changed"
     elif check.startswith("R") and setting == "file":
-        reason = "is about one record and cannot fail the whole file"
+        reason = "applies to one record and cannot reject the entire file"
     elif check.startswith("F") and setting == "error":
-        reason = "is about the whole file and cannot keep one record out"
+        reason = "applies to the entire file and cannot reject a single record"
     return f"{check} {reason}" if reason else ""
 
 
@@ -109,7 +109,7 @@ class CheckRules:
         if faults := validate_severities(self.severities):
             raise Misconfigured("; ".join(faults))
         if unknown := self.versions - set(VERSIONS):
-            raise Misconfigured(f"ASAP versions not known here: {', '.join(sorted(unknown))}")
+            raise Misconfigured(f"Unsupported ASAP versions: {', '.join(sorted(unknown))}")
 
     def severity(self, check: str) -> Setting:
         """Return the configured severity of a check or variant, or else its default."""

@@ -73,12 +73,14 @@ def split_records(stream: IO[bytes]) -> Iterator[RawRecord]:
     start = next(blocks, b"")
     frame = open_frame(start)
     if isinstance(frame, Finding):
-        raise Malformed(f"Its first segment is no ASAP header with a terminator in TH09 (check {frame.check}).")
+        raise Malformed(f"The first segment is not an ASAP header with a terminator in TH09 (check {frame.check}).")
     splitter = _RecordSplitter(frame)
     for segments in _split_segments(chain([start[frame.start :]], blocks), frame):
         yield from splitter.split(segments)
     if splitter.transaction is not None:
-        raise Malformed(f"It ends after segment {splitter.line} without TT, so it is cut off. Copy it again.")
+        raise Malformed(
+            f"The file ends after segment {splitter.line} without a TT segment, so it is truncated. Copy the file again."
+        )
 
 
 class _RecordSplitter:
@@ -123,7 +125,7 @@ class _RecordSplitter:
             self._record = [self._pha or f"PHA{self._separator}", self._pat or f"PAT{self._separator}", segment]
             self._record_line, self._fault = self.line, self._pha_fault or self._pat_fault
             if name != "DSP":
-                self._fault = f"Segment {self.line} belongs to no DSP segment; a terminator may be missing"
+                self._fault = f"Segment {self.line} does not belong to a DSP segment; a terminator may be missing"
         elif name in _ENDS_RECORD:
             self._pha = segment if name == "PHA" else ""
             self._pat = self._pha_fault = self._pat_fault = ""
@@ -162,9 +164,11 @@ def _read_header(text: str, separator: str, line: int) -> Header:
     if header.version not in IMPORTED_VERSIONS:
         raise Malformed(f"Segment {line}: TH01 must be one of {', '.join(IMPORTED_VERSIONS)}.")
     if header.is_test:
-        raise Malformed(f"Segment {line}: this is a test file (TH07 is T). Leave it out.")
+        raise Malformed(f"Segment {line}: this is a test file (TH07 is T). Exclude it from the import.")
     if header.voids:
-        raise Malformed(f"Segment {line}: this withdraws a whole file (TH03 is 04). Leave out both files.")
+        raise Malformed(
+            f"Segment {line}: this file voids an entire file (TH03 is 04). Exclude both files from the import."
+        )
     return header
 
 
@@ -187,7 +191,9 @@ def _split_segments(blocks: Iterator[bytes], frame: Frame) -> Iterator[list[str]
         complete, _, rest = escapes.hide(buffer.removesuffix(held_back), frame.encoding).rpartition(terminator_bytes)
         rest += held_back
         if len(rest) > _SEGMENT_BYTES_MAX:
-            raise Malformed(f"A segment has more than {_SEGMENT_BYTES_MAX:,} bytes. Is its terminator missing?")
+            raise Malformed(
+                f"A segment is longer than {_SEGMENT_BYTES_MAX:,} bytes. Check whether its terminator is missing."
+            )
         segments = (segment.strip(padding) for segment in decode(complete, frame.encoding).split(frame.terminator))
         yield [segment for segment in segments if segment.strip(frame.separator)]
     last = decode(rest, frame.encoding).strip(padding + PLACEHOLDER_PREFIX)
@@ -203,4 +209,4 @@ def _read_blocks(stream: IO[bytes]) -> Iterator[bytes]:
     try:
         yield from map(str.encode, codecs.iterdecode(blocks, encoding)) if encoding.startswith("utf-16") else blocks
     except UnicodeError:
-        raise Malformed("Its UTF-16 text is damaged or cut off. Save or copy it again.") from None
+        raise Malformed("The file's UTF-16 text is corrupted or truncated. Save or copy the file again.") from None

@@ -18,12 +18,12 @@ Subject = Literal["record", "void", "header"]
 """What an error is in: a record, a void (which withdraws a record), or a header or trailer (TH, IS, TP, TT)."""
 
 _ENDINGS: Final = {
-    "file": "Then send the new file. Nothing from this one is stored.",
-    "record": "Then send only this prescription in a new file. It is not stored yet.",
-    "pharmacy": "Then send this pharmacy's report in a new file. Nothing from it is stored yet.",
-    "zero": "Then send the zero report again. It does not count yet.",
-    "void": "Then send the withdrawal again. It has no effect yet.",
-    "warning": "This does not stop your report. Please fix it before the next one.",
+    "file": "Then submit the corrected file. No records in this file were accepted.",
+    "record": "Then resubmit only this prescription in a new file. It has not been accepted yet.",
+    "pharmacy": "Then resubmit this pharmacy's records in a new file. None of them have been accepted yet.",
+    "zero": "Then resubmit the zero report. It has not been accepted yet.",
+    "void": "Then resubmit the void. It has not been applied yet.",
+    "warning": "This warning does not cause a rejection. Please correct the issue before your next submission.",
 }
 
 
@@ -173,7 +173,7 @@ def _build_messages(
         "found": finding.found,
         "expected": finding.expected,
         "pharmacy": pharmacy,
-        "field_name": field.plain_name if field else "an entry",
+        "field_name": field.plain_name if field else "a field",
     }
     # A check's own ending replaces the standard one, but is true only at its default severity. "none" means no ending.
     effect = check.effect if severity == check.severity else ""
@@ -203,7 +203,7 @@ def _capitalize(sentence: str) -> str:
 
 def mask_with_length(value: str) -> str:
     """Return the length of a value, and its characters with each digit as 9 and each letter as A."""
-    return f"'{_mask(value)}' ({len(value)} long)" if value else "nothing"
+    return f"'{_mask(value)}' (length {len(value)})" if value else "nothing"
 
 
 def describe_value(value: str) -> str:

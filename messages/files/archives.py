@@ -19,11 +19,11 @@ from messages.files.uploads import is_system_file
 
 _ZIP: Final = b"PK"
 _ZIP_RECORD_TYPES: Final = (b"\x03\x04", b"\x05\x06")  # the first file, or the end of an empty archive
-_SAVE_AS_CSV: Final = 'Open it, save the sheet as "CSV UTF-8", and use that file.'
-_UNPACK: Final = "Unpack it first. Only ZIP and gzip are read."
-_EXPORT: Final = "Ask for the data as CSV."
+_SAVE_AS_CSV: Final = 'Open it, save the sheet as "CSV UTF-8", and use that file instead.'
+_UNPACK: Final = "Extract it first. Only ZIP and gzip archives are supported."
+_EXPORT: Final = "Request the data in CSV format."
 _UNSUPPORTED_FORMATS: Final = {
-    rb"\xd0\xcf\x11\xe0": f"an Excel workbook with a password, or of the old kind (.xls). {_SAVE_AS_CSV}",
+    rb"\xd0\xcf\x11\xe0": f"a password-protected or older-format (.xls) Excel workbook. {_SAVE_AS_CSV}",
     rb"7z\xbc\xaf\x27\x1c": f"a 7-Zip archive (.7z). {_UNPACK}",
     rb"Rar!\x1a\x07": f"a RAR archive (.rar). {_UNPACK}",
     rb"\xfd7zXZ\0": f"an xz file (.xz). {_UNPACK}",
@@ -41,7 +41,7 @@ _START_BYTES: Final = 512
 _UNSUPPORTED_WORKBOOKS: Final = {
     "xl/workbook.bin": "a binary Excel workbook (.xlsb)",
     "content.xml": "an OpenDocument file (.ods)",
-    "index/document.iwa": "a file of Apple Numbers",
+    "index/document.iwa": "an Apple Numbers file",
 }
 _WORKBOOK_XML: Final = re.compile(r"workbook\d*\.xml$")
 _DAMAGE_ERRORS: Final = (zipfile.BadZipFile, zlib.error, EOFError, NotImplementedError)
@@ -91,7 +91,7 @@ def open_members(file: IO[bytes], limits: ArchiveLimits) -> Iterator[Sequence[Me
             else:
                 yield [Member("", size, file)]
     except _DAMAGE_ERRORS:
-        raise Malformed("The archive is damaged or incomplete. Download or copy it again.") from None
+        raise Malformed("The archive is corrupted or incomplete. Download or copy it again.") from None
 
 
 def is_archive(raw: bytes) -> bool:
@@ -123,7 +123,7 @@ def unpack_single_file(raw: bytes, limits: ArchiveLimits) -> bytes:
         return raw
     with open_members(io.BytesIO(raw), limits) as members:
         if len(members) > 1:
-            raise Malformed(f"The archive has {len(members):,} files. Send each file by itself.")
+            raise Malformed(f"The archive contains {len(members):,} files. Submit each file separately.")
         return members[0].stream.read(members[0].size)
 
 
@@ -163,7 +163,7 @@ def _list_entries(archive: zipfile.ZipFile, limits: ArchiveLimits) -> list[zipfi
     if not entries:
         raise Malformed("The archive is empty.")
     if len(entries) > limits.members_max:
-        raise Malformed(f"The archive has {len(entries):,} files. At most {limits.members_max:,} are allowed.")
+        raise Malformed(f"The archive contains {len(entries):,} files. The maximum is {limits.members_max:,}.")
     _check_size(sum(entry.file_size for entry in entries), limits)  # zipfile never returns more than an entry states
     return entries
 
@@ -175,9 +175,9 @@ def _is_hidden(name: str) -> bool:
 
 def _open_entry(archive: zipfile.ZipFile, entry: zipfile.ZipInfo) -> IO[bytes]:
     if entry.flag_bits & _ENCRYPTED_FLAG:
-        raise Malformed("The archive has a password. Unpack it first.")
+        raise Malformed("The archive is password-protected. Extract it first.")
     if entry.compress_type not in (zipfile.ZIP_STORED, zipfile.ZIP_DEFLATED):  # only these can be streamed
-        raise Malformed("The archive uses an unusual compression. Unpack it first.")
+        raise Malformed("The archive uses an unsupported compression method. Extract it first.")
     return archive.open(entry)
 
 
@@ -193,7 +193,7 @@ def _measure_size(stream: IO[bytes], limits: ArchiveLimits) -> int:
 
 def _check_size(size: int, limits: ArchiveLimits) -> None:
     if size > limits.bytes_max:
-        raise Malformed(f"It has more than {limits.bytes_max:,} bytes, packed or unpacked.")
+        raise Malformed(f"The file is larger than {limits.bytes_max:,} bytes, either compressed or uncompressed.")
 
 
 def _build_workbook_error(description: str) -> Malformed:

@@ -93,5 +93,5 @@ def _decompress(file: IO[bytes], step_bytes: int) -> Iterator[bytes]:
                 yield block
             packed = member.unused_data if member.eof else member.unconsumed_tail
     if not member.eof:
-        text = "The gzip data is incomplete or damaged, or other data follows it. Pack or copy it again."
+        text = "The gzip data is incomplete, corrupted, or followed by other data. Compress or copy the file again."
         raise Malformed(text, field="body", code="not_gzip")

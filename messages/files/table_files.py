@@ -20,7 +20,7 @@ from messages.files.tables import SEPARATORS, TITLE_ROWS_MAX, Layout, Table
 from messages.files.text import read_lines
 from messages.files.workbooks import open_worksheets
 
-HIDDEN_TABLE: Final = "It has a table. Unhide the sheet if its rows count, or else delete it."
+HIDDEN_TABLE: Final = "This sheet contains a table. Unhide the sheet to include its rows, or delete it."
 _TABLE_SUFFIXES: Final = ("", ".txt", ".csv", ".tsv", ".tab", ".psv", ".dat")
 _ROW_CELLS_MIN: Final = 3
 """Notes often have two columns: a label and its value."""
@@ -86,7 +86,9 @@ def open_parts(file: IO[bytes], limits: ArchiveLimits, *, with_hidden: bool = Fa
             else:
                 others.append(Part(name, iter(()), may_be_other=True))
         if not parts:
-            raise Malformed("It has no table: no .txt or .csv file, and no visible sheet with any text.")
+            raise Malformed(
+                "The file contains no table: it has no .txt or .csv file, and no visible sheet with any text."
+            )
         yield parts + others
 
 
@@ -120,13 +122,13 @@ def _select_only_table(tables: Sequence[tuple[str, Table]], non_tables: Sequence
         raise Malformed(" ".join(f"{non_table.name}: {non_table.error.text}" for non_table in non_tables))
     if len(tables) > 1:
         names = "; ".join(name for name, _ in tables)
-        raise Malformed(f"It has {len(tables)} tables ({names}). Save each as a file of its own.")
+        raise Malformed(f"The file contains {len(tables)} tables ({names}). Save each table as a separate file.")
     name, table = tables[0]
     for non_table in non_tables:
         if non_table.has_rows:
             raise Malformed(
-                f"{non_table.name} has rows, but not the header of {name}. If they count, save them with that header as "
-                "a file of their own. Then remove them from this file."
+                f"{non_table.name} has rows, but does not have the header of {name}. "
+                "To include these rows, save them with that header as a separate file. Then remove them from this file."
             )
     return FoundTable(table, name, left_out=tuple(non_table.name for non_table in non_tables))
 

@@ -160,7 +160,7 @@ class Table:
             if first_line + reader.line_num > line + 1:
                 raise _build_open_quote_error(line) from None
             raise build_cell_error(
-                line, "columns", f"a cell has a line break or over {LINE_CHARS_MAX:,} characters"
+                line, "columns", f"a cell contains a line break or more than {LINE_CHARS_MAX:,} characters"
             ) from None
 
     def _classify_ending(self, text: str) -> Ending:
@@ -237,18 +237,20 @@ def _find_header(lines: Iterator[str], layouts: Sequence[Layout]) -> _Header:
                     partial_matches.append(header)
     if not partial_matches:
         kinds = " or ".join(dict.fromkeys(layout.name for layout in layouts))
-        error = _build_header_error(1, f"is no header of {kinds}", layouts[0])
+        error = _build_header_error(1, f"is not a valid header for {kinds}", layouts[0])
         raise NoHeader(error.text, faults=error.faults)
     best = max(partial_matches, key=lambda header: header.matched_columns)
     raise _build_header_error(
-        best.line, f"lacks {', '.join(best.missing)}, which {best.layout.name} must have", best.layout
+        best.line, f"is missing {', '.join(best.missing)}, which {best.layout.name} must have", best.layout
     )
 
 
 def _build_header_error(line: int, text: str, layout: Layout) -> Invalid:
     if not layout.advice:
         return build_cell_error(line, "header", text)
-    return build_cell_error(line, "header", f"{text}. Its header needs {', '.join(layout.required)}. {layout.advice}")
+    return build_cell_error(
+        line, "header", f"{text}. The header must include {', '.join(layout.required)}. {layout.advice}"
+    )
 
 
 def _parse_line(text: str, separator: str) -> list[str]:
@@ -264,4 +266,4 @@ def _normalize_name(name: str) -> str:
 
 
 def _build_open_quote_error(line: int) -> Invalid:
-    return build_cell_error(line, "columns", "a column has no end; is a quotation mark closed?")
+    return build_cell_error(line, "columns", "a column is not terminated; check for a missing closing quotation mark")

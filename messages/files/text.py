@@ -18,7 +18,7 @@ WINDOWS_1252: Final = "windows-1252"
 LINE_CHARS_MAX: Final = 1024 * 1024
 """No table has such a line. The limit keeps a file without line ends out of the memory."""
 
-_DAMAGED_UTF_16: Final = "Its UTF-16 text is damaged or cut off. Save or copy it again."
+_DAMAGED_UTF_16: Final = "The file's UTF-16 text is corrupted or truncated. Save or copy the file again."
 _EMPTY_TEXT: Final = re.compile(r"(?<![\w\0])\0(?![\w\0])")  # SQL Server's bcp writes an empty string as one zero byte.
 # Windows gives its five unassigned bytes the control characters of the same number. Python's codec refuses them.
 _WINDOWS_1252_TABLE: Final = "".join(bytes([byte]).decode("cp1252", "ignore") or chr(byte) for byte in range(256))
@@ -81,7 +81,9 @@ def read_lines(stream: IO[bytes]) -> Generator[str]:
             if "\0" in line:
                 line = _EMPTY_TEXT.sub("", line)
                 if "\0" in line:
-                    raise Malformed(f"Line {line_number} has a zero byte. The file is damaged, or it is no text.")
+                    raise Malformed(
+                        f"Line {line_number} contains a null byte. The file is corrupted or is not a text file."
+                    )
             # Concatenated files can have a byte order mark at the start of any line.
             yield line if line.isascii() else line.translate(_STRAY_BYTES).removeprefix("\ufeff")
     except UnicodeError:

@@ -99,7 +99,7 @@ def _check_sizes(entries: Sequence[zipfile.ZipInfo], bytes_max: int) -> None:
     if len(entries) > _PARTS_MAX:
         raise _build_size_error(f"{_PARTS_MAX:,} parts")
     if sum(entry.file_size for entry in entries) > bytes_max:
-        raise _build_size_error(f"{bytes_max:,} bytes when unpacked")
+        raise _build_size_error(f"{bytes_max:,} bytes when uncompressed")
     if any(entry.compress_type not in (zipfile.ZIP_STORED, zipfile.ZIP_DEFLATED) for entry in entries):
         raise zipfile.BadZipFile  # Other compression methods cannot be streamed.
 
@@ -169,7 +169,7 @@ class _Workbook:
             if row.number > ROWS_MAX:
                 raise _build_size_error(f"{ROWS_MAX:,} rows in a sheet")
             if cells > CELLS_MAX:
-                raise _build_size_error(f"{CELLS_MAX:,} cells in a sheet, gaps included")
+                raise _build_size_error(f"{CELLS_MAX:,} cells in a sheet, including empty cells")
             if chars > UNPACKED_BYTES_MAX:  # a shared text counts each time
                 raise _build_size_error(f"{UNPACKED_BYTES_MAX:,} characters in a sheet")
             if row.uncomputed and needs_results:
@@ -237,7 +237,7 @@ class _Workbook:
 
     def _read_shared_strings(self, part: str, bytes_max: int) -> Iterator[str]:
         if self._entries[part].file_size > bytes_max:
-            raise _build_size_error(f"{bytes_max:,} bytes of different texts")
+            raise _build_size_error(f"{bytes_max:,} bytes of unique text")
         return (value or "" for _, _, value, _ in _collect_values(self._read_elements(part), "si"))
 
     def _read_relationships(self, part: str) -> dict[str, tuple[str, str]]:
@@ -316,7 +316,7 @@ def _translate_errors() -> Iterator[None]:
     except TextTooLong:
         raise _build_size_error(f"{LINE_CHARS_MAX:,} characters in a cell") from None
     except Exception:  # noqa: BLE001 - ZIP, XML and values each fail in many ways, and the errors may quote a cell
-        raise Malformed("The workbook is damaged or incomplete. Open it in Excel and save it again.") from None
+        raise Malformed("The workbook is corrupted or incomplete. Open it in Excel and save it again.") from None
 
 
 def _build_size_error(limit: str) -> Malformed:

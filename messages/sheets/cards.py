@@ -66,14 +66,16 @@ def read_cards(content: bytes, *, today: date) -> CardFile:
                 line, first_card = cards_by_number.setdefault(normalize_identifier(card.number), (row.line, card))
                 if (first_card.date_of_birth, first_card.valid_until) != (card.date_of_birth, card.valid_until):
                     raise build_cell_error(
-                        row.line, layout.columns[0], f"is in line {line} too, with other values. Keep one"
+                        row.line,
+                        layout.columns[0],
+                        f"also appears on line {line} with different values. Keep only one of the two rows",
                     )
             except Invalid as error:
                 errors.append(error)
             if len(errors) == _ERRORS_MAX:
                 break
             if len(cards_by_number) > _CARDS_MAX:
-                raise Invalid(f"The file has more than {_CARDS_MAX:,} cards. Split it.")
+                raise Invalid(f"The file has more than {_CARDS_MAX:,} cards. Split it into smaller files.")
     if errors:
         raise combine_errors(errors)
     if not cards_by_number:
@@ -83,7 +85,9 @@ def read_cards(content: bytes, *, today: date) -> CardFile:
 
 def _parse_card(row: Row, layout: Layout, calendar: DateParser) -> Card:
     if not row.is_whole:
-        raise build_cell_error(row.line, "columns", "the row is cut off, or has more or fewer columns than the header")
+        raise build_cell_error(
+            row.line, "columns", "the row is truncated, or has more or fewer columns than the header"
+        )
 
     def read_cell(index: int, read: Callable[[str], T]) -> T:
         try:
@@ -100,7 +104,9 @@ def _parse_card(row: Row, layout: Layout, calendar: DateParser) -> Card:
     )
     if born_on > min(calendar.today, valid_until):
         raise build_cell_error(
-            row.line, layout.columns[1], "is after today or the card's last day. Check that no columns are swapped"
+            row.line,
+            layout.columns[1],
+            "is in the future or after the card's expiration date. Check that the columns are not swapped",
         )
     status_indexes = range(len(layout.required), len(layout.columns))
     if any(read_cell(index, _has_ended) for index in status_indexes):
@@ -112,7 +118,7 @@ def _parse_card_number(text: str) -> str:
     try:
         return _CARD_NUMBER.validate_python(parse_identifier(text))
     except ValidationError:
-        raise ValueError("must have up to 40 letters, digits, spaces or dashes") from None
+        raise ValueError("must contain no more than 40 letters, digits, spaces or hyphens") from None
 
 
 def _has_ended(status: str) -> bool:

@@ -24,7 +24,7 @@ _YEARS_AHEAD: Final = 49
 _ISO_DAY: Final = re.compile(r"\d{4}-\d\d-\d\d")
 _DAY_FIRST: Final = re.compile(r"(?:1[3-9]|2[0-9]|3[01])([-/])(?:0?[1-9]|1[0-2])\1[0-9]{4}(?![0-9])")
 LOST_ZEROS: Final = "is too short. A spreadsheet may have dropped its leading zeros: format the column as text"
-ROUNDED: Final = "was rounded by a spreadsheet, so digits are lost: format the column as text"
+ROUNDED: Final = "was rounded by a spreadsheet, so digits were lost: format the column as text"
 
 
 def format_cell(value: object) -> str:
@@ -123,7 +123,7 @@ class DateParser:
                 parsed = parsed.replace(tzinfo=self.zone)
             return parsed.astimezone(UTC).isoformat()
         except (ValueError, OverflowError):
-            raise ValueError("must be a day with or without a time, like 2026-01-31 14:30") from None
+            raise ValueError("must be a date with or without a time, like 2026-01-31 14:30") from None
 
     def _read_date(self, text: str, latest: date | None) -> date:
         time_match = _TIME.search(text)
@@ -135,7 +135,7 @@ class DateParser:
             # Midnight in any zone is how a database writes a plain day.
             return day if timestamp.time() == time() else timestamp.astimezone(self.zone).date()
         except (ValueError, OverflowError):
-            raise ValueError("has a time that does not exist") from None
+            raise ValueError("has an invalid time") from None
 
     def _read_date_portion(self, text: str, time_match: re.Match[str] | None, latest: date | None) -> date:
         """Parse the text before the time. A two-digit year gets the latest century that is not after ``latest``."""
@@ -144,7 +144,7 @@ class DateParser:
         if "%y" not in self.day_format or _ISO_DAY.fullmatch(text):
             return day
         if latest is None and f"{day:%y%m%d}" == "991231":
-            raise ValueError('may mean 1999 or "no end". Say which under [values] in the file of --columns')
+            raise ValueError('could mean 1999 or "no end date". Specify which under [values] in the --columns file')
         latest = latest or date(self.today.year + _YEARS_AHEAD, 12, 31)
         year = latest.year - (latest.year - day.year) % 100
         return day.replace(year=year if day.replace(year=year) <= latest else year - 100)

@@ -18,8 +18,8 @@ from messages.sheets.sheet import Column, Sheet
 
 _KEYS: Final = ("date_format", "two_digit_years", "decimal_mark", "empty", "columns", "values", "defaults")
 _ADVICE: Final = (
-    'If the file has other names, list them in a TOML file under [columns], as our_name = "Their Name", '
-    "and add --columns with that file"
+    "If the file uses different column names, list them in a TOML file under [columns], as our_name "
+    '= "Their Name", and pass that file with --columns'
 )
 
 
@@ -88,7 +88,7 @@ def parse_column_map(document: Mapping[str, Any], sheet: Sheet) -> ColumnMap:
         Invalid: it has an unknown key or column, or a value is no text.
     """
     if unknown := [key for key in document if key not in _KEYS]:
-        raise Invalid(f"{unknown[0]} is not known. The keys are {', '.join(_KEYS)}.")
+        raise Invalid(f"{unknown[0]} is not a known key. The valid keys are {', '.join(_KEYS)}.")
     values: dict[str, dict[str, str]] = {}
     for (*column_path, word), our_value in _walk_strings(document, "values"):
         column = _resolve_column(column_path or [word], sheet, "values")
@@ -112,7 +112,7 @@ def _walk_strings(document: Mapping[str, Any], key: str) -> Iterator[tuple[Seque
     tables: list[tuple[tuple[str, ...], Any]] = [((key,), document.get(key, {}))]
     for path, table in tables:  # Nested tables are appended during the loop.
         if not isinstance(table, dict):
-            raise Invalid(f"{'.'.join(path)} must be {'a text in quotation marks' if path[1:] else 'a table'}.")
+            raise Invalid(f"{'.'.join(path)} must be {'a string in quotation marks' if path[1:] else 'a table'}.")
         for name, value in table.items():
             if isinstance(value, str):
                 yield (*path[1:], name), value
@@ -122,14 +122,16 @@ def _walk_strings(document: Mapping[str, Any], key: str) -> Iterator[tuple[Seque
 
 def _resolve_column(path: Sequence[str], sheet: Sheet, key: str) -> str:
     if (name := ".".join(path)) not in sheet.header:
-        raise Invalid(f"[{key}] names {name}, which is no column of {sheet.name}. They are: {', '.join(sheet.header)}.")
+        raise Invalid(
+            f"[{key}] refers to {name}, which is not a column of {sheet.name}. The columns are: {', '.join(sheet.header)}."
+        )
     return name
 
 
 def _parse_empty_words(setting: Any) -> frozenset[str]:
     words = [setting] if isinstance(setting, str) else setting
     if not isinstance(words, list) or not all(isinstance(word, str) for word in words):
-        raise Invalid('empty must be a list of texts, such as ["NULL", "N/A"].')
+        raise Invalid('empty must be a list of strings, such as ["NULL", "N/A"].')
     return frozenset(word.strip() for word in words)
 
 
@@ -150,6 +152,6 @@ def _parse_date_format(text: Any, *, two_digit_years: Any) -> str:
     except Exception:  # noqa: BLE001, S110 - strptime also raises the errors of its regular expressions
         pass
     raise Invalid(
-        'date_format needs the day, the month and a year of four digits, such as "%d.%m.%Y". '
-        "For %y, add two_digit_years = true: a date of birth is then never in the future."
+        'date_format must include the day, the month and a four-digit year, such as "%d.%m.%Y". For %y, add '
+        "two_digit_years = true, which never places a date of birth in the future."
     )

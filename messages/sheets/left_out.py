@@ -15,4 +15,4 @@ def list_dropped_cells(row: object) -> list[FieldFault]:
 
 def build_dropped_cell_warning(fault: FieldFault) -> FieldFault:
     """Return the warning for a cell that was left out."""
-    return FieldFault(fault.field, fault.code, f"was left out, because it {fault.text}")
+    return FieldFault(fault.field, fault.code, f"was omitted because it {fault.text}")

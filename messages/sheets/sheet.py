@@ -138,7 +138,7 @@ class RowReader:
                 if fault.field not in reported_fields and not (is_about_whole_row and reported_fields):
                     faults.append(fault)
         if faults:
-            raise Invalid("The row does not fit.", faults=tuple(faults))
+            raise Invalid("The row is not valid.", faults=tuple(faults))
         dropped += list_dropped_cells(row)  # The cells that the model itself dropped.
         return row, [*warnings, *map(build_dropped_cell_warning, dropped)]
 

@@ -75,7 +75,11 @@ def _keep_first_email(cells: dict[str, Any]) -> Iterator[FieldFault]:
     address = next(_filter_valid(texts, _EMAIL), cell)
     if address != cell:
         cells["contact_email"] = address
-        yield FieldFault("contact_email", "understood", "has more than an address. Only the first address was taken")
+        yield FieldFault(
+            "contact_email",
+            "understood",
+            "contains more than a single email address. Only the first address was imported",
+        )
 
 
 def _split_dea_numbers(cells: dict[str, Any]) -> Iterator[FieldFault]:
@@ -85,7 +89,11 @@ def _split_dea_numbers(cells: dict[str, Any]) -> Iterator[FieldFault]:
         cells["dea_number"], *further = dict.fromkeys([*numbers, *cells.get("further_dea_numbers", ())])
         cells["further_dea_numbers"] = further
         if len(numbers) < len(texts):
-            yield FieldFault("dea_number", "understood", "has more than valid DEA numbers. Only these were taken")
+            yield FieldFault(
+                "dea_number",
+                "understood",
+                "contains text other than valid DEA numbers. Only the valid numbers were imported",
+            )
 
 
 DISPENSERS: Final = Sheet(

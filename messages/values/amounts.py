@@ -18,8 +18,8 @@ _THREE_DECIMALS: Final = re.compile(r"[0-9]{2,3},000")
 """``30,000`` is far more likely to be 30 tablets than thirty thousand."""
 _DIGITS_OF_A_FLOAT: Final = 15  # SQL Server writes 2.3 as 2.2999999999999998.
 _AMBIGUOUS: Final = (
-    'could have a decimal mark or a thousands separator. Write decimal_mark = "." or decimal_mark = "," '
-    "into the file of --columns"
+    "could contain a decimal mark or a thousands separator. "
+    'Add decimal_mark = "." or decimal_mark = "," to the --columns file'
 )
 
 

@@ -6,7 +6,7 @@ import re
 from functools import lru_cache
 from typing import Final
 
-UNKNOWN_SPECIES: Final = "must be 01 (human), 02 (animal), a usual word such as Human or Canine, or empty"
+UNKNOWN_SPECIES: Final = "must be 01 (human), 02 (animal), a common term such as Human or Canine, or empty"
 
 _WORD: Final = re.compile(r"^-[0-9]+|non[ -]?human|[^\W_]+")
 _SPECIES: Final = {

@@ -85,13 +85,15 @@ class UploadFolder(asyncssh.SFTPServer):
         try:
             await self._intake.courier.connection_of(self._owner.user)
         except Transient:
-            raise SFTPFailure("The server cannot take files now. Try again later.") from None
+            raise SFTPFailure("The server cannot accept files right now. Please try again later.") from None
         except PmpError:
-            raise SFTPPermissionDenied("This login cannot send files. Ask the program's staff.") from None
+            raise SFTPPermissionDenied(
+                "This account is not authorized to submit files. Please contact the program office."
+            ) from None
         earlier = self._temporary_files().get(name)
         appends_to_submitted = pflags & asyncssh.FXF_APPEND and name in self._submitted
         if not pflags & asyncssh.FXF_TRUNC and (earlier or appends_to_submitted):
-            raise SFTPFailure("An upload cannot be continued. Send the whole file again.")
+            raise SFTPFailure("Uploads cannot be resumed. Please upload the entire file again.")
         upload = self._spool.begin(self._owner, name)
         self._size_limits[upload] = self._intake.limits.file_unpacked_bytes_max
         self._submitted.pop(name, None)
@@ -107,9 +109,11 @@ class UploadFolder(asyncssh.SFTPServer):
         had_failed = upload.has_failed
         upload.has_failed = True  # This stays set if anything below raises.
         if max(offset + len(data), upload.size_bytes) > self._size_limits[upload]:
-            raise SFTPFailure(f"The file has more than {self._size_limits[upload]} bytes. Split it.")
+            raise SFTPFailure(
+                f"The file is larger than {self._size_limits[upload]} bytes. Please split it into smaller files."
+            )
         if had_failed:
-            raise SFTPFailure("An earlier part of this file was refused. Send the whole file again.")
+            raise SFTPFailure("An earlier part of this file was rejected. Please upload the entire file again.")
         self._spool.write(upload, offset, data)
         upload.has_failed = False
         return len(data)
@@ -129,7 +133,7 @@ class UploadFolder(asyncssh.SFTPServer):
             self._spool.abandon(upload)
         log.warning("upload_broken", where=self._owner.user)
         if self.is_answering:
-            raise SFTPFailure("The file is incomplete and was not submitted. Send it again.")
+            raise SFTPFailure("The file is incomplete and was not submitted. Please upload it again.")
 
     async def rename(self, oldpath: bytes, newpath: bytes) -> None:
         """Rename a file. A temporary file that gets its final name is complete. A submitted one is not sent again."""
@@ -152,7 +156,9 @@ class UploadFolder(asyncssh.SFTPServer):
         if entry := self._temporary_files().get(name):
             self._spool.remove(entry)
         elif name in self._submitted:
-            raise SFTPPermissionDenied("This file is submitted already. Send a correction or a void instead.")
+            raise SFTPPermissionDenied(
+                "This file has already been submitted. Please submit a correction or a void instead."
+            )
         else:
             raise _no_such_file_error()
 
@@ -207,7 +213,7 @@ class UploadFolder(asyncssh.SFTPServer):
     setstat = lsetstat = fsetstat = fsync = _ignore
 
     def _refuse(self, *_arguments: object, **_keywords: object) -> NoReturn:
-        raise SFTPPermissionDenied("This server only takes uploads.")
+        raise SFTPPermissionDenied("This server accepts uploads only.")
 
     # The base class works on the real disk. It maps every path first, so an operation that asyncssh adds is refused too.
     map_path = open56 = read = rmdir = readlink = symlink = link = lock = unlock = statvfs = fstatvfs = _refuse
@@ -248,14 +254,16 @@ class UploadFolder(asyncssh.SFTPServer):
             raise self._wrong_folder_error()
         name = _decode_name(raw_name)
         if len(name) > _NAME_CHARS_MAX or not name.isprintable():
-            raise SFTPFailure(f"A file's name has at most {_NAME_CHARS_MAX} characters, all of them printable.")
+            raise SFTPFailure(
+                f"A file name can have up to {_NAME_CHARS_MAX} characters, all of which must be printable."
+            )
         return name
 
     def _is_state_folder(self, normal_path: bytes) -> bool:
         return normal_path.upper() == f"/{self._intake.state}".encode().upper()
 
     def _wrong_folder_error(self) -> SFTPPermissionDenied:
-        return SFTPPermissionDenied(f"Put files into the folder /{self._intake.state}. There is no other.")
+        return SFTPPermissionDenied(f"Upload files to the /{self._intake.state} folder. No other folder is available.")
 
     def _folder_attributes(self) -> SFTPAttrs:
         seconds = int(self._intake.now().timestamp())
@@ -280,4 +288,4 @@ def _decode_name(name: bytes) -> str:
 
 
 def _no_such_file_error() -> SFTPNoSuchFile:
-    return SFTPNoSuchFile("There is no such file. Submitted files leave the folder.")
+    return SFTPNoSuchFile("The file was not found. Files are removed from the folder once they are submitted.")

@@ -32,7 +32,7 @@ def host_keys(file: Path) -> Sequence[asyncssh.SSHKey]:
     except ValueError:
         keys = []
     if not keys:
-        raise Misconfigured(f"The file {file} (PMP_SFTP_HOST_KEY) must have private SSH keys without a passphrase.")
+        raise Misconfigured(f"The file {file} (PMP_SFTP_HOST_KEY) must contain private SSH keys without a passphrase.")
     if any(key.get_algorithm() == _ECDSA for key in keys):
         return keys
     return [*keys, _derive_ecdsa_key(keys[0])]
@@ -65,14 +65,14 @@ def public_key(text: str, login: str) -> asyncssh.SSHKey:
     error_prefix = f"PMP_SFTP_CLIENTS: a key of {login}"
     if "PRIVATE KEY" in text:
         raise Misconfigured(
-            f"{error_prefix} is a private key. Enter the public one, and let the sender make a new pair."
+            f"{error_prefix} is a private key. Ask the submitter to generate a new key pair, and enter only the public key."
         )
     try:
         key = asyncssh.import_public_key(text.lstrip("\ufeff").strip().encode() + b"\n")
     except ValueError:
-        raise Misconfigured(f"{error_prefix} is not a public key in the form of OpenSSH or RFC 4716.") from None
+        raise Misconfigured(f"{error_prefix} is not a public key in OpenSSH or RFC 4716 format.") from None
     if key.get_algorithm() == "ssh-dss":
         raise Misconfigured(
-            f"{error_prefix} is a DSA key, which is not safe. Ask the sender for an ECDSA or Ed25519 key."
+            f"{error_prefix} is a DSA key, which is not secure. Ask the submitter for an ECDSA or Ed25519 key."
         )
     return key

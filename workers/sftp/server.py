@@ -99,8 +99,8 @@ class _Client(asyncssh.SSHServer):
             await self._intake.courier.log_in(strip_login_suffix(username), password, self._address)
         except (Transient, TooMany) as error:
             # "Wrong password" would make a pharmacy change a password that is right.
-            cause = str(error) if isinstance(error, TooMany) else "The server cannot take files now."
-            self._connection.disconnect(asyncssh.DISC_SERVICE_NOT_AVAILABLE, f"{cause} Try again later.")
+            cause = str(error) if isinstance(error, TooMany) else "The server cannot accept files right now."
+            self._connection.disconnect(asyncssh.DISC_SERVICE_NOT_AVAILABLE, f"{cause} Please try again later.")
             return False
         except PmpError:
             log.info("sftp_login_refused", where=self._address)

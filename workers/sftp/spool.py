@@ -122,7 +122,7 @@ def list_entries(folder: Path) -> list[SpoolEntry]:
         except FileNotFoundError:
             continue  # It has just been sent.
         except ValidationError:
-            raise Misconfigured(f"{record} is damaged. Move it and its .data file out of the spool.") from None
+            raise Misconfigured(f"{record} is corrupted. Move it and its .data file out of the spool.") from None
     return sorted(entries, key=lambda entry: entry.stored_at)
 
 
@@ -145,7 +145,9 @@ def open_spool(folder: Path, bytes_max: int, now: Callable[[], datetime]) -> Ite
         try:
             fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except BlockingIOError:
-            raise Misconfigured(f"Another process uses {folder} (PMP_SFTP_SPOOL). Each needs its own.") from None
+            raise Misconfigured(
+                f"Another process is using {folder} (PMP_SFTP_SPOOL). Each process needs its own folder."
+            ) from None
         for file in folder.glob(_UPLOAD_FILES):
             is_unfinished_record = file.suffix == ".new"
             is_uncommitted_data = file.suffix == ".data" and not file.with_suffix(".json").exists()
@@ -184,7 +186,7 @@ class Spool:
         open_count = sum(upload.owner.user == owner.user for upload in self._open_uploads)
         waiting_count = sum(entry.owner.user == owner.user for entry in self._entries.values())
         if open_count >= _OPEN_PER_USER_MAX or waiting_count >= _FILES_PER_USER_MAX:
-            raise OSError(errno.EDQUOT, "Too many of your files are open or waiting. Try again later.")
+            raise OSError(errno.EDQUOT, "Too many of your files are open or pending. Please try again later.")
         self._require_space(owner, 1, written_bytes=0)
         upload_id = uuid.uuid4().hex
         descriptor = os.open(self._data_path(upload_id), os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600)
@@ -201,7 +203,7 @@ class Spool:
         if not data:
             return
         if len(upload.pieces) >= _PIECES_MAX:
-            raise OSError(errno.EINVAL, "The file has too many gaps. Send it from its beginning.")
+            raise OSError(errno.EINVAL, "The file has too many gaps. Please upload it in order from the beginning.")
         added_bytes = max(0, offset + len(data) - upload.size_bytes)
         self._require_space(upload.owner, added_bytes, written_bytes=upload.size_bytes)
         upload.size_bytes += added_bytes
@@ -240,7 +242,7 @@ class Spool:
         """
         content = self._data_path(entry.id).read_bytes()
         if len(content) != entry.size_bytes:
-            raise OSError(errno.EIO, "The file in the spool has changed its size.")
+            raise OSError(errno.EIO, "The size of the spooled file has changed.")
         return content
 
     def remove(self, entry: SpoolEntry) -> None:
@@ -258,7 +260,7 @@ class Spool:
         """Return a sentence if the folder is gone or cannot be written."""
         if os.access(self._folder, os.W_OK | os.X_OK):
             return None
-        return f"The folder {self._folder} (PMP_SFTP_SPOOL) is gone, or cannot be written"
+        return f"The folder {self._folder} (PMP_SFTP_SPOOL) is missing or is not writable"
 
     async def check_space(self) -> str | None:
         """Return an alert text if the disk is nearly full, or if an upload that was rejected would still not fit."""
@@ -301,9 +303,11 @@ class Spool:
 
     def _explain_lack_of_space(self, user: str, size_bytes: int) -> str | None:
         if self._used_bytes.total() + size_bytes > self._bytes_max:
-            return "The SFTP spool refuses uploads, because it has reached PMP_SFTP_SPOOL_BYTES_MAX"
+            return "The SFTP spool is rejecting uploads because it has reached PMP_SFTP_SPOOL_BYTES_MAX"
         if self._used_bytes[user] + size_bytes > self._bytes_max // 2:
-            return f"The SFTP spool refuses uploads of {user}, who may take half of PMP_SFTP_SPOOL_BYTES_MAX"
+            return (
+                f"The SFTP spool is rejecting uploads from {user}, who is limited to half of PMP_SFTP_SPOOL_BYTES_MAX"
+            )
         if shutil.disk_usage(self._folder).free - size_bytes < _DISK_RESERVE_BYTES:
             return f"The disk of the SFTP spool is full: {self._folder}"
         return None
@@ -316,4 +320,6 @@ class Spool:
 
 
 def _no_space_error() -> OSError:
-    return OSError(errno.ENOSPC, "The server has no room for this file now. Try again later.")
+    return OSError(
+        errno.ENOSPC, "The server does not have enough space for this file right now. Please try again later."
+    )

@@ -104,7 +104,7 @@ class HttpApi:
         """Publish a message and wait for its reply. With ``?check``, only validate it."""
         model = kinds().get(request.path_params["kind"])
         if model is None:
-            raise UnknownKind("There is no kind of message with this name.", field="kind")
+            raise UnknownKind("There is no message type with this name.", field="kind")
         if "check" in request.query_params:
             posted = await self._read_request(request, model, sender="", key="check", bytes_max=_CHECK_BYTES_MAX)
             async with self._check_slots:
@@ -122,7 +122,7 @@ class HttpApi:
         async with self.sending(request) as publisher:
             reply = await _publish_and_wait(publisher, envelope, _wait_seconds(request))
         if reply is None and not handlers()[model.kind].reply.is_recorded:  # There will be no stored reply to poll for.
-            raise Unanswered("No answer came in time, and none is kept for this kind.")
+            raise Unanswered("No reply was received in time, and replies are not stored for this message type.")
         return _reply_response(reply, key, _make_receipt(publisher.user, key))
 
     async def _get_answer(self, request: Request) -> Response:
@@ -140,7 +140,7 @@ class HttpApi:
         if message is None:
             if is_in_backlog or request.query_params.get("receipt") == receipt:
                 return _reply_response(None, key, receipt)
-            text = "No message with this key was processed yet. Ask again, or send it again with the same key."
+            text = "No message with this key has been processed yet. Check again later, or resend the message with the same key."
             raise Permanent(text, code="not_received")
         if message.answer is not None:
             return _reply_response(Answer.model_validate_json(message.answer), key, receipt)
@@ -181,7 +181,7 @@ class HttpApi:
             rules = file_rules(self._programme.policy, datetime.now(UTC))
             bytes_max = min(rules.body_bytes_max, _UNPACKED_CHECK_BYTES_MAX)  # the content may be an archive, too
             return check_file(message.body, replace(rules, body_bytes_max=bytes_max)).as_json()
-        return {"status": "accepted", "kind": envelope.kind, "text": "The fields are correct. Nothing was sent."}
+        return {"status": "accepted", "kind": envelope.kind, "text": "The fields are valid. The message was not sent."}
 
 
 def _authorization_and_ip(request: Request) -> tuple[str, str]:
@@ -216,9 +216,9 @@ async def read_body(request: Request, bytes_max: int) -> bytes:
                 if len(body) > bytes_max:
                     raise Malformed(f"The body is larger than {bytes_max} bytes.", field="body", code="body_too_large")
     except TimeoutError:
-        raise Malformed("The body did not arrive in time.", field="body", code="body_too_slow") from None
+        raise Malformed("The request body was not received in time.", field="body", code="body_too_slow") from None
     except ClientDisconnect:
-        raise Malformed("The body is incomplete.", field="body", code="body_incomplete") from None
+        raise Malformed("The request body is incomplete.", field="body", code="body_incomplete") from None
     return bytes(body)
 
 
@@ -235,8 +235,8 @@ def _parse_key(text: str) -> str:
     key = text[1:-1] if is_quoted else text
     if not key or not key.isprintable() or len(key.encode()) > MESSAGE_ID_BYTES_MAX:
         raise Malformed(
-            f"The header Idempotency-Key must have 1 to {MESSAGE_ID_BYTES_MAX} bytes. Use a new id for each message. If you send "
-            "a message again, use its id again.",
+            f"The Idempotency-Key header must be 1 to {MESSAGE_ID_BYTES_MAX} bytes long. "
+            "Use a new ID for each message, and reuse the ID when you resend a message.",
             field="Idempotency-Key",
             code="message_id_missing",
         )
@@ -260,7 +260,7 @@ def _reply_response(reply: Answer | None, key: str, receipt: str) -> Response:
     """Return 200 if the message took effect, 202 if its result is still pending, or an error if it was rejected."""
     location = _location(key)
     if reply is None:
-        text = "RabbitMQ has the message. Its result comes later."
+        text = "The message has been queued. Its result will be available later."
         reply = Answer(status="waiting", message_id=key, kind="", text=text)
         location += f"?receipt={receipt}"
     body = reply.model_dump(mode="json", exclude_none=True)
@@ -294,7 +294,7 @@ async def on_error(_: Request, error: Exception) -> Response:
                 error, status, {}, {"WWW-Authenticate": 'Basic realm="PMP"'} if status == 401 else {}
             )
         case Transient() | Misconfigured():
-            text = "The system cannot take messages now. Send the same request again later."
+            text = "The system cannot accept messages right now. Please resend the same request later."
             return _problem_response(Permanent(text, code="unavailable"), 503, {}, {"Retry-After": "10"})
     raise error
 

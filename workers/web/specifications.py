@@ -30,26 +30,27 @@ Document = dict[str, Any]
 
 _REFERENCE = "#/components/schemas/{model}"
 _API_DESCRIPTION = (
-    "Messages to a prescription monitoring programme. A message takes effect once, however often it is sent."
+    "Messages for a prescription monitoring program. "
+    "A message takes effect only once, no matter how many times it is sent."
 )
 _PROBLEM_JSON = "application/problem+json"
 _PROBLEM: Document = {
     "type": "object",
-    "description": "Why a request was not accepted (RFC 9457). It never contains a value of the message.",
+    "description": "The reason that a request was not accepted (RFC 9457). It never contains a value from the message.",
     "required": ["type", "title", "status", "code"],
     "properties": {
         "type": {"type": "string", "description": "The page that explains the code."},
-        "title": {"type": "string", "description": "The reason, for people."},
+        "title": {"type": "string", "description": "A human-readable explanation."},
         "status": {"type": "integer"},
-        "code": {"type": "string", "description": "The reason, for programs. It never changes."},
-        "field": {"type": "string", "description": "The field at fault."},
+        "code": {"type": "string", "description": "A machine-readable error code. It never changes."},
+        "field": {"type": "string", "description": "The field that caused the error."},
         "faults": {"type": "array", "items": {"$ref": _REFERENCE.format(model="AnsweredField")}},
     },
 }
 
 
 _FILE_CONTENT: Document = {
-    BYTES: {"schema": {"type": "string", "format": "binary", "description": f"An ASAP file. {ASAP} is accepted too."}}
+    BYTES: {"schema": {"type": "string", "format": "binary", "description": f"An ASAP file. {ASAP} is also accepted."}}
 }
 """Code generators know the generic binary media type, but not that of ASAP."""
 
@@ -90,8 +91,8 @@ def _responses() -> Document:
     return {
         "Done": {"description": "The message took effect.", "content": answer},
         "Later": {
-            "description": "RabbitMQ has the message. Its result comes later, at the address in Location.",
-            "headers": {"Location": {"description": "Where to get the answer.", "schema": {"type": "string"}}},
+            "description": "The message has been queued. Its result will be available later at the URL in the Location header.",
+            "headers": {"Location": {"description": "The URL of the result.", "schema": {"type": "string"}}},
             "content": answer,
         },
         "Problem": {"description": "The message was not accepted.", "content": problem},
@@ -138,7 +139,7 @@ def result_type(model: type[Message]) -> type[BaseModel] | None:
 def _typed_answer_model(result: type[BaseModel] | None) -> type[Answer]:
     if result is None:
         return Answer
-    description = f"An answer whose result is a {result.__name__}."
+    description = f"A reply whose result is a {result.__name__}."
     optional: Any = result | None
     return create_model(f"AnswerWith{result.__name__}", __base__=Answer, __doc__=description, result=(optional, None))
 
@@ -157,7 +158,7 @@ def _typed_responses(model: type[Message]) -> Document:
         responses["200"] = {"description": "The message took effect.", "content": content}
     if model.refuses_with:
         content = {_PROBLEM_JSON: {"schema": _reference(f"ProblemWith{model.refuses_with.__name__}")}}
-        responses["422"] = {"description": "The message was refused.", "content": content}
+        responses["422"] = {"description": "The message was rejected.", "content": content}
     return responses
 
 
@@ -190,7 +191,7 @@ def _check_operation() -> Document:
     any_object = {JSON: {"schema": {"type": "object"}}}
     return {
         "operationId": "check",
-        "summary": "Check a message or file without sending it.",
+        "summary": "Validate a message or file without sending it.",
         "security": [],
         "parameters": [
             {"name": "kind", "in": "path", "required": True, "schema": {"type": "string"}},
@@ -198,17 +199,22 @@ def _check_operation() -> Document:
         ],
         "requestBody": {"required": True, "content": {BYTES: {"schema": {"type": "string", "format": "binary"}}}},
         "responses": {
-            "200": {"description": "The fields are correct, or this is the report on the file.", "content": any_object},
+            "200": {
+                "description": "The fields are valid. For a file, the response is the file status report.",
+                "content": any_object,
+            },
             "default": _RESPONSES["default"],
         },
     }
 
 
 def _answer_operation() -> Document:
-    description = "From the Location of a 202. Without it, a message that no worker has taken yet is not found."
+    description = (
+        "The value from the Location header of a 202 response. Without it, a message that is still queued is not found."
+    )
     return {
         "operationId": "answer",
-        "summary": "Return the answer to a message that you sent.",
+        "summary": "Return the reply to a message that you sent.",
         "parameters": [
             _key_parameter("path", "key"),
             {"name": "receipt", "in": "query", "description": description, "schema": {"type": "string"}},
@@ -218,7 +224,7 @@ def _answer_operation() -> Document:
 
 
 def _key_parameter(location: str, name: str) -> Document:
-    description = "Your own id of the message. If you send the message again, use the same id."
+    description = "Your own ID for the message. Use the same ID if you resend the message."
     return {
         "name": name,
         "in": location,
@@ -229,12 +235,12 @@ def _key_parameter(location: str, name: str) -> Document:
 
 
 def _wait_parameter() -> Document:
-    description = "How many seconds to wait for the result, such as wait=30. Default: 10. At most 60."
+    description = "How many seconds to wait for the result, such as wait=30. The default is 10, and the maximum is 60."
     return {"name": "Prefer", "in": "header", "description": description, "schema": {"type": "string"}}
 
 
 def _file_name_parameter() -> Document:
-    description = 'The name to use in reports, as in attachment; filename="monday.dat".'
+    description = 'The file name to show in file status reports, as in attachment; filename="monday.dat".'
     return {"name": "Content-Disposition", "in": "header", "description": description, "schema": {"type": "string"}}
 
 

@@ -10,7 +10,10 @@ from messages.message import Message
 
 Schema = dict[str, Any]
 
-_FORMATS = {"date": "date, such as 1980-01-31", "date-time": "time with its zone, such as 2026-12-01T09:30:00Z"}
+_FORMATS = {
+    "date": "date, such as 1980-01-31",
+    "date-time": "date and time with a time zone, such as 2026-12-01T09:30:00Z",
+}
 
 
 class _TypeWording(NamedTuple):
@@ -95,4 +98,4 @@ def _add_limits(label: str, minimum: float | None, maximum: float | None, unit: 
         return f"{label}, {minimum:,} to {maximum:,}{unit}"
     if shows_minimum:
         return f"{label}, at least {minimum:,}{unit}"
-    return label if maximum is None else f"{label}, at most {maximum:,}{unit}"
+    return label if maximum is None else f"{label}, up to {maximum:,}{unit}"

@@ -54,7 +54,7 @@ async def _list_kinds(render: _Render, _: Request) -> Response:
 async def _show_kind(render: _Render, request: Request) -> Response:
     model = kinds().get(request.path_params["kind"])
     if model is None:
-        raise UnknownKind("There is no kind of message with this name.", field="kind")
+        raise UnknownKind("There is no message type with this name.", field="kind")
     return render(
         "kind.html",
         kind=model.kind,
@@ -77,7 +77,7 @@ async def _list_problems(render: _Render, _: Request) -> Response:
 async def _show_problem(render: _Render, request: Request) -> Response:
     problem = problems().get(request.path_params["code"])
     if problem is None:
-        raise Permanent("There is no code with this name.", code="unknown_address")
+        raise Permanent("There is no error code with this name.", code="unknown_address")
     affected_kinds = [kind for kind in kinds() if problem in list_refusal_codes(kind)]
     return render("problem.html", problem=problem, seen_in=affected_kinds)
 

@@ -21,7 +21,7 @@ form.addEventListener("submit", async event => {
     text = `${answer.status} ${answer.statusText}\n${JSON.stringify(found, null, 2)}`
     isGood = answer.ok && ["accepted", "waiting"].includes(found.status)
   } catch {
-    text = "The system does not answer. Try again."
+    text = "The system is not responding. Please try again."
   }
   shown.textContent = text
   shown.dataset.good = isGood
