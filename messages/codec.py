@@ -34,7 +34,10 @@ __all__ = ["Limits", "decode", "encode", "fault_of", "safe_field_name", "unpacke
 _ERROR_TEXTS: Mapping[str, tuple[str, str]] = MappingProxyType(
     {
         "missing": ("missing", "is missing"),
-        "extra_forbidden": ("unknown_field", "is not a field of this message type (position {place} in its object)"),
+        "extra_forbidden": (
+            "unknown_field",
+            "is not a field of this message type; it is at position {place} in its object",
+        ),
         "not_sealed": ("not_sealed", "seal the {name} (see `pmp keys public`)"),
         "literal_error": ("not_allowed", "must be one of: {allowed}"),
         "wrong_format": ("wrong_format", "{advice}"),

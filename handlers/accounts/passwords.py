@@ -49,7 +49,7 @@ def list_unmet_requirements(password: str, policy: Policy) -> tuple[str, ...]:
         (len(password) >= policy.password_length_min, f"at least {policy.password_length_min} characters"),
         (any(character.isupper() for character in password), "an uppercase letter"),
         (any(character.islower() for character in password), "a lowercase letter"),
-        (any(not character.isalnum() and not character.isspace() for character in password), "a special character"),
+        (any(not character.isalnum() and not character.isspace() for character in password), "a symbol"),
     )
     return tuple(text for is_met, text in requirements if not is_met)
 

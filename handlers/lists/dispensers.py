@@ -191,7 +191,7 @@ async def uncorrected_files(context: AnyContext, rows: Sequence[Row]) -> Sequenc
 
 @computed_list(owners.administrator)
 async def senders(context: AnyContext, _: Sequence[Row]) -> Sequence[ListedSender]:
-    """Data submitters in the settings; `only` accepts any submitter."""
+    """Submitters in the settings; `only` accepts any submitter."""
     names = configured_senders(context.programme)
     only = context.message.only
     if only:

@@ -233,7 +233,8 @@ def _encode_box(key_id: str, box: bytes) -> str:
 def _parse_legacy_box(text: str, envelope: Envelope, sealed_at: datetime | None) -> Contents:
     if sealed_at is None:
         raise SealBroken(
-            "uses the legacy sealing format, without a JSON object. Seal it as described in `pmp keys public --help`, "
+            "uses the legacy sealing format and does not contain a JSON object. "
+            "Seal it as described in `pmp keys public --help`, "
             "or ask the operator to add this broker user to PMP_LEGACY_PUBLISHERS"
         )
     message_id, _, secret = text.partition("\0")
