@@ -181,9 +181,9 @@ def test_an_error_gives_the_position_of_an_unknown_field() -> None:
         decode(_envelope(json.dumps(body).encode(), kind="registration.submitted"), LIMITS)
     faults = [fault for fault in caught.value.faults if fault.code == "unknown_field"]
     assert [(fault.field, fault.text.partition("; ")[2]) for fault in faults] == [
-        ("applicant.(unknown field)", "it is number 1 in its object"),
-        ("(unknown field)", "it is number 3 in its object"),
-        ("(unknown field)", "it is number 4 in its object"),
+        ("applicant.(unknown field)", "it is at position 1 in its object"),
+        ("(unknown field)", "it is at position 3 in its object"),
+        ("(unknown field)", "it is at position 4 in its object"),
     ]
     assert not re.search("robin|smith", repr((caught.value, caught.value.faults)), re.IGNORECASE)
 
@@ -193,12 +193,15 @@ def test_an_error_gives_the_position_of_an_unknown_field() -> None:
     [
         ({"requester_email": "SECRET"}, "is not an email address"),
         ({"subject": "SE\nCRET"}, "contains control characters"),
-        ({"extra": "SECRET"}, f"is not a field of this kind; it is number {len(TICKET) + 1} in its object"),
+        (
+            {"extra": "SECRET"},
+            f"is not a field of this message type; it is at position {len(TICKET) + 1} in its object",
+        ),
         (
             {"ticket_id": "SE CRET"},
-            "must have up to 64 letters, digits, dots, dashes, colons or underscores, like REG-2026-1",
+            "must contain no more than 64 letters, digits, periods, hyphens, colons or underscores, like REG-2026-1",
         ),
-        ({"requester_name": 17}, "must be a text"),
+        ({"requester_name": 17}, "must be a string"),
     ],
 )
 def test_a_text_names_the_field_and_contains_no_value(change: dict[str, object], sentence: str) -> None:

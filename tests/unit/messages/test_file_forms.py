@@ -158,14 +158,14 @@ def test_other_files_of_an_archive_are_named():
 TABLE = [HEADER, ["Secret", 1]]
 REFUSED = {
     r"2 tables \(sheet S1; sheet S2\)": lambda: workbook(TABLE, TABLE),
-    "sheet S2: line 1, header: lacks zip_code": lambda: workbook([["Notes"]], [["name"]]),
+    "sheet S2: line 1, header: is missing zip_code": lambda: workbook([["Notes"]], [["name"]]),
     "no visible sheet": lambda: workbook([]),
     "Line 2, column B has a formula": lambda: workbook([HEADER, ["Secret", "=1+1"]]),
-    "workbook is damaged": lambda: edited(workbook(TABLE), b"<v>1</v>", b"<v>Secret</v>"),
-    "damaged or incomplete. Open": lambda: edited(
+    "workbook is corrupted": lambda: edited(workbook(TABLE), b"<v>1</v>", b"<v>Secret</v>"),
+    "corrupted or incomplete. Open": lambda: edited(
         workbook(TABLE), b"<worksheet", b'<!DOCTYPE a [<!ENTITY b "Secret">]><worksheet'
     ),
-    "1,000,000 bytes when unpacked": lambda: edited(workbook(TABLE), b"<row", b" " * 600_000 + b"<row"),
+    "1,000,000 bytes when uncompressed": lambda: edited(workbook(TABLE), b"<row", b" " * 600_000 + b"<row"),
     "more than 1,000 rows": lambda: edited(workbook(TABLE), b'<row r="2"', b'<row r="2000000000"'),
 }
 
@@ -213,7 +213,7 @@ def test_strict_open_xml_is_named():
 
 def test_an_archive_stands_for_its_only_file():
     assert unpack_single_file(zipped({"a/b.json": "{}", "__MACOSX/a/._b.json": "\0"}), LIMITS) == b"{}"
-    with pytest.raises(Malformed, match="has 2 files"):
+    with pytest.raises(Malformed, match="contains 2 files"):
         unpack_single_file(zipped({"a": "", "b": ""}), LIMITS)
 
 
@@ -237,7 +237,7 @@ def test_json_and_toml_are_the_same_in_every_encoding(encoding):
         ('{"a": "Peña" "b": "Secret"}', "a comma .* at line 1, column 14"),
         ('{"a": “Secret”}', "straight double quotes at line 1, column 7"),
         ('{"a": "C:\\Secret"}', "backslash"),
-        ('{"a": "Secret"', "ends too early"),
+        ('{"a": "Secret"', "ends unexpectedly"),
         (" ", "is empty"),
     ],
 )
@@ -249,5 +249,5 @@ def test_wrong_json_gets_its_cause_and_place(body, cause, padding):
 
 
 def test_wrong_toml_gets_its_place_only():
-    with pytest.raises(Malformed, match=r"^It is not TOML: at line 2, column 8\.$"):
+    with pytest.raises(Malformed, match=r"^The file is not valid TOML: at line 2, column 8\.$"):
         parse_toml(b"[Secret]\n[Secret]\n")

@@ -67,7 +67,7 @@ def test_a_lone_quotation_mark_in_a_raw_table_is_text():
 @pytest.mark.parametrize(
     ("content", "layout", "cause"),
     [
-        (b"title\nname;town\n", PEOPLE, "line 2, header: lacks zip_code"),
+        (b"title\nname;town\n", PEOPLE, "line 2, header: is missing zip_code"),
         (b"name,zip_code,Name\n", PEOPLE, "name twice"),
         (b'name,zip_code\nAl,"1\nBo,2\n', PEOPLE, "line 2, columns: .* quotation mark"),
         (b"name,zip_code,town\nAl,1,x\nBo,2", RAW, "line 3, columns: the file ends"),
@@ -82,13 +82,13 @@ REFUSED = {
     r"\.xlsx.*CSV": zipped({"xl/workbook.xml": "", "b": "", "c": ""}),
     r"\.xls\)": b"\xd0\xcf\x11\xe0....",
     "incomplete": zipped({"a": CLEAN})[:-30],
-    "damaged": gzip.compress(CLEAN.encode())[:-9],
-    "has 3 files": zipped(dict.fromkeys("abc", CLEAN)),
-    "more than 2,097,152": zipped({"a": b" " * (LIMITS.bytes_max + 1)}),
-    "or unpacked": gzip.compress(b" " * (LIMITS.bytes_max + 1)),
+    "corrupted": gzip.compress(CLEAN.encode())[:-9],
+    "contains 3 files": zipped(dict.fromkeys("abc", CLEAN)),
+    "larger than 2,097,152": zipped({"a": b" " * (LIMITS.bytes_max + 1)}),
+    "or uncompressed": gzip.compress(b" " * (LIMITS.bytes_max + 1)),
     "Line 1 has more": b"x" * (LINE_CHARS_MAX + 1),
     "UTF-16": CLEAN.encode("utf-16")[:-1],
-    "zero byte": CLEAN.encode() + b"\0\0",
+    "null byte": CLEAN.encode() + b"\0\0",
 }
 
 

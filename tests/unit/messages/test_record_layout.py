@@ -95,7 +95,7 @@ def test_rule_45_dispenser_and_prescriber_are_converted_separately() -> None:
         (
             Finding("F11", "TH02"),
             "transaction",
-            "Record 3, transaction (Transaction Control Number): this number was used",
+            "Record 3, transaction (Transaction Control Number): this number has already been used",
         ),
     ],
 )

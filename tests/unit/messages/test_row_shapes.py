@@ -108,7 +108,7 @@ def test_rows_are_judged_as_a_stream():
 
 
 def test_a_zero_byte_inside_a_value_is_damage():
-    with pytest.raises(Malformed, match="Line 2 has a zero byte"):
+    with pytest.raises(Malformed, match="Line 2 contains a null byte"):
         rows_of(HEADER, "1,K\0m,,,")
 
 

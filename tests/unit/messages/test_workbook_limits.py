@@ -70,15 +70,15 @@ PAST_A_LIMIT = {
     "a long cell": ("characters in a cell", lambda: with_row(inline(f"<t>{'x' * MANY}</t>"))),
     "many runs": ("characters in a cell", lambda: with_row(inline(f"<r><t>{'x' * 50_000}</t></r>" * 400))),
     "a long shared text": ("characters in a cell", lambda: with_shared(f"<si><t>{'x' * MANY}</t></si>")),
-    "many shared texts": ("bytes of different texts", lambda: with_shared(LONG * 112)),
+    "many shared texts": ("bytes of unique text", lambda: with_shared(LONG * 112)),
     "a text shared in a row": ("characters in a row", lambda: with_shared(LONG, f"<row>{USE * 9000}</row>")),
     "a text shared by rows": ("characters in a sheet", lambda: with_shared(LONG, f"<row>{USE}</row>" * 1000)),
-    "a long tag": ("damaged", lambda: with_row(f'<row a="{"x" * MANY}"/>')),
-    "deep": ("damaged", lambda: with_row("<a>" * 500_000 + "</a>" * 500_000)),
-    "many names": ("damaged", lambda: with_row("".join(f"<a{number}/>" for number in range(200_000)))),
-    "rows out of order": ("damaged", lambda: with_row('<row r="3"/><row r="2"/>')),
+    "a long tag": ("corrupted", lambda: with_row(f'<row a="{"x" * MANY}"/>')),
+    "deep": ("corrupted", lambda: with_row("<a>" * 500_000 + "</a>" * 500_000)),
+    "many names": ("corrupted", lambda: with_row("".join(f"<a{number}/>" for number in range(200_000)))),
+    "rows out of order": ("corrupted", lambda: with_row('<row r="3"/><row r="2"/>')),
     "a missing sheet": (
-        "damaged",
+        "corrupted",
         lambda: zipped({name: part for name, part in parts_in(workbook([ROW], [HEADER])).items() if name != SHEET}),
     ),
 }
@@ -108,7 +108,7 @@ def test_the_workbooks_of_an_archive_share_the_memory_for_texts(monkeypatch):
     monkeypatch.setattr(workbooks, "HELD_BYTES_MAX", 1_000_000)
     content = with_inline_header(with_shared(LONG))
     assert left_out_of(zipped({"a.xlsx": content})) == ()
-    with pytest.raises(Malformed, match="500,000 bytes of different texts"):
+    with pytest.raises(Malformed, match="500,000 bytes of unique text"):
         left_out_of(zipped({"a.xlsx": content, "b.xlsx": content}))
 
 
@@ -134,12 +134,14 @@ def hiding(title, state="hidden"):
 
 
 WOULD_LOSE_ROWS = {
-    "sheet S2 has rows, but not the header of sheet S1": lambda: workbook([HEADER, ROW], [ROW]),
+    "sheet S2 has rows, but does not have the header of sheet S1": lambda: workbook([HEADER, ROW], [ROW]),
     "sheet S1 has rows": lambda: workbook([["Page 2"], ROW, ROW], [HEADER, ROW]),
     "sheet S3 has rows": lambda: workbook([HEADER], [["Notes"]], [["name", "zip", "born", "amount"], ROW]),
     "hidden sheet S2 has rows": lambda: workbook([HEADER, ROW], [ROW], change=hiding("S2")),
-    "hidden sheet S2: It has a table": lambda: workbook([HEADER, ROW], [HEADER, ROW], change=hiding("S2")),
-    "hidden sheet S3: It has": lambda: workbook([["Notes"]], [], [HEADER, ROW], change=hiding("S3", "veryHidden")),
+    "hidden sheet S2: This sheet contains a table": lambda: workbook([HEADER, ROW], [HEADER, ROW], change=hiding("S2")),
+    "hidden sheet S3: This sheet contains": lambda: workbook(
+        [["Notes"]], [], [HEADER, ROW], change=hiding("S3", "veryHidden")
+    ),
     "b.csv has rows": lambda: zipped({"a.csv": "name,zip_code\n", "b.csv": "Secret,06103,1970-01-31\n"}),
 }
 
@@ -196,5 +198,5 @@ def test_a_hidden_sheet_of_drugs_is_neither_loaded_nor_left_out():
     with resources.files("workers").joinpath("cli", "example_drugs.csv").open() as file:
         drugs = list(csv.reader(file))
     content = workbook(drugs[:2], [drugs[0], *drugs[2:]], change=hiding("S2"))
-    with pytest.raises(Permanent, match="hidden sheet S2: It has a table"):
+    with pytest.raises(Permanent, match="hidden sheet S2: This sheet contains a table"):
         read_stream(io.BytesIO(content), "drugs.xlsx", DrugFiles(11), quiet=True)

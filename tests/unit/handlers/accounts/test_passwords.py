@@ -32,8 +32,8 @@ def _sealed(password: str, message_id: str = "m1") -> str:
 
 LACKS = {
     "length": "at least 8 characters",
-    "upper": "an upper-case letter",
-    "lower": "a lower-case letter",
+    "upper": "an uppercase letter",
+    "lower": "a lowercase letter",
     "symbol": "a symbol",
 }
 

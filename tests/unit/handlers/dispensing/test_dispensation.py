@@ -269,7 +269,7 @@ async def test_check_r29_as_an_error_a_revision_of_an_unknown_record_is_kept_out
     assert report["pharmacies"][0]["with_warnings"] == 0
     found = [(one["prescription"], one["severity"]) for one in report["faults"] if one["check"] == "R29"]
     assert found == [("2", "error"), ("5", "error"), ("9", "error")]
-    assert "stored as new" not in report["faults"][-2]["message"]
+    assert "accepted as a new record" not in report["faults"][-2]["message"]
     assert await gateway.open_errors() == 2
     listed = await gateway.list_of("L1", record("6", status="revise"), record("7", status="void"), record("8"))
     assert counts_above_zero(listed) == {"stored": 1, "voids_not_found": 1, "with_errors": 1}

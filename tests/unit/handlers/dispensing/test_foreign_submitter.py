@@ -59,7 +59,7 @@ async def test_rule_61_nobody_may_send_for_a_dispenser_without_submitters(bench:
     """The answer to the registration warns of it."""
     registered = await register(bench, submitters=())
     assert isinstance(registered, Done)
-    assert "Nobody may report" in str((registered.result or {})["warning"])
+    assert "No submitter is authorized to report" in str((registered.result or {})["warning"])
     await refused(bench, DispensationFileSubmitted(body=file("T1", dispensing("1"))))
     assert await kept(bench) == []
 

@@ -233,7 +233,7 @@ def test_an_empty_ingredient_is_none_and_keeps_the_lines_of_the_others():
     ("body", "cause"),
     [
         (zipped(file_of(), file_of()), "2 files"),
-        (zipped(file_of())[:-30], "damaged"),
+        (zipped(file_of())[:-30], "corrupted"),
         (zipped(b" " * 100_001), "100,000 bytes"),
         (file_of().decode().encode("utf-16")[:-1], "UTF-16"),
     ],

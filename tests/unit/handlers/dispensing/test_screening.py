@@ -74,7 +74,7 @@ async def test_rule_44_records_that_need_not_be_reported_are_marked(bench: Bench
     assert counts_above_zero(report) == {"stored": 5, "with_warnings": 3}
     marked = ("not_reportable", "R28")
     assert await kept(bench) == [marked, ("", ""), marked, ("", ""), marked]
-    assert "nothing to correct" in report["faults"][0]["message"]
+    assert "No correction is needed" in report["faults"][0]["message"]
 
 
 async def test_rule_44_an_ndc_not_in_the_table_is_stored_with_a_warning(bench: Bench) -> None:
@@ -155,7 +155,7 @@ async def test_check_r29_a_revision_or_void_of_an_unknown_record_causes_a_warnin
     assert faults(report) == [("R29", "warning", "1"), ("R29", "warning", "2"), ("R29", "warning", "3")]
     assert counts_above_zero(report) == {"stored": 2, "voids_not_found": 1, "with_warnings": 2}
     assert [fault["line"] for fault in report["faults"]] == [5, 8, 11]
-    assert report["faults"][1]["message"].startswith("There is no stored record that this one could withdraw.")
+    assert report["faults"][1]["message"].startswith("No matching record was found to void.")
 
 
 async def test_the_severity_of_a_check_is_a_setting(bench_of: OpenBench) -> None:

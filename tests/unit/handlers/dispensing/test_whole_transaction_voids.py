@@ -58,7 +58,7 @@ async def test_rule_49_a_zero_report_cannot_be_withdrawn(bench: Bench) -> None:
     await hand_in(bench, zero)
     report = await hand_in(bench, write_void("4.2B", "Z1", CREATED))
     assert (report["voided"], report["voids_not_found"]) == (0, 0)
-    assert "A zero report cannot be withdrawn" in report["faults"][0]["message"]
+    assert "A zero report cannot be voided" in report["faults"][0]["message"]
 
 
 async def test_rule_61_a_void_leaves_records_of_dispensers_that_the_sender_lost(bench: Bench) -> None:

@@ -71,10 +71,13 @@ SEALED = _sealed(VAULT.sealing_key)
 @pytest.mark.parametrize(
     ("sealed", "why"),
     [
-        (_sealed(VAULT.sealing_key, replace(LOGIN, message_id="m2")), "another message: its message_id differs"),
-        (_sealed(VAULT.sealing_key, replace(LOGIN, sender="console")), "another message: its sender differs"),
-        (_sealed(VAULT.sealing_key, replace(LOGIN, kind="account.password_set")), "another message: its kind differs"),
-        (VAULT.sealing_key.encrypt(f"m1\0{SECRET}"), "no JSON object"),
+        (_sealed(VAULT.sealing_key, replace(LOGIN, message_id="m2")), "another message: its message_id does not match"),
+        (_sealed(VAULT.sealing_key, replace(LOGIN, sender="console")), "another message: its sender does not match"),
+        (
+            _sealed(VAULT.sealing_key, replace(LOGIN, kind="account.password_set")),
+            "another message: its kind does not match",
+        ),
+        (VAULT.sealing_key.encrypt(f"m1\0{SECRET}"), "not contain a JSON object"),
         (_sealed(Vault({"gone": new_private_key()}).sealing_key), "do not have"),
         (_sealed(Vault({"new": new_private_key()}).sealing_key), "damaged"),
         (_damaged(SEALED), "damaged"),

@@ -174,8 +174,11 @@ def test_rule_48_a_void_needs_only_the_identifying_fields() -> None:
 
 def test_rule_48_the_text_for_a_wrong_void_does_not_speak_of_a_record() -> None:
     error, warning = check(file_of(record({"DSP01": "02", "DSP05": "", "DSP02": "R" * 26}))).faults
-    assert error.ending == "Then send the withdrawal again. It has no effect yet."
-    assert warning.ending == "This does not stop your report. Please fix it before the next one."
+    assert error.ending == "Then resubmit the void. It has not been applied yet."
+    assert (
+        warning.ending
+        == "This warning does not cause a rejection. Please correct the issue before your next submission."
+    )
 
 
 PHARMACY_CASES: Sequence[tuple[str, Mapping[str, str], Faults]] = [
@@ -282,11 +285,11 @@ def test_a_fault_names_the_place_without_patient_data() -> None:
     assert (fault.segment, fault.line, fault.field) == ("PAT", 4, "PAT18")
     assert (fault.prescription, fault.fill_date) == ("RX1001", "2026-11-21")
     assert fault.as_json()["message"] == (
-        "The patient's date of birth is not a real date. Correct the patient's date of birth in your pharmacy software. "
-        "Then send only this prescription in a new file. It is not stored yet."
+        "The patient's date of birth is not a valid date. Correct the patient's date of birth in your pharmacy software. "
+        "Then resubmit only this prescription in a new file. It has not been accepted yet."
     )
     assert fault.for_vendor == (
-        "Segment 4, PAT18 (Date of Birth): found '9999-9-99' (9 is any digit, A any letter); expected a real date, CCYYMMDD."
+        "Segment 4, PAT18 (Date of Birth): found '9999-9-99' (9 is any digit, A any letter); expected a valid date, CCYYMMDD."
     )
 
 
@@ -298,7 +301,7 @@ def test_a_fault_names_the_place_without_patient_data() -> None:
         ({"DSP09": "0.0"}, "found 0; expected a positive number"),
         ({"DSP09": "30 EA"}, "found '99 AA' (9 is any digit, A any letter); expected a positive number"),
         ({"DSP10": "0"}, "found 0; expected a number from 1 to 999"),
-        ({"DSP05": "20261399"}, "found 8 digits; expected a real date"),
+        ({"DSP05": "20261399"}, "found 8 digits; expected a valid date"),
         ({"DSP08": "0093005801"}, "found 10 digits; expected an NDC of 11 digits"),
         ({"PRE02": "X"}, "found 1 letter; expected two letters, seven digits"),
     ],

@@ -384,7 +384,7 @@ def test_a_fault_has_the_number_of_its_segment(line_end: bytes) -> None:
     [
         (
             b"TH*4.2B*1*01**20261124*0841*P\r\nIS*77*NAME~\r\n",
-            "Segment 1, TH09 (Segment Terminator Character): no usable character",
+            "Segment 1, TH09 (Segment Terminator Character): the terminator is not usable",
         ),
         (replaced(TWO, "TT", lambda text: text + "x"), "found 13x; expected 13."),
         (replaced(TWO, "PRE", lambda text: text + "X" * 9000), "Segment 6: longer than 8192 characters."),

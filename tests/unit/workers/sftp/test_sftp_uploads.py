@@ -107,7 +107,7 @@ async def test_a_write_past_the_limit_fails_and_closing_sends_nothing(tmp_path, 
     async with served(tmp_path, broker := Broker()) as server, server.client() as sftp:
         opened = await sftp.open("CT/a.dat", "wb")
         await opened.write(b"TH*", 0)
-        with pytest.raises(asyncssh.SFTPFailure, match="Split it"):
+        with pytest.raises(asyncssh.SFTPFailure, match="split it"):
             await opened.write(data, offset)
         with pytest.raises(asyncssh.SFTPFailure):
             await opened.close()
@@ -203,7 +203,7 @@ async def test_the_bytes_and_the_record_are_on_the_disk_before_the_answer(tmp_pa
 async def test_a_temporary_file_is_sent_once_when_it_gets_its_name_even_after_a_restart(tmp_path, ending):
     async with served(tmp_path, broker := Broker()) as server, server.client() as sftp:
         await put(sftp, f"CT/a{ending}")
-        with pytest.raises(asyncssh.SFTPFailure, match="cannot be continued"):
+        with pytest.raises(asyncssh.SFTPFailure, match="cannot be resumed"):
             await sftp.open(f"CT/a{ending}", "ab")
     assert broker.sent == []
 
@@ -237,7 +237,7 @@ async def test_open_is_refused_without_broker_or_room_and_outside_the_folder(tmp
                 pass
         broker.is_away = False
         await put(sftp, "CT/a.tmp", b"x" * 10)
-        with pytest.raises(asyncssh.SFTPFailure, match="no room"):
+        with pytest.raises(asyncssh.SFTPFailure, match="not have enough space"):
             await sftp.open("CT/b.dat", "wb")
         async with server.client("oak") as other:
             await put(other, "CT/oak.dat")

@@ -53,7 +53,7 @@ async def test_programs_can_read_the_descriptions(browser: Browser) -> None:
 
 def test_the_content_of_a_field_is_in_words() -> None:
     found = {field.path: field.content for field in describe_fields(kinds()["registration.submitted"])}
-    assert found["supervisors"] == "list, at most 20 entries"
+    assert found["supervisors"] == "list, up to 20 entries"
     assert found["supervisors[]"] == "text, 3 to 254 characters"
     assert found["applicant.date_of_birth"] == "date, such as 1980-01-31"
     assert found["password"] == "a secret: in plain text over HTTP, sealed over AMQP"
