@@ -43,7 +43,7 @@ async def defer(
     async def unit(tx: Transaction) -> None:
         await inbox.settle(tx, seq, "waiting", None, NOW)
         await deferred.put(
-            tx, seq=seq, envelope=envelope, code="account_unknown", text="No account of this id exists.", attempts=1,
+            tx, seq=seq, envelope=envelope, code="account_unknown", text="No account with this ID exists.", attempts=1,
             now=NOW, due_at=due_at, gives_up_at=NOW + WEEK, waits_for=waits_for, is_ordered=is_ordered,
         )  # fmt: skip
 

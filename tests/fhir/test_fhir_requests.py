@@ -137,16 +137,16 @@ async def test_rule_94_identifiers_must_name_one_person(ehr):
         {"qualification": [{"identifier": [licensed(form["license_number"])]}], "name": [name(form["last_name"])]}
     )
     assert last_asker(ehr) == ehr.doctor.id
-    assert "no active account" in await asked(oak, family="Oakes")
+    assert "not have an active account" in await asked(oak, family="Oakes")
     for hospital in ("AH4444446", "AH4444446-R13"):
-        assert "no active account" in await asked({"system": DEA, "value": hospital})
+        assert "not have an active account" in await asked({"system": DEA, "value": hospital})
     for other in (oak, {"system": DEA, "value": "AH4444446 R12"}, {"system": ACCOUNT, "value": pat.id},
                   {"system": NPI, "value": "1555555550"}):  # fmt: skip
-        assert "different persons" in await asked(npi, other)
+        assert "different people" in await asked(npi, other)
     await store.write(lambda tx: credentials.set_number(tx, ehr.doctor.id, "dea", "AS1234563"))
-    assert "no active account" in await asked({"system": DEA, "value": form["dea_number"]})
+    assert "not have an active account" in await asked({"system": DEA, "value": form["dea_number"]})
     await open_account(store, "EVE", npi=form["npi"])
-    assert "Two accounts" in await asked(npi, {"system": DEA, "value": "AS1234563"})
+    assert "More than one account" in await asked(npi, {"system": DEA, "value": "AS1234563"})
     assert await asked(npi, {"system": ACCOUNT, "value": ehr.doctor.id}) == ehr.doctor.id
 
 

@@ -86,9 +86,7 @@ def test_a_kind_has_its_own_codes_and_those_of_its_base_class(kind, some):
 
 
 def test_a_check_is_explained_with_all_its_cases():
-    assert (
-        problems()["R04"].cause == "The field is in the future. Or: The zero report covers days that are still to come."
-    )
+    assert problems()["R04"].cause == "The field is in the future. Or: The zero report includes future dates."
     assert not [one.code for one in problems().values() if "{" in one.cause + one.remedy]
 
 

@@ -111,5 +111,5 @@ async def test_a_number_that_two_accounts_have_gets_no_history(doctor: Client, s
         await open_account(store, "EVE", npi="1234567893")
     reply = await doctor.send(ASK, EXAMPLE.encode())
     assert outcome(reply) == (200, "forbidden")
-    assert "Two accounts" in json.dumps(reply.body)
+    assert "More than one account" in json.dumps(reply.body)
     assert site.counted.rows("SELECT requester_id FROM history_requests WHERE state = 'complete'") == []

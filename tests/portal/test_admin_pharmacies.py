@@ -178,7 +178,7 @@ async def test_a_change_of_contacts_is_shown_and_never_adds_the_administrator(po
     own = await pharmacy(portal)
     browser = await (await portal.browser(admin)).open(f"/admin/pharmacies/{own.dea}/change")
     await browser.press("Save changes", {"Further contacts": admin.email})
-    assert "your own address" in browser.error_at("Further contacts")
+    assert "your own email address" in browser.error_at("Further contacts")
     await browser.press("Save changes", {"Email address": "new@example.org", "Further contacts": ""})
     assert f"By {admin.email} Added: new@example.org Removed: {own.email}" in browser.text
     assert "was removed" in (await portal.mail(own.email, "submission.contacts_changed")).text

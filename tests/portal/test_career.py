@@ -56,7 +56,7 @@ async def test_a_resident_graduates_and_adds_a_number(portal):
     for shown in (
         f"DEA registration {new['dea_number']}",
         f"Further DEA registration {further}",
-        f"Earlier role: {RESIDENT}",
+        f"Previous role: {RESIDENT}",
     ):
         assert shown in staff.text
     assert "R12" not in staff.text
@@ -144,7 +144,7 @@ async def test_a_user_learns_why_a_correction_ended_a_request_and_nothing_of_a_r
     told = "SELECT count(*) FROM outbox WHERE name = 'account.change_decided'"
     assert portal.counted.number(told) == 1
     mail = await portal.mail(doctor.email, "account.change_decided")
-    assert all(words in mail.text for words in ("Role: Dentist", "corrected your numbers"))
+    assert all(words in mail.text for words in ("Role: Dentist", "corrected the identification numbers"))
 
 
 async def test_a_user_stops_a_change_of_address(portal):

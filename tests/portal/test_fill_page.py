@@ -108,7 +108,7 @@ async def test_each_form_of_an_ndc_is_read_and_none_is_guessed(practice):
     for number, ndc in enumerate(forms):
         page = await practice.enter({"NDC": ndc, "Prescription number": str(number)})
         assert (page.title, "Please note" in page.text) == (STORED, False)
-    assert "with its hyphens" in (await practice.enter({"NDC": "0093005801"})).error_at("NDC")
+    assert "including hyphens" in (await practice.enter({"NDC": "0093005801"})).error_at("NDC")
     assert practice.stored("product_id") == [("00093005801",)] * len(forms)
 
 
@@ -164,7 +164,7 @@ async def test_a_change_that_cannot_be_made_whole_changes_nothing(practice):
         page = await change(
             {"Reported quantity": quantity} | ({"Quantity": "20"} if change == practice.correct else {})
         )
-        assert [error[:15] for error in page.errors] == ["We have no fill"]
+        assert [error[:19] for error in page.errors] == ["No record was found"]
         assert (page.error_at("Reported prescription number"), "Use these answers" in page.text) == ("", False)
         assert (await page.follow("the fills that you reported")).path == "/reports"
     assert practice.stored() == [("30", 10)] * 2
@@ -178,7 +178,7 @@ async def test_a_double_click_stores_one_fill_and_a_second_entry_is_offered_as_a
         assert (await page.send(click)).title == STORED
         portal.clock.later(minutes=2)
     assert portal.counted.number("SELECT count(*) FROM submissions") == 1
-    assert "already have" in (await practice.enter({"Days' supply": "5"})).error_at("Prescription number")
+    assert "already on file" in (await practice.enter({"Days' supply": "5"})).error_at("Prescription number")
     assert practice.stored() == [("30", 10)]
     await page.press("Use these answers as a correction")
     assert (await page.press(CORRECT)).title == CORRECTED
@@ -255,7 +255,9 @@ async def test_a_warning_about_a_fill_names_no_file_or_software(portal, practice
     page = await (await practice.browser.open("/reports/fill")).press(ENTER, practice.answers | {"ZIP code": "123"})
     found = (await page.open("/reports")).text.partition("What we found")[2]
     for text in (found, " ".join((await portal.mail(practice.vet.email, "Your fill is stored")).text.split())):
-        assert [words for words in ("not one of the US", "file", "software") if words in text] == ["not one of the US"]
+        assert [words for words in ("not valid for a US address", "file", "software") if words in text] == [
+            "not valid for a US address"
+        ]
 
 
 async def know_tramadol(portal):
@@ -272,9 +274,9 @@ async def test_the_form_stops_a_zero_report_for_a_day_with_a_fill_and_a_senders_
     first, filled, last = (portal.today - timedelta(days=days) for days in (6, 1, 0))
     practice.answers |= {"Date written": filled, "Date filled": filled}
     page = await practice.enter()
-    assert f"You reported a fill on {format_date(filled)}" in (await zero_report(page, first, last)).error_at(
-        "Last day"
-    )
+    assert f"You reported a prescription filled on {format_date(filled)}" in (
+        await zero_report(page, first, last)
+    ).error_at("Last day")
     assert (await zero_report(page, filled, filled)).error_at("First day")
     assert portal.counted.number("SELECT count(*) FROM zero_reports") == 0
     assert f"Nothing dispensed on {format_date(last)}" in (await zero_report(page, last, last)).text
@@ -310,7 +312,7 @@ async def test_her_reports_show_each_fills_key_and_fill_it_in_for_her_alone(port
     assert "A later report has replaced" in (await page.open("/reports")).text
     await page.press("Withdraw prescription V-17")
     assert (await page.press(WITHDRAW)).title == WITHDRAWN
-    assert "withdrawn already" in (await page.send(withdrawal)).errors[0]
+    assert "voided already" in (await page.send(withdrawal)).errors[0]
     await page.open("/reports")
     assert ("Removed: prescription V-17" in page.text, "Withdraw prescription" in page.text) == (True, False)
 

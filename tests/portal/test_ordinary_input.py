@@ -70,7 +70,7 @@ def test_an_empty_field_gets_an_instruction(field, error):
     (Email, "dana", "Enter an email address like"), (Dea, "AB1", "Enter a DEA number like"), (Npi, "1", "Enter an NPI like"),
     (Ncpdp, "1", "Enter an NCPDP number like"), (Phone, "call", "Enter a phone number like"),
     (PersonName, "d@x.org", "Enter the name without"), (ShortLine, "a\u202eb", "Type this again"),
-    (ShortLine, "a" * 61, "The job title must have at most 60 characters."),
+    (ShortLine, "a" * 61, "The job title must have no more than 60 characters."),
 ])  # fmt: skip
 def test_the_fault_of_a_value_becomes_advice(kind, text, beginning):
     with pytest.raises(ValidationError) as raised:

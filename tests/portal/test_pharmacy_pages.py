@@ -30,7 +30,7 @@ async def test_each_faulty_record_says_what_to_correct(portal):
     assert browser.title == "Some records need a correction"
     for page in (browser.text, (await browser.open("/reports")).text):
         assert "Prescription <b>7</b>, filled" in page
-        assert "quantity must be a number above zero" in page.lower()
+        assert "quantity must be a number greater than zero" in page.lower()
         assert "Prescription 8 " in page
         assert "Prescription 9" not in page
         assert "ROBIN" not in page
@@ -45,14 +45,14 @@ async def test_errors_beyond_the_reports_limit_are_explained_in_general(tmp_path
         assert "first 1 of 2 problems" in browser.text
         await browser.open("/reports")
         assert "Prescription 8" in browser.text
-        assert "must be a number above zero, for example 30 or 2.5. Send this prescription again" in browser.text
+        assert "must be a number greater than zero, such as 30 or 2.5. Send this prescription again" in browser.text
 
 
 async def test_a_file_that_is_no_report_is_explained_and_stays_in_the_list(portal):
     _, browser = await contact(portal)
     await upload(browser, ("scan.pdf", b"%PDF-1.7 \xff\x00"))
     assert (browser.title, browser.errors) == ("Your file is not accepted", [])
-    assert "not a controlled-substance report" in browser.text
+    assert "not an ASAP file" in browser.text
     assert "scan.pdf Not accepted" in (await browser.open("/reports")).text
 
 
@@ -91,7 +91,7 @@ async def test_a_double_click_stores_one_report(portal):
     assert portal.counted.number("SELECT count(*) FROM submissions") == 1
 
 
-@pytest.mark.parametrize(("last", "error"), [(1, "today or earlier"), (-3, "before the first day")])
+@pytest.mark.parametrize(("last", "error"), [(1, "today or earlier"), (-3, "before the start date")])
 async def test_a_wrong_last_day_is_an_error_at_its_field(portal, last, error):
     _, browser = await contact(portal)
     await browser.open("/reports/zero")

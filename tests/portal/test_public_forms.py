@@ -88,7 +88,7 @@ async def test_rule_127_numbers_and_supervisors_are_checked_after_the_address_is
     await portal.mail(doctor.email, "supervisor_asked")
     assert "typo@example.org" in (await portal.mail(NEW, "supervisors_unknown")).text
     assert "Another account has the NPI" in (await own.open(await portal.link(NEW, "information_wanted"))).text
-    await own.follow("correct your details")
+    await own.follow("correct your information")
     assert "has this number" in (await own.press("Save changes")).error_at("NPI")
     assert "Answer needed" not in (await own.press("Save changes", {"NPI": ""})).text
     await own.follow("See or add supervisors")

@@ -52,7 +52,7 @@ async def test_an_applicant_resets_the_password_and_mistakes_keep_the_link(porta
     await browser.press("Set", {"Link from": link, "New password": NEW, "Confirm": NEW + "x"})
     assert "differ" in browser.error_at("Confirm")
     await browser.press("Set", {"New password": "lighthouse", "Confirm": "lighthouse"})
-    assert "an upper-case letter and a symbol" in browser.error_at("New password")
+    assert "an uppercase letter and a symbol" in browser.error_at("New password")
     click = browser.filled("Set", {"New password": NEW, "Confirm": NEW})
     assert "Your password is changed" in (await browser.send(click)).text
     assert (await signed_in(portal, applicant, NEW)).path == f"/registrations/{applicant.id}"

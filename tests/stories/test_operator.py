@@ -109,7 +109,7 @@ async def reads_each_dead_letter(system: RunningSystem) -> None:
         ["ticket.opened", LABORATORY, "lab-1"], ["ticket.opened", LABORATORY, "lab-2"],
     ]  # fmt: skip
     assert f"{GATEWAY}: 1 invalid" in refused.out
-    assert "This sender may not send messages of this kind (rule 61)." in first.out
+    assert "This sender is not authorized to send this message type (rule 61)." in first.out
     assert second.document["sender"] == LABORATORY
     assert second.document["body_shapes"]["category"] == "'AAAAAAAA' (8 long)"
     assert (curious.code, curious.out) == (2, "")

@@ -58,7 +58,7 @@ async def registers_and_verifies(system: RunningSystem) -> None:
     """The first link is too old. The second one works once (rule 13)."""
     await submits(system, DANA)
     received = await system.reads_one(DANA.email, "Confirm your email address to register")
-    assert "Notarized identity-verification form: not yet received" in received.text
+    assert "Notarized identity verification form: not yet received" in received.text
     await system.day_comes(date(2026, 3, 5))
     assert await follows(system, received.link) == "link_expired"
     await system.portal.does(RegistrationVerificationRequested, registration_id=DANA.name)
@@ -203,16 +203,16 @@ async def loses_and_renews_the_csp(system: RunningSystem) -> None:
     for days_left in (30, 14, 7, 1):
         await system.day_comes(lapses_on - timedelta(days=days_left))
         left = "1 day left" if days_left == 1 else f"{days_left} days left"
-        await system.reads_one(DANA.email, f"Renew your controlled-substance registration – {left}")
+        await system.reads_one(DANA.email, f"Renew your controlled substance registration – {left}")
         if days_left > 7:
             await system.days_pass_until(system.today + timedelta(days=1))
             assert await system.reads(DANA.email) == []
     await system.days_pass_until(lapses_on)
-    await system.reads_one(DANA.email, "Renew your controlled-substance registration to sign in")
+    await system.reads_one(DANA.email, "Renew your controlled substance registration to sign in")
     assert await logs_in(system, RENEWED) == "not_active"
     await system.days_pass_until(lapses_on + timedelta(days=1))
     digest = await system.reads(ADMINISTRATOR)
-    assert "Dana: controlled-substance registration" in digest[-1].text
+    assert "Dana: controlled substance registration" in digest[-1].text
     renewed = await system.portal.does(CredentialChanged, **csp, expires_on=lapses_on + timedelta(days=730))
     assert renewed["accounts_changed"] == 1
     await system.reads_one(DANA.email, "You can sign in again")

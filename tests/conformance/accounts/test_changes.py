@@ -92,7 +92,7 @@ async def test_a_request_with_another_name_of_the_agency_waits_for_the_user(offi
     await office.send(ApprovalAgencyListReceived(official_name="Sam Sample", official_title="Director", **sent))
     assert await ask(office, "pharmacist", "FBI", agency_name="FBI", badge_number="1") == DONE
     assert (
-        "A new request that names the agency as its list does: Federal Bureau"
+        "A new request with the agency name as it appears on the agency's list: Federal Bureau"
         in (await approve(office, "pharmacist")).text
     )
     assert await ask(office, "pharmacist", "FBI", "C-2", agency_name="Federal Bureau", badge_number="1") == DONE

@@ -64,7 +64,7 @@ async def test_the_client_reopens_a_report_but_takes_no_other(empty_store_url, t
         publisher = SimpleNamespace(ask=ask)
         answer = await HistoryClient(publisher, requester, request_id).ask(HistoryReportReopened, reason="An audit.")
         assert (answer.request_id, bool(answer.report.fills)) == (request_id, True)
-        with pytest.raises(Malformed, match="another question"):
+        with pytest.raises(Malformed, match="a different request"):
             await ask_privately(
                 publisher, HistoryReportReopened, HistoryAnswer, request_id="other", requester=requester, reason="Why."
             )

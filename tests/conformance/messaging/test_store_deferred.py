@@ -14,7 +14,7 @@ async def test_a_deferred_message_is_stored_completely(store: Store) -> None:
     seq = await defer(store, received_message())
     (waiting,) = await lease(store)
     assert waiting == deferred.Deferred(
-        seq=seq, envelope=received_message(), code="account_unknown", text="No account of this id exists.", attempts=2,
+        seq=seq, envelope=received_message(), code="account_unknown", text="No account with this ID exists.", attempts=2,
         lost_attempts=0, handed_in_at=NOW, deferred_at=NOW, gives_up_at=NOW + WEEK,
     )  # fmt: skip
 

@@ -177,7 +177,7 @@ async def test_with_many_requests_the_list_today_shows_the_unusual_use_of_the_la
 
     await fill(store, USERS, requests=1200)
     await change(store, "UPDATE history_requests SET state = 'no-data', requester_id = 'A7' WHERE no > 1175")
-    assert [one.text for one in (await unusual_use()).rows] == ["Not checked yet."]
+    assert [one.text for one in (await unusual_use()).rows] == ["This check has not run yet."]
 
     await scheduler(store).run_sweep(sweeps()["administrators_digest"], TODAY)
 

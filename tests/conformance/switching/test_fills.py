@@ -241,12 +241,12 @@ def asap_zero_report():
 @pytest.mark.parametrize(
     ("body", "cause"),
     [
-        (asap(fill())[:-60], "cut off"),
+        (asap(fill())[:-60], "truncated"),
         (asap(fill(), file_type="T"), "test file"),
-        (write_void("4.2", "OLD", MADE), "withdraws a whole file"),
+        (write_void("4.2", "OLD", MADE), "voids an entire file"),
         (asap(fill()).replace(b"TH*4.2*", b"TH*3.0*"), "TH01 must be"),
-        (zipped(asap(fill()), HEADER), "1.dat: Its first segment"),
-        (asap(fill())[:150] + b"x" * 200_000, "terminator missing"),
+        (zipped(asap(fill()), HEADER), "1.dat: The first segment"),
+        (asap(fill())[:150] + b"x" * 200_000, "terminator is missing"),
     ],
     ids=lambda value: value if isinstance(value, str) else "",
 )
@@ -317,7 +317,7 @@ async def test_a_row_of_a_workbook_may_end_before_a_mapped_column(on_sqlite):
 
 
 async def test_a_vendors_header_without_a_map_names_the_columns_and_the_way_out(on_sqlite):
-    with pytest.raises(Malformed, match=r"needs prescription_number, filled_on, .*--columns"):
+    with pytest.raises(Malformed, match=r"must include prescription_number, filled_on, .*--columns"):
         await on_sqlite.imports("Rx Number,Date Filled\n1,3/4/2021\n")
 
 

@@ -71,7 +71,7 @@ async def test_a_revocation_finds_its_account_in_every_form_and_nobody_is_invite
     doctors = [account(f"D{place}", csp_number=form) for place, form in enumerate((*FORMS, "2016.0"))]
     warnings = await switch.imports(ACCOUNTS, *doctors)
     assert set(warnings) == {(place, "state") for place in range(len(doctors))}
-    assert "suspended here, because its controlled-substance registration" in warnings[0, "state"]
+    assert "suspended in this system, because its controlled substance registration" in warnings[0, "state"]
     assert (await switch.office.send(ImportInvitations(per_day=10))).result == {"sent": 0, "waiting": 0}
     assert len(await switch.office.store.read(lambda tx: numbers.find_license_holders(tx, "02016"))) == len(doctors)
 
@@ -100,12 +100,12 @@ async def test_licenses_that_come_second_name_the_rows_that_change_an_account(sw
     held = account("HELD", state="suspended", suspended_for="credential:csp")
     warnings = await switch.imports(ACCOUNTS, account("GONE"), account("LATE"), account("FINE"), held)
     assert set(warnings) == {(place, "csp_number") for place in range(4)}
-    assert "there are no licenses" in warnings[0, "csp_number"]
+    assert "no licenses have been imported" in warnings[0, "csp_number"]
     renewing = holder("CSP.LATE", "ACTIVE IN RENEWAL", expires_on="2020-11-30")
     table = (holder("FINE"), holder("GONE", "Revoked"), renewing, holder("HELD"), holder("NOBODY", "revoked"))
     assert await switch.imports(LICENSES, *table) == {
         (1, "status"): "is revoked, so the import suspended the account with this number",
-        (2, "expires_on"): "is past, so the import suspended the account with this number",
+        (2, "expires_on"): "has passed, so the import suspended the account with this number",
         (3, "status"): "is active, so the import reinstated the account with this number",
     }
     assert await switch.states() == {"GONE": "suspended", "LATE": "suspended", "FINE": "active", "HELD": "active"}
@@ -117,7 +117,7 @@ async def test_only_an_open_account_that_needs_a_license_is_unmatched(switch, tm
     pharmacist = account("RPH", "Pharmacist", license_number="L.1", csp_number="77")
     table = (account("DOC"), account("LOST"), account("GONE", state="deactivated"), pharmacist)
     assert await switch.imports(ACCOUNTS, *table) == {
-        (1, "csp_number"): "matches no license, so a revocation would not suspend this account"
+        (1, "csp_number"): "does not match any license, so a revocation would not suspend this account"
     }
     (roles := tmp_path / "roles.toml").write_text('[profile.prescriber]\nfields = ["npi"]\ncredentials = ["dea"]\n')
     switch.office.programme = replace(switch.office.programme, roles=load_roles(roles))
@@ -136,7 +136,7 @@ async def test_a_link_that_gives_no_access_is_reported(switch):
     await switch.imports(ACCOUNTS, account("DOC"), account("HELD", state="suspended"), account("DEL", DELEGATE))
     links = [{"delegate_id": "DEL", "supervisor_id": name, "linked_on": "2019-04-01"} for name in ("DOC", "HELD")]
     assert await switch.imports(DELEGATES, *links) == {
-        (1, "supervisor_id"): "is suspended here, so this link gives no access"
+        (1, "supervisor_id"): "is suspended in this system, so this delegate relationship grants no access"
     }
 
 
@@ -185,7 +185,10 @@ async def test_a_pharmacy_comes_in_without_its_bad_cells_and_keeps_what_is_known
     bad = PHARMACY | {"npi": "1234567890", "contact_phone": "N/A", "contact_email": "main street@example.org"}
     assert set(await switch.imports(DISPENSERS, bad)) == {(0, "npi"), (0, "contact_phone"), (0, "contact_email")}
     assert await switch.rows(stored) == [("AB1234563", "", "", "")]
-    assert "gets no email" in (await switch.imports(DISPENSERS, PHARMACY | {"contact_email": ""}))[0, "contact_email"]
+    assert (
+        "will not receive emails"
+        in (await switch.imports(DISPENSERS, PHARMACY | {"contact_email": ""}))[0, "contact_email"]
+    )
     two = PHARMACY | {"npi": "1234567893.0", "contact_email": "rx@example.org; owner@example.org"}
     assert set(await switch.imports(DISPENSERS, two)) == {(0, "contact_email")}
     assert set(await switch.imports(DISPENSERS, two | {"dea": "N/A", "contact_email": ""})) == {(0, "dea")}

@@ -56,12 +56,14 @@ async def test_rule_30_a_weak_password_is_refused(bench: Bench) -> None:
     await bench.open_account()
     outcome = await bench.send(_set(bench, "weak"))
     assert isinstance(outcome, Refuse)
-    assert outcome.text == "Use at least 8 characters, an upper-case letter and a symbol (rule 30)."
+    assert (
+        outcome.text == "The password must contain at least 8 characters, an uppercase letter and a symbol (rule 30)."
+    )
     assert bench.programme.vault.is_hash_of((await _account(bench)).password_hash, PASSWORD)
 
 
 async def test_a_password_waits_for_its_account(bench: Bench) -> None:
-    assert await bench.send(_set(bench)) == Defer("account_unknown", "No account of this id exists.")
+    assert await bench.send(_set(bench)) == Defer("account_unknown", "No account with this ID exists.")
     assert bench.sent == []
 
 

@@ -71,7 +71,7 @@ async def test_rule_20_the_history_has_the_reason_and_the_administrator(bench: B
     assert bench.sent == [("account.suspended", ROBIN)]
     assert dict(bench.mails[0].facts) == {
         "name": "Robin Example", "until": "2026-07-01",
-        "reason": "An investigation or audit still needs your answer.\nNo answer.",
+        "reason": "We have not received your response to an investigation or audit.\nNo answer.",
     }  # fmt: skip
     await bench.send(_act("reinstated"))
     history = await bench.store.read(_history)

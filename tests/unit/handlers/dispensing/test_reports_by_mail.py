@@ -165,12 +165,12 @@ async def test_check_f11_the_mail_says_that_only_the_number_is_wrong(bench: Benc
     subject, text = await text_of(bench, file("T1", dispensing("2"), dispensing("3")))
     assert subject == "Action needed: file number T1 was used before"
     assert "Send this file again under a new number. Your earlier file is unchanged." in text
-    assert "Export the report again, so that it gets a new number." in text
+    assert "Export the file again so that it is assigned a new control number." in text
     assert not re.search("could not use|Correct it", text)
 
 
 @pytest.mark.parametrize(("body", "says"), [
-    (file("T1", dispensing("1", **BAD)), "The record is not accepted: correct it and send it again."),
+    (file("T1", dispensing("1", **BAD)), "The record was rejected. Please correct and resubmit it."),
     (file("T1", dispensing("1")).replace(b"TT*T1", b"TT*T2"), "Not stored"),
 ])  # fmt: skip
 async def test_rule_46_nothing_stored_is_said_first(bench: Bench, body: bytes, says: str) -> None:

@@ -20,8 +20,9 @@ async def test_rule_47_a_duplicate_with_a_warning_is_not_said_to_be_stored(bench
     report = last(bench)
     counts = [" ".join(line.split()) for line in report.text.splitlines()]
     assert "Sent before, not stored again: 1" in counts
-    assert "This report was due by Tuesday, June 2, 2026. There is nothing to correct." in " ".join(report.text.split())
+    assert "This submission was due by Tuesday, June 2, 2026. No correction is needed." in " ".join(report.text.split())
     assert "is stored" not in report.text + report.html
+    assert "It was accepted" not in report.text + report.html
     assert "Stored with" not in report.text + report.html
 
 
@@ -35,8 +36,8 @@ async def test_check_f11_another_file_with_a_used_number_causes_a_mail(bench: Be
     assert bench.sent == [("submission.failed", "files@example.org")]
     text = " ".join(last(bench).text.split())
     assert "Send this file again under a new number." in text
-    assert "We already have a different file with the same file number." in text
-    assert "Segment 1, TH02 (Transaction Control Number): this number was used before" in text
+    assert "A different file with the same transaction control number has already been received." in text
+    assert "Segment 1, TH02 (Transaction Control Number): this number has already been used" in text
 
 
 async def test_check_r21_no_warning_says_that_records_are_stored(bench: Bench) -> None:
@@ -45,16 +46,17 @@ async def test_check_r21_no_warning_says_that_records_are_stored(bench: Bench) -
     for transaction in ("T1", "T2"):
         report = await hand_in(bench, file(transaction, dispensing("1"), PHA01="1245319599"))
         (told,) = [fault["message"] for fault in report["faults"] if fault["check"] == "R21"]
-        assert "Compare all three numbers with your certificates" in told
+        assert "Check all three numbers against your certificates" in told
         assert "is stored" not in told and "are stored" not in told
+        assert "was accepted" not in told and "were accepted" not in told
 
 
 async def test_check_r29_a_void_without_a_record_explains_what_happens_next(bench: Bench) -> None:
     """The record may arrive later. One that was withdrawn before is not called unknown."""
     await hand_in(bench, file("T1", dispensing("1", "02")))
     text = " ".join(last(bench).text.split())
-    assert "There is no stored record that this one could withdraw." in text
-    assert "If an older file still brings the record, we withdraw it then." in text
+    assert "No matching record was found to void." in text
+    assert "If the record arrives later in an older file, it will be voided then." in text
 
 
 async def test_rule_47_a_reminder_has_the_newer_fault_and_the_first_day(bench: Bench) -> None:

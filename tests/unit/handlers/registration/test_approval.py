@@ -151,7 +151,7 @@ async def test_rule_14_the_applicant_replaces_a_deficient_document(bench: Bench)
     assert await bench.send(document_judged("REG-1", "identity_form", "signature", "completeness")) == DONE
     assert bench.sent == [("registration.documents_wanted", "robin@example.org")]
     assert bench.mails[0].facts["documents"] == [
-        "Notarized identity-verification form: a signature or the notary's seal is missing, it is not complete"
+        "Notarized identity verification form: a signature or the notary's seal is missing, the document is incomplete"
     ]
     assert bench.mails[0].facts["expires_on"] == "2026-07-25"
     assert await _state(bench) == "documents"

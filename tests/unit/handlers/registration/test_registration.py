@@ -34,7 +34,7 @@ async def test_rule_14_the_applicant_gets_an_email_with_the_next_steps(bench: Be
     await bench.send(bench.registration())
     assert bench.sent == [("registration.received", "robin@example.org")]
     assert bench.mails[0].facts["next_steps"] == [
-        "Notarized identity-verification form: not yet received",
+        "Notarized identity verification form: not yet received",
         "Copy of a government-issued photo ID: not yet received",
     ]
     (event,) = bench.events
@@ -165,7 +165,7 @@ async def test_rule_4_the_reference_of_a_document_is_stored_once(bench: Bench) -
     assert isinstance(outcome, Refuse)
     assert (outcome.code, outcome.field) == ("document_exists", "document_id")
     await bench.send(bench.email_verified())
-    assert bench.mails[0].facts["documents"] == ["Notarized identity-verification form: not yet received"]
+    assert bench.mails[0].facts["documents"] == ["Notarized identity verification form: not yet received"]
 
 
 async def test_rule_62_documents_are_never_deleted(bench: Bench) -> None:

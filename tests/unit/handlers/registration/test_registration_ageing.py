@@ -38,8 +38,9 @@ async def test_rule_12_two_reminders_then_the_registration_expires(bench: Bench)
     assert await bench.sweep(bench.today + timedelta(days=30), NAME)
     assert bench.sent == [("registration.expired", "robin@example.org")]
     assert bench.mails[0].facts["why"] == (
-        "This did not reach us within 30 days: Confirmation of the email address; Notarized identity-verification form: "
-        "not yet received; Copy of a government-issued photo ID: not yet received."
+        "This did not reach us within 30 days: Email address verification; "
+        "Notarized identity verification form: not yet received; "
+        "Copy of a government-issued photo ID: not yet received."
     )
     assert [(event.name, dict(event.facts)) for event in bench.events] == [
         ("registration.expired", {"registration_id": "REG-1"})
@@ -72,7 +73,7 @@ async def test_rule_12_a_registration_expires_thirty_days_after_a_question(bench
     assert await bench.send(question) == DONE
     assert await days_with_email(bench, bench.today, 1, 7, 14, 29) == [7, 14]
     assert await days_with_email(bench, bench.today, 30) == [30]
-    assert bench.mails[0].facts["why"] == "This did not reach us within 30 days: Your answer to our question."
+    assert bench.mails[0].facts["why"] == "This did not reach us within 30 days: Your response to our question."
 
 
 @pytest.mark.parametrize("is_accepted", [False, True])

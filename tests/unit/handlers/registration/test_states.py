@@ -100,7 +100,7 @@ def test_rule_12_an_applicant_is_not_reminded_of_work_of_the_programme() -> None
         "document_not_accepted",
     ]
     (wanted,) = list_applicant_tasks(facts, EVERYTHING)
-    assert "official of your agency" in wanted
+    assert "your agency's highest-ranking official" in wanted
 
 
 def test_a_closed_registration_allows_no_step_that_changes_the_decision() -> None:

@@ -190,7 +190,7 @@ def test_an_update_loads_the_directory_and_a_failed_one_leaves_the_table(pmp, se
         (302, b"", 0, 69, "bot filter"),
         (200, directory[:-40], 40, 69, "ended after"),
         (200, directory[:-40], 0, 1, "incomplete"),
-        (200, b"<html>Sorry</html>", 0, 1, "is no header"),
+        (200, b"<html>Sorry</html>", 0, 1, "is not a valid header"),
         (200, b"ndc,name,schedule,class,monitoring,for_animals\n", 0, 1, "not the FDA's directory"),
     ):
         served.update(status=status, body=body, missing=missing)

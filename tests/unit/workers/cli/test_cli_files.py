@@ -102,7 +102,7 @@ def test_submit_names_a_missing_file_before_it_sends_one(site: Path, pmp: Pmp, m
     assert (code, "no-such-file cannot be read" in err) == (1, True)
 
 
-def report(status: str, text: str = "All 3 records are accepted.") -> dict[str, JsonValue]:
+def report(status: str, text: str = "All 3 records were accepted.") -> dict[str, JsonValue]:
     """A report as the workers send it, without counts and faults."""
     return {"version": "5.0", "transaction": "T1", "status": status, "text": text, "pharmacies": [], "faults": []}
 
@@ -214,7 +214,7 @@ def test_a_file_that_is_too_large_stops_the_run_with_what_was_received(
 
 def test_a_refused_file_is_shown_with_its_report(site: Path, pmp: Pmp, monkeypatch: pytest.MonkeyPatch) -> None:
     """The status and what to do come first; in JSON it is the whole answer, with the report in it. The exit code is 1."""
-    text = "The record is not accepted: correct it and send it again."
+    text = "The record was rejected. Please correct and resubmit it."
 
     async def refused(self: EndsAfter, kind: str, body: bytes, *, message_id: str, **more: object) -> Answer:
         result = report("refused", text)

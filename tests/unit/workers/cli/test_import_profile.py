@@ -240,12 +240,12 @@ def test_warnings_of_the_command_and_of_the_workers_are_counted_and_listed(tmp_p
     batch.warnings = [(origin, FieldFault("phone", "not_valid", "is left out")) for origin in batch.origins[1:]]
     result = ImportedRows(
         seq=1, stored=2, repeated=0, refused=(RefusedRow(row=2, field="email", text="is taken"),),
-        warnings=(RefusedRow(row=0, field="csp_number", text="matches no license"),),
+        warnings=(RefusedRow(row=0, field="csp_number", text="does not match any license"),),
     )  # fmt: skip
     outcome = ImportJob("accounts", tmp_path)
     outcome.record_batch(batch, result)
     assert [(row["warning_line"], row["warning"]) for row in rows_in(tmp_path / "warnings-accounts-1.csv")] == [
-        ("2", "csp_number: matches no license"), ("3", "phone: is left out"),
+        ("2", "csp_number: does not match any license"), ("3", "phone: is left out"),
     ]  # fmt: skip
     assert outcome.profile.warned_rows == 2
 
@@ -343,7 +343,7 @@ async def test_a_spoiled_extract_gives_the_same_histories_or_is_named(site, spoi
         try:
             _, told = await runs(site, file, dry_run=True)
         except Malformed as error:
-            named = {name for name in names if name in error.text.partition("Its header needs")[0]}
+            named = {name for name in names if name in error.text.partition("The header must include")[0]}
         else:
             named = {name for column, _, line, _ in faults(told) for name in (column, f"line {line}")}
             named |= set(told["profile"]["ignored"].values())

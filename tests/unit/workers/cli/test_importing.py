@@ -318,7 +318,7 @@ async def test_the_pattern_for_everything_does_not_allow_an_import(state):
         ('date_format = "%Y%Y"', "four digits"),
         ('[columns]\nsurname = "LNAME"', "no column of accounts"),
         ("[columns]\nlast_name = 3", "a text"),
-        ('[columns]\ntrained_on = "Trained"', "lacks Trained"),
+        ('[columns]\ntrained_on = "Trained"', "is missing Trained"),
         ('[column]\nlast_name = "LNAME"', "is not known"),
         ('[values]\nrole = "MD"', "must be a table"),
     ],

@@ -39,31 +39,31 @@ def zero(**numbers: str) -> bytes:
 
 
 CASES = {
-    "accepted": (file("T1", dispensing("1"), dispensing("2")), "accepted", None, "All 2 records are accepted."),
+    "accepted": (file("T1", dispensing("1"), dispensing("2")), "accepted", None, "All 2 records were accepted."),
     "partly": (
         file("T1", dispensing("1"), dispensing("2", **WRONG)), "partly_accepted", "partly_stored",
-        "1 of 2 records is not accepted: correct it and send it again.",
+        "1 of 2 records was rejected. Please correct and resubmit it.",
     ),
     "refused": (
         file("T1", dispensing("1", **WRONG), dispensing("2", **WRONG)), "refused", "nothing_stored",
-        "2 of 2 records are not accepted: correct them and send them again.",
+        "2 of 2 records were rejected. Please correct and resubmit them.",
     ),
     "failed": (
         file("T1", dispensing("1"))[:-12], "refused", "file_failed",
-        "The file failed as a whole. Nothing of it is stored: correct it and send all of it again.",
+        "The entire file was rejected, and no records were accepted. Please correct the errors and resubmit the entire file.",
     ),
     "no-file": (
         b"PK\x03\x04", "refused", "file_failed",
-        "The file failed as a whole. Nothing of it is stored: correct it and send all of it again.",
+        "The entire file was rejected, and no records were accepted. Please correct the errors and resubmit the entire file.",
     ),
-    "zero": (zero(), "accepted", None, "The zero report counts."),
+    "zero": (zero(), "accepted", None, "The zero report was accepted."),
     "zero-refused": (
         zero(PHA03="AB1234567"), "refused", "zero_report_refused",
-        "The zero report does not count: correct it and send it again.",
+        "The zero report was rejected. Please correct and resubmit it.",
     ),
     "test": (
         as_test(file("T1", dispensing("1"))), "accepted", "test_file",
-        "This is a test file. It was checked, and nothing of it is stored.",
+        "This is a test file. It was validated, but no records were saved.",
     ),
 }  # fmt: skip
 
@@ -129,10 +129,10 @@ def told_by_mail(name: str, subject: str, text: str) -> tuple[str, str]:
         assert "We checked your test file and stored nothing." in text
         return "accepted", "test_file"
     codes = {
-        "All 2 records are accepted.": "",
-        "1 of 2 records is not accepted: correct it and send it again.": "partly_stored",
-        "2 of 2 records are not accepted: correct them and send them again.": "nothing_stored",
-        "The zero report does not count: correct it and send it again.": "zero_report_refused",
+        "All 2 records were accepted.": "",
+        "1 of 2 records was rejected. Please correct and resubmit it.": "partly_stored",
+        "2 of 2 records were rejected. Please correct and resubmit them.": "nothing_stored",
+        "The zero report was rejected. Please correct and resubmit it.": "zero_report_refused",
     }
     (code,) = [code for sentence, code in codes.items() if sentence in text]
     statuses = {"Accepted": "accepted", "Partly accepted": "partly_accepted", "Not accepted": "refused"}
