@@ -27,7 +27,7 @@ REASON_TEXTS: Mapping[str, str] = MappingProxyType({
     "on_request": "You requested that we close your account.",
     "left_profession": "Our records show that you have left the profession.",
     "not_eligible": "You are no longer eligible for access.",
-    "other": "An administrator made this decision.",
+    "other": "This decision was made by a program administrator.",
 })  # fmt: skip
 """The text in emails for each reason of rule 20."""
 

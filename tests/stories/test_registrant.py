@@ -58,7 +58,7 @@ async def registers_and_verifies(system: RunningSystem) -> None:
     """The first link is too old. The second one works once (rule 13)."""
     await submits(system, DANA)
     received = await system.reads_one(DANA.email, "Confirm your email address to continue your registration")
-    assert "Notarized identity-verification form: not yet received" in received.text
+    assert "Notarized identity verification form: not yet received" in received.text
     await system.day_comes(date(2026, 3, 5))
     assert await follows(system, received.link) == "link_expired"
     await system.portal.does(RegistrationVerificationRequested, registration_id=DANA.name)

@@ -39,8 +39,8 @@ async def test_rule_12_two_reminders_then_the_registration_expires(bench: Bench)
     assert bench.sent == [("registration.expired", "robin@example.org")]
     assert bench.mails[0].facts["why"] == (
         "The following items were still outstanding after 30 days:\n"
-        "- Confirmation of the email address\n"
-        "- Notarized identity-verification form: not yet received\n"
+        "- Email address verification\n"
+        "- Notarized identity verification form: not yet received\n"
         "- Copy of a government-issued photo ID: not yet received"
     )
     assert [(event.name, dict(event.facts)) for event in bench.events] == [
@@ -76,7 +76,7 @@ async def test_rule_12_a_registration_expires_thirty_days_after_a_question(bench
     assert await days_with_email(bench, bench.today, 30) == [30]
     assert (
         bench.mails[0].facts["why"]
-        == "The following items were still outstanding after 30 days:\n- Your answer to our question"
+        == "The following items were still outstanding after 30 days:\n- Your response to our question"
     )
 
 
