@@ -82,7 +82,7 @@ async def state(tmp_path, monkeypatch, capsys):
         made = State(portal, DirectPublisher("operator", portal.processor, portal.counted), tmp_path, capsys)
         monkeypatch.setattr(commands, "load_site_settings", load_settings)
         for module in (commands, run):
-            monkeypatch.setattr(module, "broker_url", lambda _: "")
+            monkeypatch.setattr(module, "require_broker_url", lambda _: "")
             monkeypatch.setattr(module, "Publisher", lambda *_, **__: nullcontext(made.publisher))
         yield made
 

@@ -48,9 +48,9 @@ def engine(monkeypatch, tmp_path):
     """An engine that DOCKER_HOST names. The private servers only pretend."""
 
     @contextmanager
-    def private_node(_script, _say, *, kept=None):
-        if kept:
-            (kept / "data").mkdir(parents=True, exist_ok=True)
+    def private_node(_script, _say, *, data_dir=None):
+        if data_dir:
+            (data_dir / "data").mkdir(parents=True, exist_ok=True)
         yield SimpleNamespace(facts={"amqp": "", "management": "", "url": ""}, how=PRIVATE)
 
     for name in ("PMP_AMQP_URL", "PMP_PRIVATE_RABBITMQ", "PMP_TEST_POSTGRES_URL", "PMP_PRIVATE_POSTGRES"):
@@ -113,8 +113,8 @@ def test_postgresql_is_open_on_this_machine_only(engine):
         ("pull_stream", "No such image"),
         ("create", "no space"),
         ("start", "already allocated"),
-        ("exit", "ended"),
-        ("silence", "does not answer"),
+        ("exit", "exited"),
+        ("silence", "is not responding"),
     ],
 )
 def test_any_failure_leaves_nothing_and_leads_to_the_private_node(engine, monkeypatch, tmp_path, fault, cause):
@@ -160,7 +160,7 @@ def test_a_site_keeps_its_volume_and_says_where_messages_wait(engine, tmp_path):
     (tmp_path / "data").rmdir()
     engine.volumes.clear()
     _, (warning,) = run_once(tmp_path)
-    assert f"no volume {volume}" in warning
+    assert f"volume {volume} was not found" in warning
 
 
 def test_a_site_that_began_without_docker_stays_with_its_messages(engine, tmp_path):
