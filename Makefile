@@ -2,66 +2,66 @@
 .PHONY: help setup setup-run docs demo simulate faults cluster up fuzz test test-quick test-rabbitmq4 check format bench bundle image clean
 BIN := .venv/bin
 
-help:  ## this list
+help:  ## show this list
 	@sed -n 's/^\([a-z0-9-]*\):.*## \(.*\)/make \1\t\2/p' Makefile | expand -t 22
 
-setup:  ## the virtual environment with the tools for tests, brought up to date
+setup:  ## create or update the virtual environment, including the test tools
 	@deploy/setup
 
 setup-run:
 	@deploy/setup run
 
-demo: setup-run  ## one day of a small state, and what happened in it: the place to begin
+demo: setup-run  ## simulate one day in a small state and show the results (start here)
 	@$(BIN)/python -m tests.simulation.demo
 
-simulate: setup  ## a month of a small state, compared with a model of the rules
+simulate: setup  ## simulate a month in a small state and compare it with a model of the rules
 	@$(BIN)/python -m tests.simulation $(ARGS)
 
-faults: setup  ## seeded faults against the real processes; SEEDS=1-1000 and STORE=postgres choose which
+faults: setup  ## inject seeded failures into real processes; select them with SEEDS=1-1000 and STORE=postgres
 	@$(BIN)/python -m tests.campaign $(or $(SEEDS),1-100) --store $(or $(STORE),sqlite)
 
-cluster: setup  ## seven machines that fail one after the other; needs root
+cluster: setup  ## test a seven-machine cluster while its machines fail one at a time; requires root
 	@$(BIN)/python -m tests.cluster $(ARGS)
 
-up: setup-run  ## the workers
+up: setup-run  ## start a local development site: RabbitMQ, workers, portal, console and HTTP API, with sample data
 	@$(BIN)/pmp up
 
-test: setup  ## all tests, on a real RabbitMQ and PostgreSQL
+test: setup  ## run all tests against a real RabbitMQ and PostgreSQL
 	@PYTHONDONTWRITEBYTECODE= $(BIN)/python -m pytest --numprocesses 4 --dist loadfile --no-loadscope-reorder --durations 10
 
-test-quick: setup  ## the unit, conformance and clinical tests that need no server or browser
+test-quick: setup  ## run the unit, conformance and clinical tests that need no server or browser
 	@PYTHONDONTWRITEBYTECODE= $(BIN)/python -m pytest --serverless --numprocesses auto --maxprocesses 4 --dist loadfile $(addprefix tests/,unit conformance clinical)
 
-test-rabbitmq4: setup  ## what a broker does, on a RabbitMQ 4 (Debian 13's, unpacked)
+test-rabbitmq4: setup  ## run the broker tests against RabbitMQ 4, unpacked from Debian 13
 	@PMP_PRIVATE_RABBITMQ=trixie $(BIN)/python -m pytest $(addprefix tests/integration/test_,topology.py doctor.py main_path.py recovery.py)
 
-check: setup  ## style, types, who may import whom
+check: setup  ## check code style, types and import rules
 	@$(BIN)/ruff check .
 	@$(BIN)/ruff format --check .
 	@$(BIN)/mypy
 	@$(BIN)/lint-imports
 
-format: setup  ## sort the imports and format the code
+format: setup  ## sort imports and format the code
 	@$(BIN)/ruff check --select I --fix .
 	@$(BIN)/ruff format .
 
-docs: setup  ## write the tables in docs/ and the broker's definitions from the code
+docs: setup  ## regenerate the tables in docs/ and the RabbitMQ definitions from the code
 	@$(BIN)/python -m docs.generate
 	@$(BIN)/python -m workers.broker.definitions deploy/rabbitmq
 
-bench: setup  ## how fast, beside which peers
+bench: setup  ## run the benchmarks and compare with similar libraries
 	@$(BIN)/python -m bench
 
-fuzz:  ## ten minutes' search, guided by coverage, for ASAP files, tables and bounce reports that are handled wrongly
+fuzz:  ## fuzz the ASAP, spreadsheet and bounce report parsers for ten minutes, guided by coverage
 	@deploy/setup fuzz
 	@$(BIN)/python -m tests.fuzz.guided --seconds 600
 
-bundle:  ## dist/pmp-VERSION.tar.gz for servers without Internet, tried in an empty folder
+bundle:  ## build dist/pmp-VERSION.tar.gz for offline servers, and test it in an empty folder
 	@deploy/bundle
 
-image:  ## the container image, built with Debian's buildah and without a container engine
+image:  ## build the container image with Debian's buildah; no container engine is required
 	@deploy/build-image
 
-clean:  ## nothing left but what is in git
+clean:  ## remove the virtual environment, caches and build output
 	@rm -rf .venv .cache .mypy_cache .ruff_cache .pytest_cache .hypothesis .import_linter_cache .coverage build dist
 	@find . -name __pycache__ -type d -prune -exec rm -rf {} +

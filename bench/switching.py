@@ -110,7 +110,7 @@ async def _import(stage: Stage, store: Path, what: str, file: Path, number: int)
         while command.poll() is None:
             peak = max(peak, peak_mib(command.pid))
             await asyncio.sleep(0.05)
-    if f"{number:,} read = {number:,} stored" not in (said := stage.said(command)):
+    if f"{number:,} read = {number:,} accepted" not in (said := stage.said(command)):
         raise Misconfigured(f"The import of {what} did not store every row: {said[-500:]}")
     return peak
 

@@ -25,6 +25,7 @@ from messages.message import Message, kinds
 from messages.problems import problems
 from messages.rights import STANDINGS
 from messages.samples import load_sample
+from messages.values.date_display import format_time
 from notifier.catalog import load_catalog
 from notifier.pages import PAGES, SECRET_PAGES
 from workers.cli.commands import COMMANDS, EXITS
@@ -46,7 +47,7 @@ _SETTING_TOPICS = {
     "Passwords and accounts": "PROGRAMME__(PASSWORD|LOGIN|LOCK|RESET|ADDRESS|CREDENTIAL|ROSTER)",
     "Registration": "PROGRAMME__(INVIT|VERIFICATION|REGISTRATION)",
     "Help desk": "PROGRAMME__(HELP_DESK|TICKET)",
-    "Reviews, alerts and histories": "PROGRAMME__(REVIEW|TREATMENT|ALERT|HISTORY)",
+    "Reviews, alerts and patient reports": "PROGRAMME__(REVIEW|TREATMENT|ALERT|HISTORY)",
     "Pharmacy submissions": "PROGRAMME__(CHECK|ASAP|NDC|FAULTS|FILE|SEGMENT|SHORT|VETERINARIAN|OVERDUE|ERROR|UNREG|UNKNOWN)",
     "Other": "",
 }
@@ -97,7 +98,7 @@ def _kinds() -> str:
         (f"`{kind}`", _first_paragraph(model.__doc__), _who(model), f"`{model.builds_on}`" if model.builds_on else "")
         for kind, model in kinds().items()
     ]
-    return _table(["kind", "meaning", "who may act", "waits for"], rows)
+    return _table(["message type", "description", "allowed for", "depends on"], rows)
 
 
 def _who(model: type[Message]) -> str:
@@ -116,7 +117,7 @@ def _lists() -> str:
         )
         for name, one in REGISTERED_LISTS.items()
     ]  # fmt: skip
-    return _table(["list", "content", "who reads it", "each item"], rows)
+    return _table(["list", "content", "available to", "item type"], rows)
 
 
 def _settings() -> str:
@@ -128,7 +129,7 @@ def _settings() -> str:
         topic = next(topic for topic, start in _SETTING_TOPICS.items() if re.match(start, variable))
         topics[topic].append((f"`PMP_{variable}`", _default(name, field), field.description or ""))
     return "\n".join(
-        f"## {topic}\n{_table(['setting', 'default', 'meaning'], rows)}" for topic, rows in topics.items() if rows
+        f"## {topic}\n{_table(['setting', 'default', 'description'], rows)}" for topic, rows in topics.items() if rows
     )
 
 
@@ -139,14 +140,14 @@ def _default(name: str, field: object) -> str:
 
 
 def _commands() -> str:
-    return _table(["command", "what it does"], [(f"`pmp {name}`", told) for name, (_, told) in COMMANDS.items()])
+    return _table(["command", "description"], [(f"`pmp {name}`", told) for name, (_, told) in COMMANDS.items()])
 
 
 def _options() -> str:
     sections = []
     for name, command in commands():
         rows = options(command)
-        table = f"\n{_table(['argument', 'default', 'meaning'], rows)}" if rows else ""
+        table = f"\n{_table(['argument', 'default', 'description'], rows)}" if rows else ""
         sections.append(f"### `{name}`\n{description(command)}\n{table}")
     return "\n".join(sections)
 
@@ -163,24 +164,25 @@ def _exit_codes() -> str:
 
 def _sweeps() -> str:
     return _table(
-        ["sweep", "when", "what it does"], [(f"`{one.name}`", *_when_and_what(one)) for one in sweeps().values()]
+        ["scheduled job", "schedule", "description"],
+        [(f"`{one.name}`", *_when_and_what(one)) for one in sweeps().values()],
     )
 
 
 def _when_and_what(sweep: Sweep | IntervalSweep | ChoreSweep) -> tuple[str, str]:
     match sweep:
         case Sweep(at=at, notices=notices):
-            return f"daily, {at:%H:%M}", _first_paragraph(notices.__doc__)
+            return f"daily at {format_time(at)}", _first_paragraph(notices.__doc__)
         case IntervalSweep(every=every, notices=notices):
             minutes = int(every.total_seconds() // 60)
             return "every minute" if minutes == 1 else f"every {minutes} minutes", _first_paragraph(notices.__doc__)
         case ChoreSweep(at=at, chores=chores):
-            return f"daily, {at:%H:%M}", " ".join(_first_paragraph(chore.__doc__) for chore in chores)
+            return f"daily at {format_time(at)}", " ".join(_first_paragraph(chore.__doc__) for chore in chores)
 
 
 def _emails() -> str:
     return _table(
-        ["notice", "to", "when", "rule"],
+        ["template", "recipients", "when it is sent", "rule"],
         [(f"`{one.name}`", one.audience, one.purpose, str(one.rule)) for one in load_catalog()],
     )
 
@@ -191,7 +193,7 @@ def _pages() -> str:
     for name, path in PAGES.items():
         address = f"`{path}#secret`, for `{SECRET_PAGES[name]}`" if name in SECRET_PAGES else f"`{path}`"
         rows.append((f"`{name}`", address, ", ".join(f"`{one}`" for one, pages in linked.items() if name in pages)))
-    return _table(["page", "address", "linked from"], rows)
+    return _table(["page", "path", "linked from"], rows)
 
 
 def _linked_pages(notice: str, sample_link: str) -> set[str]:
@@ -202,7 +204,7 @@ def _linked_pages(notice: str, sample_link: str) -> set[str]:
 
 def _refusals() -> str:
     return _table(
-        ["code", "why", "what to do"], [(f"`{one.code}`", one.cause, one.remedy) for one in problems().values()]
+        ["code", "cause", "what to do"], [(f"`{one.code}`", one.cause, one.remedy) for one in problems().values()]
     )
 
 

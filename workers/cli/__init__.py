@@ -8,7 +8,7 @@ import sys
 import textwrap
 from collections.abc import Sequence
 
-from workers.cli.commands import COMMANDS, EXITS
+from workers.cli.commands import CHECKS, COMMANDS, EXITS, GROUPS
 
 _GC_THRESHOLD = 50_000
 """With Python's default of 700, garbage collection during imports and at exit takes a third of a short command's time."""
@@ -34,7 +34,10 @@ def main(argv: Sequence[str] | None = None) -> int:
 
 
 def _format_overview() -> str:
-    command_lines = [_format_list_item(name, 14, summary) for name, (_, summary) in COMMANDS.items()]
+    command_lines = []
+    for heading, names in GROUPS.items():
+        command_lines += [f"{heading}:", *(_format_list_item(name, 14, COMMANDS[name][1]) for name in names), ""]
+    check_lines = [_format_list_item(name, 14, question) for name, question in CHECKS.items()]
     exit_code_lines = [
         _format_list_item(str(code), 5, f"{meaning} → {advice}" if advice else meaning)
         for code, (meaning, advice) in EXITS.items()
@@ -46,8 +49,10 @@ def _format_overview() -> str:
             "The back end of a prescription monitoring program.",
             "",
             *command_lines,
+            "Which check to run:",
+            *check_lines,
             "",
-            "`pmp COMMAND --help` explains a command. Most commands have --json.",
+            "Run `pmp COMMAND --help` for details. Most commands support --json.",
             "",
             "Exit codes:",
             *exit_code_lines,

@@ -126,7 +126,7 @@ def _shown_default(default: object) -> object:
 def _check_utf8(_: object, value: object) -> None:
     """Refuse text that is not UTF-8: neither store nor broker takes it. File names may have any bytes."""
     if isinstance(value, str) and value.encode("utf-8", "replace").decode() != value:
-        raise ValueError("It is not UTF-8.")
+        raise ValueError("The value is not valid UTF-8.")
 
 
 # Settings, store and broker, as the commands open them.
@@ -199,7 +199,7 @@ def require_broker_url(settings: Settings) -> str:
     """
     url = settings.amqp_url.get_secret_value()
     if not url:
-        raise Misconfigured("No RabbitMQ is set (PMP_AMQP_URL). `pmp up` starts a private one.")
+        raise Misconfigured("RabbitMQ is not configured. Set PMP_AMQP_URL, or run `pmp up` to start a local broker.")
     return url
 
 
@@ -214,24 +214,32 @@ UP_TO_A_DAY = validators.Number(gt=0, lte=86_400)
 
 def _check_message_id(_: object, message_id: str) -> None:
     if (size := len(message_id.encode("utf-8", "surrogateescape"))) > MESSAGE_ID_BYTES_MAX:
-        raise ValueError(f"It has {size} bytes in UTF-8. AMQP allows {MESSAGE_ID_BYTES_MAX}.")
+        raise ValueError(f"The ID is {size} bytes long in UTF-8, and AMQP allows a maximum of {MESSAGE_ID_BYTES_MAX}.")
     if not message_id.isprintable():
-        raise ValueError("It has characters that cannot be printed.")
+        raise ValueError("The ID contains non-printable characters.")
 
 
-AsJson = Annotated[bool, Parameter(name="--json", negative="", help="Print one JSON document.")]
-DryRun = Annotated[bool, Parameter(negative="", help="Only show what would happen.")]
-ReasonOption = Annotated[str, Parameter(help="The reason. It is stored.")]
-AllMatching = Annotated[bool, Parameter(negative="", help="Everything that the filters match.")]
+AsJson = Annotated[bool, Parameter(name="--json", negative="", help="Print the output as JSON.")]
+DryRun = Annotated[bool, Parameter(negative="", help="Show what would happen without making any changes.")]
+ReasonOption = Annotated[str, Parameter(help="The reason for this action, which is recorded.")]
+AllMatching = Annotated[bool, Parameter(negative="", help="Apply to everything that matches the filters.")]
 LimitOption = Annotated[
-    int, Parameter(name=("--most", "--limit"), help="Show at most this many, the newest.", validator=POSITIVE)
+    int,
+    Parameter(
+        name=("--most", "--limit"),
+        help="The maximum number of results to show. The newest are selected.",
+        validator=POSITIVE,
+    ),
 ]
 TimeoutOption = Annotated[
-    float, Parameter(name="--timeout-seconds", help="How long to wait for the answer.", validator=UP_TO_A_DAY)
+    float, Parameter(name="--timeout-seconds", help="How many seconds to wait for the reply.", validator=UP_TO_A_DAY)
 ]
 MessageId = Annotated[
     str,
-    Parameter(help="The id of the message. Use the same id to send it again safely.", validator=_check_message_id),
+    Parameter(
+        help="The message ID. Reuse the same ID to resend a message without creating a duplicate.",
+        validator=_check_message_id,
+    ),
 ]
 
 
@@ -244,7 +252,7 @@ def parse_date_option(text: str, *, option: str) -> date:
     try:
         return read_date(text)
     except ValueError:
-        raise WrongUse(f"Write {option} as 1980-01-31 or 1/31/1980.") from None
+        raise WrongUse(f"Enter {option} in the format 1980-01-31 or 1/31/1980.") from None
 
 
 def _convert_date_option(_: object, tokens: Sequence[Token]) -> date:
@@ -275,8 +283,8 @@ def parse_time_option(text: str, zone: tzinfo, *, option: str) -> datetime:
         return parsed.astimezone(UTC)  # This overflows near the ends of the calendar.
     except (ValueError, OverflowError):
         raise WrongUse(
-            f"{option} takes a day or a moment: 2026-11-24, 11/24/2026, "
-            "2026-11-24T08:00 (the program's time) or 2026-11-24T13:00Z."
+            f"{option} must be a date or a date and time, such as 2026-11-24, 11/24/2026, 2026-11-24T08:00 "
+            "(in the program's time zone) or 2026-11-24T13:00Z."
         ) from None
 
 
@@ -297,7 +305,7 @@ def build_decision(settings: Settings, reason: str) -> Decision:
         WrongUse: the reason is empty.
     """
     if not reason.strip():
-        raise WrongUse("--why needs a reason. It is stored.")
+        raise WrongUse("--why cannot be empty. Enter the reason for this action, which will be recorded.")
     return Decision(build_operator(settings), reason, now)
 
 
@@ -330,9 +338,9 @@ async def apply_operator_action(
         WrongUse: The options conflict, or there is no reason.
     """
     if bool(numbers) == bool(matching):
-        raise WrongUse("Give either numbers or --all-matching.")
+        raise WrongUse("Specify either numbers or --all-matching.")
     if numbers and has_filters:
-        raise WrongUse("Filters go with --all-matching, not with numbers.")
+        raise WrongUse("Filters can only be used with --all-matching, not with numbers.")
     settings = load_site_settings()
     operator_decision = build_decision(settings, reason)
     participle, skipped_key = words
@@ -364,7 +372,9 @@ async def _collect_changed_rows(
                 changed.append(number)
             bar.advance()
     except PmpError:
-        print_notice(f"{len(changed)} of {total} were {participle} before this error. Repeat the command for the rest.")
+        print_notice(
+            f"{len(changed)} of {total} were {participle} before this error. Run the command again to process the rest."
+        )
         raise
     return changed
 

@@ -21,8 +21,8 @@ from workers.settings import Settings
 
 _TIMEOUT_SECONDS = 20.0
 _RETRY_ADVICE = (
-    "A process adds it as soon as it runs with RabbitMQ. "
-    "If the database is lost before that, repeat this command after the recovery."
+    "The change will be added to the journal as soon as a process is running and connected to RabbitMQ. If the "
+    "database is lost before then, repeat this command after the recovery."
 )
 
 
@@ -49,7 +49,8 @@ async def _publish_or_warn(settings: Settings, store: Store) -> None:
         failure = f"{error} {_RETRY_ADVICE}"
     if failure:
         print_notice(
-            f"warning: What this command changed is NOT in the journal, so a recovery would silently undo it. {failure}"
+            "warning: The changes made by this command are NOT in the journal, so a "
+            f"recovery would silently undo them. {failure}"
         )
 
 
@@ -70,8 +71,9 @@ async def _publish_changes(settings: Settings, store: Store) -> str | None:
         is_journal_ahead = await is_ahead(processor, url, settings.machine, keys)  # None: the journal does not exist.
     if is_journal_ahead:  # A new record would fork the chain, and a recovery would prefer it to all the real work.
         return (
-            "The journal has notes that this database lacks, or that no key in PMP_SEALING_KEYS opens. "
-            "If this is a restored backup, restore it again, run `pmp recover`, and then repeat this command."
+            "The journal contains change records that are missing from this database, or that no key in "
+            "PMP_SEALING_KEYS can decrypt. If this is a restored backup, restore it again, run `pmp "
+            "recover`, and then repeat this command."
         )
     if is_journal_ahead is not None:
         async with AsyncExitStack() as stack:

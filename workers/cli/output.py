@@ -8,10 +8,11 @@ import sys
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import asdict, dataclass, is_dataclass
-from datetime import datetime
+from datetime import UTC, date, datetime
 from itertools import zip_longest
 from typing import TYPE_CHECKING, Any, TypeVar
 
+from messages.values.date_display import format_date, format_datetime
 from store.contract import format_db_timestamp
 from workers.command_support.terminal import print_notice, sanitize_text, wrap_text
 
@@ -29,11 +30,25 @@ _LAST_COLUMN_MIN_WIDTH = 32
 
 
 def format_timestamp(text: str) -> str:
-    """Format a stored UTC timestamp to the second, as in ``2026-11-24 15:59:42 UTC``. A date is returned unchanged."""
-    is_date = len(text) <= len("2026-11-24")
-    if is_date:
+    """Format a stored UTC timestamp for a table, as in ``Nov 24, 2026, 3:59:42 PM UTC``. It may also be only a date."""
+    if len(text) <= len("2026-11-24"):
+        return format_stored_date(text, short=True)
+    timestamp = datetime.fromisoformat(text)
+    has_seconds = len(text) >= len("2026-11-24T15:59:42")
+    return format_table_time(timestamp if timestamp.tzinfo else timestamp.replace(tzinfo=UTC), seconds=has_seconds)
+
+
+def format_table_time(timestamp: datetime, *, seconds: bool = True) -> str:
+    """Format a time for a table. It is shown in UTC, like the logs."""
+    return format_datetime(timestamp, UTC, short=True, seconds=seconds)
+
+
+def format_stored_date(text: str, *, short: bool = False) -> str:
+    """Format an ISO 8601 date for people. Other text, such as an invalid date that a pharmacy sent, is returned unchanged."""
+    try:
+        return format_date(date.fromisoformat(text), short=short)
+    except ValueError:
         return text
-    return f"{text[:10]} {text[11:19].rstrip('Z')} UTC"
 
 
 def print_line(line: str = "") -> None:
@@ -149,6 +164,8 @@ def print_table(title: str, columns: Sequence[str], rows: Iterable[Sequence[obje
 
 def _format_cell(cell: object) -> str:
     """Return a cell as one line of safe text. An empty cell becomes a dash."""
+    if isinstance(cell, date) and not isinstance(cell, datetime):
+        return format_date(cell, short=True)
     text = sanitize_text("–" if cell in (None, "") else cell)
     return " ".join(text.split())
 

@@ -47,7 +47,7 @@ def translate_os_errors(name: Path | str, verb: str = "read") -> Iterator[None]:
     try:
         yield
     except OSError as error:
-        raise _FileError(f"{name} cannot be {verb}: {error.strerror or 'it is no ordinary file'}.") from None
+        raise _FileError(f"{name} cannot be {verb}: {error.strerror or 'it is not a regular file'}.") from None
 
 
 @contextmanager
@@ -87,7 +87,7 @@ def check_writable(file: Path, *, must_be_new: bool = False) -> None:
             file.unlink()
             probe.write("x")  # A full disk may still have room for a name.
     elif must_be_new:
-        raise _FileError(f"{file} exists. This command replaces no file.")
+        raise _FileError(f"{file} already exists, and this command does not overwrite files. Choose another file name.")
     elif not (os.path.exists(file) and file.is_fifo()):  # noqa: PTH110 - it never raises. A probe would end a pipe.
         with open_for_writing(file, "a") as probe:
             os.write(probe.fileno(), b"")
@@ -114,7 +114,7 @@ def read_file_bytes(file: Path) -> bytes:
     with open_for_reading(file) as stream:
         content = stream.read(bytes_max + 1)  # a device may have no end
     if len(content) > bytes_max:
-        raise Malformed(f"{file} has more than {bytes_max} bytes.")
+        raise Malformed(f"{file} is larger than {bytes_max} bytes.")
     return content
 
 
@@ -131,7 +131,10 @@ def pack_file(file: Path, *, use_gzip: bool | None, bytes_max: int) -> Body:
     """
     body = Body(*compress_for_sending(read_file_bytes(file), use_gzip=use_gzip))
     if len(body.wire) > bytes_max:
-        raise Malformed(f"{file} has {len(body.wire)} bytes to send. At most {bytes_max} are allowed: split it.")
+        raise Malformed(
+            f"{file} is too large to send: {len(body.wire)} bytes, and the limit is "
+            f"{bytes_max}. Split it into smaller files."
+        )
     return body
 
 
@@ -154,7 +157,10 @@ async def submit_file(
 @contextmanager
 def warn_if_no_reply(name: str, timeout_seconds: float) -> Iterator[None]:
     """Tell the user if the block still waits for an answer after a few seconds. A sender may not look at the queues."""
-    text = f"No answer to {name} yet; waiting up to {timeout_seconds:g} s. `pmp status` shows whether a worker runs."
+    text = (
+        f"No reply for {name} yet; waiting up to {timeout_seconds:g} seconds. Run `pmp "
+        "status` to check whether a worker is running."
+    )
     timer = asyncio.get_running_loop().call_later(_SILENT_SECONDS, print_notice, text)
     try:
         yield

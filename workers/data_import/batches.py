@@ -39,14 +39,15 @@ REFUSAL_COLUMNS: Final = ("refused_file", "refused_line", "refused_reason")
 BATCH_BYTES: Final = 800_000
 """A batch ends at this size. Even with one more row, it is within the workers' limit for JSON."""
 BROKEN_ROW_ERROR: Final = (
-    "The row has too many or too few cells, or is cut off. Repair it in a copy of the original file. "
-    "A value with a separator or a line break needs quotation marks, and a complete last line needs a line break"
+    "The row has too many or too few cells, or is cut off. Correct it in a copy of the original file. Values that "
+    "contain a separator or a line break must be quoted, and the last line must end with a line break"
 )
 _SAMPLE_ROWS: Final = 1000
 """A sample of this size shows the share of rows with an error to within three percent, in a file of any size."""
 _DAY_FIRST_ERROR: Final = (
-    "has the day before the month, so a date like 04/03/2021 in this file could mean two days. Nothing was imported. "
-    'Write date_format = "%d/%m/%Y" into a file, and name it with --columns. If only this cell is wrong, write "%m/%d/%Y".'
+    "has the day before the month, so a date like 04/03/2021 in this file is ambiguous. Nothing was "
+    'imported. Add date_format = "%d/%m/%Y" to a mapping file, and pass that file with --columns. If '
+    'only this cell is wrong, use "%m/%d/%Y".'
 )
 
 _T = TypeVar("_T")
@@ -149,7 +150,7 @@ class SheetReader:
         """
         if ignored := self.survey(file, lambda *_: ()).ignored:
             print_notice(
-                f"{file}: These columns of the file are not imported: {', '.join(ignored)}. --columns can map them."
+                f"{file}: These columns will not be imported: {', '.join(ignored)}. Use --columns to map them."
             )
 
     def survey(
@@ -163,7 +164,7 @@ class SheetReader:
             table = opened.table
             unknown_columns = [name for name in table.unknown if name not in REFUSAL_COLUMNS]
             if opened.left_out:  # other sheets of a workbook, or other files of an archive
-                print_notice(f"{file}: These parts are not imported: {'; '.join(opened.left_out)}.")
+                print_notice(f"{file}: These sheets or files will not be imported: {'; '.join(opened.left_out)}.")
             all_rows = table if self.column_map.date_format else self._reject_day_first_dates(table)
             sample_rows = sample_rows_randomly(all_rows)
             batches = read_rows(table, sample_rows) if read_rows else self._read_batches(file, sample_rows, stream)
@@ -240,7 +241,7 @@ class SheetReader:
             raise Invalid(BROKEN_ROW_ERROR, faults=(FieldFault("", "not_valid", BROKEN_ROW_ERROR),))
         row, warnings = reader.read_with_warnings(self.column_map.translate_cells(columns, origin.cells))
         if faults := self.check(row):
-            raise Invalid("The row does not fit.", faults=tuple(faults))
+            raise Invalid("The row is not valid.", faults=tuple(faults))
         return row, [*warnings, *self.warn(row)]
 
     def _start_batch(self, file: Path, header: Sequence[str]) -> ReadBatch:

@@ -188,7 +188,9 @@ class FillReader:
             made_at, dated_records = find_transaction_time(header, records, self.policy.zone)
             made_at = self.extracted_at or made_at
             if made_at is None:
-                raise Malformed("TH05 and TH06 do not say when it was made. Say that with --extracted-at.")
+                raise Malformed(
+                    "TH05 and TH06 do not contain a valid creation date and time. Specify it with --extracted-at."
+                )
             batch_header = _BatchHeader(header.version, separator, terminator, made_at)
             for record in dated_records:
                 origin = SourceRow(record.line, _CellsOfRecord(record, made_at), is_whole=not record.fault)

@@ -37,7 +37,9 @@ class Counts:
     refused: int = 0
 
     def __str__(self) -> str:
-        return f"{self.read:,} read = {self.stored:,} stored + {self.repeated:,} repeated + {self.refused:,} refused"
+        return (
+            f"{self.read:,} read = {self.stored:,} accepted + {self.repeated:,} unchanged + {self.refused:,} rejected"
+        )
 
 
 class ImportJob:

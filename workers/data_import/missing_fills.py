@@ -13,6 +13,7 @@ from datetime import date
 from typing import Final
 
 from messages.import_ import PharmacyMonth
+from messages.values.date_display import format_date
 
 MISSING_PERCENT_MAX: Final = 2
 """Corrections touch few fills. More suggest a missing file, a wrong period or a wrong mapping."""
@@ -82,9 +83,9 @@ class MissingFills:
         """Return lines that name the gaps which need the operator's confirmation. There are none if there is no gap."""
         threshold = f"more than {MISSING_PERCENT_MAX}% and at least {_GAP_FILLS_MIN} fills"
         return [
-            *_format_list(f"Months that lack {threshold}:", self._list_month_gaps(), limit=_GAPS_SHOWN),
+            *_format_list(f"Months that are missing {threshold}:", self._list_month_gaps(), limit=_GAPS_SHOWN),
             *_format_list(
-                f"Pharmacies that lack {threshold} in a month:", self._list_pharmacy_gaps(), limit=_GAPS_SHOWN
+                f"Pharmacies that are missing {threshold} in a month:", self._list_pharmacy_gaps(), limit=_GAPS_SHOWN
             ),
             *_format_list("Pharmacies whose newest fills are all missing:", self._list_early_ends(), limit=_GAPS_SHOWN),
         ]
@@ -107,9 +108,14 @@ class MissingFills:
         for pharmacy_number, counts in sorted(self._pharmacies.items()):
             if counts.last_missing_on <= counts.last_present_on:
                 continue
-            extent = "has none of its fills" if counts.missing == counts.total else f"ends on {counts.last_present_on}"
+            extent = (
+                "has none of its fills"
+                if counts.missing == counts.total
+                else f"ends on {format_date(counts.last_present_on)}"
+            )
             lines.append(
-                f"{pharmacy_number}: this extract {extent}, but an older one has fills through {counts.last_missing_on}"
+                f"{pharmacy_number}: this extract {extent}, but an older extract has fills through "
+                f"{format_date(counts.last_missing_on)}"
             )
         return lines
 

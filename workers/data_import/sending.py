@@ -21,7 +21,8 @@ from workers.command_support.files import warn_if_no_reply
 from workers.data_import.sent_fills import SentFills
 
 _PERMISSION_ERROR = (
-    'This broker user may not import. Add "import.*" to its kinds in PMP_PUBLISHERS: "*" does not include it.'
+    'This broker user does not have permission to import. Add "import.*" to its message types in '
+    'PMP_PUBLISHERS, because "*" does not include imports.'
 )
 
 
@@ -108,5 +109,7 @@ async def send_import_message(publisher: Publisher, message: Message, timeout_se
     if answer.code == NotAuthorised.code:
         raise NotAuthorised(_PERMISSION_ERROR)
     if answer.status not in ("accepted", "partly_accepted"):
-        raise Invalid(f"{message.kind} is {answer.status}: {answer.text} See `pmp trace {answer.message_id}`.")
+        raise Invalid(
+            f"{message.kind} has the status `{answer.status}`: {answer.text} See `pmp trace {answer.message_id}`."
+        )
     return answer

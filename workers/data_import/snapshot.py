@@ -67,9 +67,9 @@ class Snapshot:
 
     def __post_init__(self) -> None:
         if self.period is not None and self.extracted_at is None:
-            raise WrongUse("--complete-for needs --extracted-at, because only fills of older extracts are withdrawn.")
+            raise WrongUse("--complete-for requires --extracted-at, because only fills from older extracts are voided.")
         if self.confirmed is not None and self.period is None:
-            raise WrongUse("--confirm-withdrawal needs --complete-for.")
+            raise WrongUse("--confirm-withdrawal requires --complete-for.")
 
     async def settle(self, sender: BatchSender | None, *, read: int, stored: int, refused: int) -> None:
         """Compare a finished run with earlier imports, and withdraw the missing fills if the operator requested it.
@@ -78,7 +78,10 @@ class Snapshot:
         """
         if sender is None:
             if self.period is not None:
-                self._report("A dry run withdraws nothing. The import shows how many fills the extract lacks.")
+                self._report(
+                    "A dry run does not void any fills. The actual import will show how many "
+                    "fills are missing from the extract."
+                )
             return
         is_correction = all(_is_file_of_refused_rows(file) for file in self.files)
         if sender.fills.periods and not is_correction:
@@ -96,14 +99,15 @@ class Snapshot:
     def _report_other_runs(self, counts: ComparedFills, surplus: int) -> None:
         if surplus > 0:
             self._report(
-                f"Fills of these pharmacies and days that another run brought with the same time: {surplus:,}. They count "
-                "as part of this extract. If that run had a wrong mapping, repeat this one with a later --extracted-at "
-                "and with --complete-for."
+                "Fills for these pharmacies and dates that another run imported with the same extract time: "
+                f"{surplus:,}. They are treated as part of this extract. If that run used an incorrect mapping, "
+                "repeat this import with a later --extracted-at and with --complete-for."
             )
         if counts.withdrawn_later:
             self._report(
-                f"Fills of these pharmacies and days that a later extract withdrew: {counts.withdrawn_later:,}. "
-                "To restore those in your files, import them with a later --extracted-at than that extract's."
+                "Fills for these pharmacies and dates that were voided by a later extract: "
+                f"{counts.withdrawn_later:,}. To restore the fills in your files, import them with an "
+                "--extracted-at that is later than that extract's."
             )
 
     def _report_missing_fills(self, missing_count: int, periods: Sequence[FillPeriod], refused_count: int) -> None:
@@ -111,11 +115,13 @@ class Snapshot:
         if missing_count:
             days = FillPeriod(first_on=periods[0].first_on, last_on=periods[-1].last_on)
             self._report(
-                f"warning: Fills of older extracts that these files lack, for the same pharmacies and days: {missing_count:,}. "
-                "They stay in the histories, so a fill that was corrected since may be there twice. "
-                f"{'Some may be the refused rows: import those first. ' if refused_count else ''}"
-                "Once all files of this extract are imported with one --extracted-at, repeat the command with "
-                f"--complete-for and the days that the extract covers for all pharmacies. These files have {days}."
+                "warning: Fills from older extracts that are missing from these files, for the same pharmacies "
+                f"and dates: {missing_count:,}. They remain in patient reports, so a fill that has since been "
+                "corrected may appear twice. "
+                f"{'Some may be among the rejected rows, so import those first. ' if refused_count else ''}After "
+                "importing all files of this extract with the same --extracted-at, repeat the command with "
+                "--complete-for and the dates that the extract covers for all pharmacies. These files cover "
+                f"{days}."
             )
 
     async def _withdraw_missing_if_safe(
@@ -133,8 +139,8 @@ class Snapshot:
         """
         if not sender.fills.all_have_extract_time(extracted_at):
             self._refuse_withdrawal(
-                "Some rows were stored with another time than --extracted-at. Compare it with the column extracted_at, "
-                "and with the workers' clock."
+                "Some rows were saved with a time that differs from --extracted-at. Compare that option with "
+                "the extracted_at column and with the workers' clock."
             )
             return
         comparison = ImportComparison(extracted_at=extracted_at, periods=(period,), by_pharmacy=True)
@@ -143,20 +149,24 @@ class Snapshot:
         total = counts.older + counts.same + counts.newer
         gaps = missing_fills.describe_gaps()
         self.result.lacking = missing_count
-        self._report(f"Imported fills of {period} that this extract lacks: {missing_count:,} of {total:,}.")
+        self._report(f"Imported fills for {period} that are missing from this extract: {missing_count:,} of {total:,}.")
         for line in (*missing_fills.describe_locations(), *gaps):
             self._report(line)
         if counts.newer:
             self._report(
-                f"Fills of these days that came with a later extract, and stay as they are: {counts.newer:,}. "
-                "If that import was wrong, give a later --extracted-at than it had. Without one, it had the time of its run."
+                f"Fills for these dates that came from a later extract and will not be changed: {counts.newer:,}. "
+                "If that import was incorrect, specify a later --extracted-at than it used. An import without "
+                "--extracted-at uses the time at which it ran."
             )
         if refused_count:
-            self._refuse_withdrawal("Rows were refused. Import them with the same options when they are corrected.")
+            self._refuse_withdrawal(
+                "Some rows were rejected. Correct them, and then import them with the same options."
+            )
         elif corrected_count and counts.same <= corrected_count < missing_count:
             # The corrected rows are all that has this extract time, so the rest of the extract must have another.
             self._refuse_withdrawal(
-                "Corrected rows alone are no extract. Give the --extracted-at of the extract that they are from."
+                "Corrected rows alone are not a complete extract. Specify the --extracted-at "
+                "of the extract that they came from."
             )
         elif self.confirmed != missing_count and exceeds_threshold(missing_count, total):
             self._request_confirmation(
@@ -181,17 +191,17 @@ class Snapshot:
                 self.result.withdrawn += step.withdrawn
                 after_seq = step.next_seq
         finally:
-            self._report(f"Withdrawn: {self.result.withdrawn:,} of {missing_count:,}.")
+            self._report(f"Voided: {self.result.withdrawn:,} of {missing_count:,}.")
 
     def _request_confirmation(self, reason: str, missing_count: int) -> None:
         self._refuse_withdrawal(
-            f"{reason} Check the period, and that no file is missing or cut off. "
-            f"If these fills should be withdrawn, repeat the command with --confirm-withdrawal {missing_count}."
+            f"{reason} Check the period, and make sure that no file is missing or truncated. To void these fills, "
+            f"repeat the command with --confirm-withdrawal {missing_count}."
         )
 
     def _refuse_withdrawal(self, reason: str) -> None:
         self.result.is_stopped = True
-        self._report(f"Nothing was withdrawn. {reason}")
+        self._report(f"Nothing was voided. {reason}")
 
     def _report(self, text: str) -> None:
         self.result.notes.append(text)
@@ -210,9 +220,7 @@ def parse_period(text: str | None) -> FillPeriod | None:
     try:
         return FillPeriod(first_on=date.fromisoformat(first), last_on=date.fromisoformat(last))
     except ValueError:
-        raise WrongUse(
-            "--complete-for must be the first and the last date filled, like 2021-01-01..2026-01-31."
-        ) from None
+        raise WrongUse("--complete-for must be the first and last fill date, such as 2021-01-01..2026-01-31.") from None
 
 
 async def _compare(sender: BatchSender, comparison: ImportComparison) -> tuple[ComparedFills, MissingFills]:

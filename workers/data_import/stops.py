@@ -50,11 +50,11 @@ class Stop:
     mapping: Sequence[str]
 
     def __str__(self) -> str:
-        repair = "Ask for a corrected file."
+        repair = "Request a corrected file."
         if self.mapping:
             alternatives = [_describe_snippet(snippet) for snippet in self.mapping]
-            repair = f"In the file of --columns, write {', or '.join(alternatives)}."
-        return f"{self.file}: {self.problem}. {repair} To import it as it is, add `--accept-column {self.column}`."
+            repair = f"In the --columns file, add {', or '.join(alternatives)}."
+        return f"{self.file}: {self.problem}. {repair} To import the file as is, add `--accept-column {self.column}`."
 
 
 class _Suspicion(NamedTuple):
@@ -76,7 +76,7 @@ def find_stops(file: Path, survey: FileSurvey, sample: Profile, accepted: Collec
     columns_by_name |= {column.casefold(): column for column in survey.sheet.header}
     for name in accepted:
         if name.casefold() not in columns_by_name:
-            raise WrongUse(f"--accept-column: {name} is no column of {survey.sheet.name}.")
+            raise WrongUse(f"--accept-column: {name} is not a column of {survey.sheet.name}.")
     if survey.has_refused_rows:  # An earlier import selected these rows for their errors, and checked their mapping.
         return []
     accepted_columns = {columns_by_name[name.casefold()] for name in accepted}
@@ -142,8 +142,9 @@ def _find_placeholder_animal_names(survey: FileSurvey, sample: Profile) -> Itera
         if _is_majority(len(fills), sample) and len({build_patient_key(fill) for _, fill in fills}) >= _OWNERS_MIN:
             line, _ = fills[0]
             problem = (
-                f"has the same word in {len(fills):,} of {sample.rows:,} rows checked (line {line}), "
-                "so these fills would count as animals' and be in no person's history"
+                f"has the same value in {len(fills):,} of {sample.rows:,} rows checked (line {line}), so "
+                "these fills would be treated as veterinary prescriptions and would not appear in any "
+                "person's prescription history"
             )
             mapping = [
                 f'[values."{_ANIMAL_NAME}"]\n"TEXT IN LINE {line}" = ""',

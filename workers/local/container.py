@@ -103,9 +103,9 @@ class ContainerNode:
         while not self._is_ready(self.host, port):
             self._container.reload()
             if self._container.status in {"exited", "dead"}:
-                raise Misconfigured(f"The container {self._container.name} ended before it answered.")
+                raise Misconfigured(f"The container {self._container.name} exited before it was ready.")
             if time.monotonic() > deadline:
-                raise Misconfigured(f"The container {self._container.name} does not answer on port {port}.")
+                raise Misconfigured(f"The container {self._container.name} is not responding on port {port}.")
             time.sleep(0.2)
 
 
@@ -137,11 +137,11 @@ def run_container(
             guard = stack.enter_context(_run_cleanup_guard(name, volume, say))
             if volume is not None:
                 _attach_volume(test_container, volume, say)
-            say(f"Docker: starting {image}. The first start downloads it.")
+            say(f"Docker: starting {image}. The image is downloaded on first use.")
             node = ContainerNode(_start_without_reaper(test_container), port_mapping, is_ready)
             guard.write(b"keep")  # the server started, so the guard must not delete a new volume
         except Exception as error:  # noqa: BLE001 - whatever fails here, a private server may still run
-            say(f"Docker could not run {image} ({_summarize_error(error)}). Trying a private server.")
+            say(f"Docker could not run {image} ({_summarize_error(error)}). Trying a local server instead.")
         else:
             yield node
             return
@@ -169,7 +169,10 @@ def _attach_volume(test_container: Any, volume: Volume, say: Say) -> None:
     if not volume.is_new:
         container_guard.remove(volume.name)  # a power failure leaves the last container behind
         if volume.name not in {existing.name for existing in test_container.get_docker_client().client.volumes.list()}:
-            say(f"warning: This Docker has no volume {volume.name}. Messages that waited in it are not here.")
+            say(
+                f"warning: The Docker volume {volume.name} was not found. Any messages that "
+                "were queued in it are unavailable."
+            )
     test_container.with_volume_mapping(volume.name, volume.path, "rw")
 
 

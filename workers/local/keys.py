@@ -80,5 +80,6 @@ def _read_key(file: Path) -> str:
         if len(base64.b64decode(key, validate=True)) == _KEY_BYTES:
             return key
     raise Misconfigured(
-        f"{file} has no valid key. Restore it from your copy: the database needs this key. {IF_KEY_LOST}"
+        f"{file} does not contain a valid key. Restore it from your backup, because the "
+        f"database needs this key. {IF_KEY_LOST}"
     )

@@ -30,10 +30,12 @@ async def refuse_lost_key_files(store: Store, settings: Settings, local: Path, s
     for use in await store.read(lambda tx: key_uses.load_key_uses(tx, settings)):
         if use.key_id == KEY_ID and use.setting in missing_files:
             raise Misconfigured(
-                f"{missing_files[use.setting]} is missing. It is needed by {use.needs}. Restore it from your copy. {IF_KEY_LOST}"
+                f"{missing_files[use.setting]} is missing. It is needed by {use.needs}. Restore "
+                f"it from your backup. {IF_KEY_LOST}"
             )
     if key_uses.SEALING_SETTING in missing_files and not await is_new_store(store):
         say(
-            f"warning: {local / SEALING_KEY} is missing, so a new key is made. The database needs none, but passwords in "
-            "queued messages and the journal's records may. Clients need the new public key."
+            f"warning: {local / SEALING_KEY} is missing, so a new key will be created. The database does "
+            "not need the old key, but passwords in queued messages and the journal's change records may. "
+            "Clients need the new public key."
         )

@@ -11,16 +11,16 @@ from contextlib import suppress
 from handlers.program.publishers import build_full_permissions
 
 _RETRY_HINT = "Then repeat this command."
-_DOCKER_HINT = "Or start Docker, or set PMP_AMQP_URL and PMP_MANAGEMENT_URL to a RabbitMQ that you have."
+_DOCKER_HINT = "Alternatively, start Docker, or set PMP_AMQP_URL and PMP_MANAGEMENT_URL to an existing RabbitMQ server."
 _INSTALL_BY_LINUX = {
-    "debian": "Connect this machine to its package mirror, which needs no root. Without a network, ask its administrator to "
-    "run `apt-get install rabbitmq-server` with a local copy of the packages.",
-    "rhel": "Install rabbitmq-server as https://www.rabbitmq.com/docs/install-rpm describes.",
+    "debian": "Connect this machine to its package mirror; root access is not required. If there is no network, ask the "
+    "system administrator to run `apt-get install rabbitmq-server` with a local copy of the packages.",
+    "rhel": "Install rabbitmq-server as described at https://www.rabbitmq.com/docs/install-rpm (RPM-based Linux).",
     "fedora": "Run `sudo dnf install rabbitmq-server util-linux`.",
     "arch": "Run `sudo pacman -S rabbitmq`.",
     "suse": "Run `sudo zypper install rabbitmq-server rabbitmq-server-plugins`.",
 }
-_INSTALL_ELSEWHERE = "Install RabbitMQ as https://www.rabbitmq.com/docs/platforms describes, and start it."
+_INSTALL_ELSEWHERE = "Install RabbitMQ as described at https://www.rabbitmq.com/docs/platforms and start it."
 
 
 def list_os_names() -> list[str]:
@@ -35,8 +35,8 @@ def explain_rabbitmq_install(names: list[str]) -> str:
     """Return what a person must do on the system with these names."""
     if "win32" in names:
         return (
-            "PMP Workers needs Linux or macOS. Run `wsl --install -d Debian` in PowerShell. "
-            "Then install and start PMP Workers in that Debian."
+            "PMP Workers requires Linux or macOS. Run `wsl --install -d Debian` in PowerShell. Then "
+            "install and start PMP Workers inside Debian."
         )
     if "darwin" in names:
         return _add_broker_settings(

@@ -96,9 +96,7 @@ class PrivateNode:
                 return details
             self.how = line.strip()
             self._say(self.how)
-        raise Misconfigured(
-            f"The script of a private server ended with exit code {self._script.wait()} and gave no reason."
-        )
+        raise Misconfigured(f"The local server's script exited with code {self._script.wait()} and no error message.")
 
     def _parse_ready_line(self, details: str) -> None:
         self.facts = dict(pair.split("=", 1) for pair in details.split())
@@ -124,9 +122,9 @@ def run_private_server(script: str, say: Say, *, data_dir: Path | None = None) -
     """
     path = SCRIPTS / script
     if not path.is_file():
-        raise Misconfigured(f"{path} is missing. Run from a checkout, or install the package again.")
+        raise Misconfigured(f"{path} is missing. Run from a source checkout, or reinstall the package.")
     if not SHELL.is_file():
-        raise _unavailable_error(script, f"A private server needs {SHELL}.")
+        raise _unavailable_error(script, f"A local server requires {SHELL}.")
     folder_arguments = [] if data_dir is None else ["--in", str(data_dir.resolve())]
     with subprocess.Popen(  # noqa: S603 - a script of this package
         [str(SHELL), str(path), *folder_arguments],

@@ -77,7 +77,7 @@ def private_rabbitmq(say: Say, *, kept: Path | None = None) -> Iterator[Broker]:
         Misconfigured: no broker can run here. The text says what to do.
     """
     if url := os.environ.get("PMP_AMQP_URL"):
-        description = "RabbitMQ: the one in PMP_AMQP_URL"
+        description = "RabbitMQ: using the server in PMP_AMQP_URL"
         say(description)
         yield Broker(url, os.environ.get("PMP_MANAGEMENT_URL"), description)
         return
@@ -90,15 +90,16 @@ def private_rabbitmq(say: Say, *, kept: Path | None = None) -> Iterator[Broker]:
             if broker is not None:
                 if has_node_data:
                     say(
-                        "warning: This site also ran without Docker, and messages may still wait there. To handle them, "
-                        f"run `PMP_PRIVATE_RABBITMQ= pmp up` until the queues are empty. Then delete {kept}/data."
+                        "warning: This site has also run without Docker, and messages may still be queued "
+                        "there. To process them, run `PMP_PRIVATE_RABBITMQ= pmp up` until the queues are "
+                        f"empty. Then delete {kept}/data."
                     )
                 yield broker
                 return
     if volume:
         say(
-            f"warning: This site ran in Docker before. Messages that still waited stay in the volume {volume}. "
-            "They are handled when `pmp up` runs with Docker again."
+            f"warning: This site previously ran in Docker. Any queued messages remain in the volume {volume}. They "
+            "will be processed the next time `pmp up` runs with Docker."
         )
     with run_private_server("private-rabbitmq", say, data_dir=kept) as node:
         yield Broker(node.facts["amqp"], node.facts["management"], node.how, keeps=kept is not None, node=node)
@@ -153,7 +154,7 @@ def _lock_volume(data_dir: Path) -> Iterator[Volume]:
     with (data_dir / "lock").open("a") as lock:
         while not _try_lock(lock.fileno()):
             if time.monotonic() > deadline:
-                raise Misconfigured(f"Another server uses {data_dir}. Stop it, or set PMP_AMQP_URL to its address.")
+                raise Misconfigured(f"Another server is using {data_dir}. Stop it, or set PMP_AMQP_URL to its address.")
             time.sleep(0.1)
         existing_name = _read_volume_name(data_dir)
         name = existing_name or f"pmp-rabbitmq-{secrets.token_hex(6)}"

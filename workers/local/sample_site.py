@@ -20,6 +20,7 @@ from messages.dispensation_details import DispenserDetails
 from messages.dispenser import DispenserRegistered
 from messages.errors import Misconfigured
 from messages.registration import Applicant, Consent, RegistrationSubmitted
+from messages.values.date_display import format_date
 from store.accounts import accounts, delegates, terms
 from store.contract import Store, Transaction
 from store.registration import agencies
@@ -32,11 +33,11 @@ from workers.local.without_samples import is_without_samples
 LOGINS_FILE: Final = "sample-logins"
 TERMS_VERSION: Final = "2026-01"
 _TERMS: Final = """\
-These are sample terms for a trial site. A real program publishes its own.
+These are sample terms for a trial site. Each program publishes its own terms of use.
 
-1. Look up a patient only for the work that your role allows.
-2. Keep your password to yourself. Everything done with your account is recorded under your name.
-3. Tell the program when your name, workplace or license changes."""
+1. Search for a patient only for purposes that your role permits.
+2. Do not share your password. All activity on your account is recorded under your name.
+3. Notify the program when your name, workplace or license changes."""
 _SAMPLE_ACTOR: Final = "Sample data"
 _OPIOID_NDC: Final = "00406051201"
 _BENZODIAZEPINE_NDC: Final = "00228207810"
@@ -94,7 +95,7 @@ _FILLS: Final = (
     (10, _BENZODIAZEPINE_NDC, 30),
 )
 """Days ago, product and tablets for 30 days: half a year of an opioid, and lately a benzodiazepine with it."""
-SAMPLE_PATIENT: Final = f"{_PATIENT.first_name} {_PATIENT.last_name}, born {_PATIENT.date_of_birth:%B %d, %Y}"
+SAMPLE_PATIENT: Final = f"{_PATIENT.first_name} {_PATIENT.last_name}, born {format_date(_PATIENT.date_of_birth)}"
 
 
 def sample_user_address(name: str) -> str:

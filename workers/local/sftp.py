@@ -23,9 +23,7 @@ def require_sftp() -> None:
         Misconfigured: it is not installed.
     """
     if not has_sftp():
-        raise Misconfigured(
-            "SFTP (PMP_SFTP_LISTEN) needs the package asyncssh. Install this program with the extra `sftp`."
-        )
+        raise Misconfigured("SFTP (PMP_SFTP_LISTEN) requires the asyncssh package. Install pmp with the `sftp` extra.")
 
 
 def with_sftp(settings: Settings, *, is_private: bool) -> Settings:

@@ -23,7 +23,7 @@ from workers.settings import Settings
 LOCAL = Path(".local")
 SITE_FILE = "env"
 _HEADER = """\
-# How to reach the site of `pmp up`. Only you can read this file, because it has a password.
+# Connection settings for `pmp up`. Only you can read this file, because it contains passwords.
 # In a shell: set -a; . .local/env; set +a     In Node.js: node --env-file=.local/env client.js
 """
 

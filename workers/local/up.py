@@ -123,7 +123,7 @@ async def up(settings: Settings, say: Say, *, no_samples: bool = False) -> None:
             portal_server = serving_portal(portal_settings) if site.portal_listen else nullcontext()
             async with portal_server, serve_sftp_if_configured(site, say):
                 await _run_roles(site, say, samples.logins, needs_fills=samples.needs_fills)
-        say("Stopping. The last messages are finished first.")
+        say("Stopping after the messages in progress are finished.")
 
 
 async def _prepare_samples(
@@ -136,7 +136,10 @@ async def _prepare_samples(
         if not is_private:
             return _Samples()
         if await is_without_samples(store):
-            say("Samples:      none. This site is for a rehearsal, and lacks the protection of an installed one.")
+            say(
+                "Samples:      none. This site is for trial runs, and lacks the "
+                "protections of a production installation."
+            )
             return _Samples()
 
         is_new_with_portal = bool(site.portal_listen) and await is_new_store(store)
@@ -146,7 +149,7 @@ async def _prepare_samples(
             await add_sample_users(store, programme, factory.now(), LOCAL / LOGINS_FILE)
         logins = dict(await load_sample_logins(store, LOCAL / LOGINS_FILE))
         if await has_only_examples(store):
-            say("Drugs:        made-up examples. For real data, run `pmp drugs update` first.")
+            say("Drugs:        fictional examples. Before using real data, run `pmp drugs update`.")
         return _Samples(has_test_account=True, logins=logins, needs_fills=is_new_with_portal and bool(logins))
 
 
@@ -159,7 +162,7 @@ async def _print_addresses(
     say(f"HTTP:         http://{site.entrance_listen}")
     if site.console_listen:
         async with factory.open_store(site) as store:
-            say(f"Console:      {await create_sign_in_link(store, site)} (works once)")
+            say(f"Console:      {await create_sign_in_link(store, site)} (one-time link)")
 
 
 async def _run_roles(site: Settings, say: Say, logins: Mapping[str, str], *, needs_fills: bool) -> None:
@@ -182,7 +185,7 @@ async def _run_roles(site: Settings, say: Say, logins: Mapping[str, str], *, nee
         for name, password in logins.items():
             say(f"              {sample_user_address(name):<26}{password}")
         if logins:
-            say(f"              A made-up patient: {SAMPLE_PATIENT}")
+            say(f"              Sample patient: {SAMPLE_PATIENT}")
         say("Ready. Press Ctrl-C to stop.")
 
     greeting = asyncio.create_task(greet())
@@ -300,7 +303,10 @@ async def warn_of_lost_messages(site: Settings, say: Say) -> None:
         queues = await depths(site.amqp_url.get_secret_value(), factory.build_management_client(site))
         message_count = sum(queue.depth or 0 for queue in queues)
         if message_count:
-            say(f"This broker keeps nothing. {message_count} messages in its queues are lost. Publish them again.")
+            say(
+                f"This broker does not persist messages. {message_count} queued messages "
+                "will be lost. Publish them again."
+            )
 
 
 async def start_in_thread(stack: ExitStack, server: AbstractContextManager[Server]) -> Server:
@@ -329,13 +335,13 @@ def describe_site_addresses(
 
     The public key has an ID and a text for portals. Only a private broker has a ``file`` for clients.
     """
-    mail = site.mail_folder if site.transport == "folder" else f"by {site.smtp_host}:{site.smtp_port}"
+    mail = site.mail_folder if site.transport == "folder" else f"via {site.smtp_host}:{site.smtp_port}"
     keys = "password, public key and a test account" if has_test_account else "password and public key"
     return [
         f"RabbitMQ:     {mask_url(site.amqp_url.get_secret_value())}",
-        *([f"For clients:  {file} has address, user, {keys}"] if file else []),
-        f"Emails:      {mail}",
-        f"Store:        {mask_url(site.store.get_secret_value())}",
+        *([f"For clients:  {file} contains the address, user, {keys}"] if file else []),
+        f"Emails:       {mail}",
+        f"Database:     {mask_url(site.store.get_secret_value())}",
         f"Sealing key:  {' '.join(public_key)} (public; for portals)",
         f"Commands:     {_command()} status, in another terminal",
     ]

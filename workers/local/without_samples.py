@@ -31,8 +31,8 @@ async def rule_out_samples(store: Store, operator: audit.Operator, now: datetime
     async def record_decision(tx: Transaction) -> None:
         if await accounts.get(tx, TEST_ACCOUNT) is not None or "example" in await drugs.last_loads(tx):
             raise Misconfigured(
-                "This site has sample users or example drugs, which must not mix with real data. "
-                "Run `pmp up --no-samples` in a new folder. If PMP_STORE is set, name a new store, too."
+                "This site contains sample users or example drugs, which must not be mixed with real data. Run "
+                "`pmp up --no-samples` in a new folder. If PMP_STORE is set, also point it to a new database."
             )
         if not await overview.has_operator_actions(tx, _AUDIT_SUBJECT):
             await audit.record_operator_action(

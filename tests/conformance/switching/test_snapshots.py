@@ -190,8 +190,8 @@ async def test_the_workers_refuse_an_extract_from_the_future(operator):
 @pytest.mark.parametrize(
     ("flags", "named"),
     [
-        ({"complete_for": COMPLETE["complete_for"]}, "needs --extracted-at"),
-        ({"confirm_withdrawal": 3}, "needs --complete-for"),
+        ({"complete_for": COMPLETE["complete_for"]}, "requires --extracted-at"),
+        ({"confirm_withdrawal": 3}, "requires --complete-for"),
         *(
             (COMPLETE | {"complete_for": text}, "--complete-for must")
             for text in ("", "2026", "2026-05-02..2026-05-01")

@@ -36,28 +36,29 @@ from workers.settings import Settings
 CompleteFor = Annotated[
     str | None,
     Parameter(
-        help="The extract has every fill of these days, like 2021-01-01..2026-01-31. "
-        "Withdraw the fills of older extracts that it lacks. This needs --extracted-at."
+        help="The date range for which the extract contains every fill, such as 2021-01-01..2026-01-31. Fills from "
+        "older extracts that are missing from this extract are voided. Requires --extracted-at."
     ),
 ]
 ConfirmWithdrawal = Annotated[
     int | None,
     Parameter(
-        help=f"How many fills to withdraw. This is required if the extract lacks over {MISSING_PERCENT_MAX}% of the period's "
-        "imported fills, or has a gap in a month or a pharmacy."
+        help=f"The number of fills to void. Required if the extract is missing more than {MISSING_PERCENT_MAX}% of "
+        "the period's imported fills, or has a gap for a month or a pharmacy."
     ),
 ]
 
 app = App(
-    name="import", help="Bring the data of an earlier system. Exit code 1: rows were refused, or a withdrawal stopped."
+    name="import",
+    help="Import data from a previous system. Exit code 1: rows were rejected, or missing fills could not be voided.",
 )
 
-Files = Annotated[Path, Parameter(help="CSV or Excel files. They may be in a ZIP or gzip archive.")]
+Files = Annotated[Path, Parameter(help="CSV or Excel files, optionally in a ZIP or gzip archive.")]
 
 
 @app.command(sort_key=1)
 async def dispensers(*files: Files, options: Options) -> int:
-    """Import pharmacies and other dispensers, with their closing days and exemptions."""
+    """Import pharmacies and other dispensers, including the days they are closed and their exemptions."""
     return await _import_table(tables.DISPENSERS, files, options, load_site_settings())
 
 
@@ -69,7 +70,7 @@ async def licenses(*files: Files, options: Options) -> int:
 
 @app.command(sort_key=3)
 async def accounts(*files: Files, options: Options) -> int:
-    """Import approved accounts, without passwords. An account that exists is never changed."""
+    """Import approved accounts, without passwords. Existing accounts are never changed."""
     settings = load_site_settings()
     roles = load_roles(settings.roles_file)
     today = settings.programme.local_date(now())
@@ -85,22 +86,29 @@ async def accounts(*files: Files, options: Options) -> int:
 
 @app.command(sort_key=4)
 async def delegates(*files: Files, options: Options) -> int:
-    """Import the links of delegates to their supervisors."""
+    """Import the links between delegates and their supervisors."""
     return await _import_table(tables.DELEGATES, files, options, load_site_settings())
 
 
 @app.command(sort_key=5)
 async def fills(
-    *files: Annotated[Path, Parameter(help="ASAP, CSV or Excel files. They may be in a ZIP or gzip archive.")],
+    *files: Annotated[Path, Parameter(help="ASAP, CSV or Excel files, optionally in a ZIP or gzip archive.")],
     extracted_at: Annotated[
         str | None,
-        Parameter(help="When the files were made, like 2026-01-31T18:00. Default: the ASAP header, or else now."),
+        Parameter(
+            help="When the files were extracted, such as 2026-01-31T18:00. Default: the time in the ASAP "
+            "header, or the current time if there is none."
+        ),
     ] = None,
     complete_for: CompleteFor = None,
     confirm_withdrawal: ConfirmWithdrawal = None,
     options: Options,
 ) -> int:
-    """Import fills. What a pharmacy has sent here wins over them, and a later extract wins over an earlier one."""
+    """Import dispensation records (fills).
+
+    Records that a pharmacy has submitted to this system take precedence over imported records, and a later extract
+    takes precedence over an earlier one.
+    """
     settings = load_site_settings()
     extract_time = None
     if extracted_at is not None:
@@ -119,7 +127,7 @@ async def fills(
 
 @app.command(sort_key=6)
 async def reviews(*files: Files, options: Options) -> int:
-    """Import past reviews of patients' records. Import the fills first."""
+    """Import past PMP reviews. Import the fills first."""
     return await _import_table(tables.REVIEWS, files, options, load_site_settings())
 
 
@@ -128,13 +136,19 @@ async def invite(
     *,
     per_day: Annotated[
         int,
-        Parameter(help="The most emails a day. 0 stops.", validator=validators.Number(gte=0, lte=INVITATIONS_MAX)),
+        Parameter(
+            help="The maximum number of emails to send per day. Use 0 to stop sending invitations.",
+            validator=validators.Number(gte=0, lte=INVITATIONS_MAX),
+        ),
     ],
     why: ReasonOption = "Invite the imported users.",
     timeout_seconds: TimeoutOption = 300.0,
     json: AsJson = False,
 ) -> None:
-    """Email each imported, active user once how to set a password. The first emails leave now, the others on the next days."""
+    """Email each imported, active user a one-time invitation to set a password.
+
+    The first batch is sent now, and the rest on the following days.
+    """
     settings = load_site_settings()
     start_message = build_start_message("invitations", why, settings)
     async with Publisher(require_broker_url(settings), app_id=APP_ID) as publisher:
@@ -144,10 +158,11 @@ async def invite(
         print_json(invitations.as_json())
     elif invitations.waiting:
         print_line(
-            f"Invited now: {invitations.sent:,}. Waiting: {invitations.waiting:,}, of whom {per_day:,} follow each morning."
+            f"Invitations sent: {invitations.sent:,}. Remaining: {invitations.waiting:,}, of "
+            f"which {per_day:,} will be sent each morning."
         )
     else:
-        print_line(f"Invited now: {invitations.sent:,}. No further invitations are planned.")
+        print_line(f"Invitations sent: {invitations.sent:,}. No additional invitations are scheduled.")
 
 
 async def _invite_in_steps(publisher: Publisher, per_day: int, timeout_seconds: float) -> PlannedInvitations:

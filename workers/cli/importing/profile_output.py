@@ -13,7 +13,7 @@ from math import ceil
 from typing import Final
 
 from handlers.program.dates import format_count
-from workers.cli.output import print_line, print_table, print_wrapped
+from workers.cli.output import format_stored_date, print_line, print_table, print_wrapped
 from workers.data_import.profile import DistinctCount, FillSummary, ProfileSummary
 
 _BAR_WIDTH: Final = 30
@@ -43,7 +43,7 @@ def _print_columns(profile: ProfileSummary, vendor_names: Mapping[str, str]) -> 
         elif counts.empty:
             empty_columns.append(name)
     title = f"Columns of {'a sample of ' if profile.is_sample else ''}{format_count(profile.rows, 'row')}"
-    print_table(title, ("column", "understood", "empty", "unusable"), table_rows)
+    print_table(title, ("column", "valid", "empty", "unusable"), table_rows)
     if empty_columns:
         print_wrapped(f"Empty in every row: {', '.join(empty_columns)}")
 
@@ -51,7 +51,7 @@ def _print_columns(profile: ProfileSummary, vendor_names: Mapping[str, str]) -> 
 def _print_validation_errors(profile: ProfileSummary, vendor_names: Mapping[str, str]) -> None:
     has_several_files = len({error.file for error in profile.faults}) > 1
     for error in profile.faults:
-        heading = f"{'Refused' if error.is_refused else 'Warning'}, {format_count(error.rows, 'row')}"
+        heading = f"{'Rejected' if error.is_refused else 'Warning'}, {format_count(error.rows, 'row')}"
         location = f"{error.file}, line {error.first_line}" if has_several_files else f"line {error.first_line}"
         column = f"{vendor_names.get(error.column, error.column)}: " if error.column else ""
         print_wrapped(_replace_unencodable(f"{heading}, first in {location}: {column}{error.text}"))
@@ -60,19 +60,22 @@ def _print_validation_errors(profile: ProfileSummary, vendor_names: Mapping[str,
 def _print_ignored_columns(ignored: Mapping[str, str | None]) -> None:
     """List the ignored columns together. One that resembles a missing column of ours gets its own line, with advice."""
     if unrelated := [name for name, similar_column in ignored.items() if similar_column is None]:
-        print_wrapped(_replace_unencodable(f"Ignored: {', '.join(unrelated)}. --columns can map them."))
+        print_wrapped(_replace_unencodable(f"Ignored: {', '.join(unrelated)}. Use --columns to map these columns."))
     for name, similar_column in ignored.items():
         if similar_column is not None:
-            advice = f'If it is our {similar_column}, which is missing, write `"{similar_column}" = "{name}"` under `[columns]`.'
+            advice = (
+                f'If this is the missing column {similar_column}, add `"{similar_column}" '
+                f'= "{name}"` under `[columns]`.'
+            )
             print_wrapped(_replace_unencodable(f"Ignored: {name}. {advice}"))
 
 
 def _print_fills(fills: FillSummary) -> None:
-    unknown_drugs = "not checked (only an import with a loaded drug table does that)"
+    unknown_drugs = "not checked (requires an actual import with the drug table loaded)"
     if fills.unknown_drugs is not None:
-        unknown_drugs = f"{format_count(fills.unknown_drugs, 'fill')} with an NDC that the drug table lacks"
+        unknown_drugs = f"{format_count(fills.unknown_drugs, 'fill')} with an NDC that is not in the drug table"
     print_line()
-    print_wrapped(f"Filled: {fills.first_day} to {fills.last_day}")
+    print_wrapped(f"Filled: {format_stored_date(str(fills.first_day))} to {format_stored_date(str(fills.last_day))}")
     print_wrapped(f"Pharmacies: {_format_count(fills.pharmacies)}")
     print_wrapped(f"Patients: {_format_count(fills.patients)}, by name and date of birth")
     print_wrapped(f"Animals: {format_count(fills.for_animals, 'fill')}")

@@ -49,16 +49,21 @@ class Options:
     """The options of every import."""
 
     why: ReasonOption
-    columns: Annotated[Path | None, Parameter(help="A TOML file with the vendor's columns, dates and words.")] = None
-    dry_run: Annotated[bool, Parameter(negative="", help="Only check the rows. This needs no RabbitMQ.")] = False
+    columns: Annotated[
+        Path | None, Parameter(help="A TOML file that maps the vendor's column names, date format and values.")
+    ] = None
+    dry_run: Annotated[
+        bool, Parameter(negative="", help="Validate the rows without importing them. RabbitMQ is not required.")
+    ] = False
     refused_to: Annotated[
-        Path | None, Parameter(help="The folder for the file of refused rows. Default: that of the first file.")
+        Path | None,
+        Parameter(help="The folder for the file of rejected rows. Default: the folder of the first input file."),
     ] = None
     timeout_seconds: TimeoutOption = 300.0
     json: AsJson = False
     accept_column: Annotated[
         tuple[str, ...],
-        Parameter(negative="", help="Import although this column is unusable in most rows. May be repeated."),
+        Parameter(negative="", help="Import even though this column is unusable in most rows. Can be repeated."),
     ] = ()
 
 
@@ -86,7 +91,7 @@ async def run_import(
         survey: Checks a file like ``check_header``, and returns a sample by which the column mapping is checked.
     """
     if not files:
-        raise WrongUse("Name at least one file.")
+        raise WrongUse("Specify at least one file.")
     start_message = build_start_message(what, options.why, settings)
     output_folder = options.refused_to or files[0].parent
     job = ImportJob(what, output_folder, dry_run=options.dry_run, snapshot=snapshot)
@@ -96,8 +101,8 @@ async def run_import(
         return EXIT_FAILURE
     if settings.programme.begins_on is None:
         print_notice(
-            "warning: PMP_PROGRAMME__BEGINS_ON is not set for this command. "
-            "If the workers lack it too, imported data leads to reminders and missed duties."
+            "warning: PMP_PROGRAMME__BEGINS_ON is not set for this command. If it is not set for the workers "
+            "either, imported data will trigger reminders and be flagged for missed requirements."
         )
     file_sizes = [file.stat().st_size for file in files]
     async with _open_sender(start_message, options, settings) as sender:
@@ -108,7 +113,9 @@ async def run_import(
             await job.finish(sender)
         except BaseException:
             if not options.dry_run:
-                print_notice(f"Stopped after {job.counts}. The same command continues, and doubles nothing.")
+                print_notice(
+                    f"Stopped after {job.counts}. Run the same command again to resume. No duplicates will be created."
+                )
             raise
     _print_results(job, json=options.json)
     return EXIT_FAILURE if job.has_problems else EXIT_OK
@@ -124,7 +131,9 @@ def build_start_message(table_name: str, reason: str, settings: Settings) -> Imp
     try:
         return ImportStarted(what=table_name, operator=f"{operator.name} ({operator.system_user})", why=reason)
     except ValidationError:
-        raise WrongUse("--why takes up to 4,000 characters and PMP_OPERATOR 180, without control characters.") from None
+        raise WrongUse(
+            "--why is limited to 4,000 characters and PMP_OPERATOR to 180. Neither can contain control characters."
+        ) from None
 
 
 @asynccontextmanager
@@ -166,12 +175,12 @@ def _print_results(job: ImportJob, *, json: bool) -> None:
     for stop in job.stops:
         print_notice(f"{'The import would stop' if job.dry_run else 'Stopped'}: {stop}")
     if job.is_blocked:
-        print_line("Nothing was sent. --dry-run shows the profile of all rows.")
+        print_line("Nothing was sent. Use --dry-run to see the results for all rows.")
         return
     for file in job.warned_rows.files:
         print_line(f"Rows with a warning: {file}.")
     for file in job.refused_rows.files:
-        print_line(f"Refused rows, with line and reason: {file}. {_choose_repair_advice(job)}.")
+        print_line(f"Rejected rows, with line numbers and reasons: {file}. {_choose_repair_advice(job)}.")
     if job.dry_run:
         _print_dry_run_counts(job)
     else:
@@ -195,17 +204,22 @@ def _build_json(job: ImportJob) -> dict[str, object]:
 
 def _choose_repair_advice(job: ImportJob) -> str:
     if job.refused_rows.has_broken_rows:
-        return "Some are shifted or cut, so correct all of them in a copy of the original file, and import that"
+        return (
+            "Some rows are misaligned or truncated, so correct all rejected rows in a copy of "
+            "the original file, and import the copy"
+        )
     if job.dry_run:
-        return "Import your own file, not this list"
-    return "Correct them there, and import that file"
+        return "Import your original file, not this list"
+    return "Correct the rows in that file, and then import it"
 
 
 def _print_dry_run_counts(job: ImportJob) -> None:
     counts = job.counts
     warned_count = job.profile.warned_rows
-    accepted = f"{counts.stored - warned_count:,} without a fault"
+    accepted = f"{counts.stored - warned_count:,} valid"
     if warned_count:
         accepted += f" + {warned_count:,} with warnings"
-    print_line("Nothing was sent. Conflicts with other rows and with stored data show only in the import.")
-    print_line(f"{counts.read:,} read = {accepted} + {counts.refused:,} refused")
+    print_line(
+        "Nothing was sent. Conflicts with other rows and with existing data are only detected during the actual import."
+    )
+    print_line(f"{counts.read:,} read = {accepted} + {counts.refused:,} rejected")

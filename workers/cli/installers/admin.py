@@ -38,34 +38,40 @@ app = App(name="admin", help="Approve the first administrator's registration.")
 
 @app.command
 async def approve(
-    address: Annotated[str, Parameter(help="The email address of someone who registered as Admin and confirmed it.")],
+    address: Annotated[
+        str, Parameter(help="The verified email address of a person who registered with the Admin role.")
+    ],
     /,
     *,
     why: ReasonOption,
     by: Annotated[
         str,
         Parameter(
-            name="--as", help="The administrator who decides. Default: the first other one in PMP_ADMINISTRATORS."
+            name="--as",
+            help="The approving administrator. Default: the first address in "
+            "PMP_ADMINISTRATORS other than the applicant's.",
         ),
     ] = "",
     json: AsJson = False,
 ) -> int:
-    """Authorize and approve a registration as Admin. This is recorded, with your name and reason.
+    """Authorize and approve a registration for the Admin role. Your name and reason are recorded.
 
-    Exit code 1: there is no such registration, or it was refused.
+    Exit code 1: the registration was not found, or the approval was rejected.
     """
     settings = load_site_settings()
     build_decision(settings, why)  # This raises an error if the reason is empty.
     approver = by or _choose_approver(settings, address)
     if not approver:
-        raise WrongUse("Nobody approves their own registration. Add another address to PMP_ADMINISTRATORS.")
+        raise WrongUse(
+            "Administrators cannot approve their own registration. Add another email address to PMP_ADMINISTRATORS."
+        )
     try:
         async with Publisher(require_broker_url(settings), app_id=APP_ID) as publisher:
             registration = await _find_registration(publisher, settings, address, approver)
             reason = f"{why} (pmp admin approve, by {settings.operator})"
             await _send_all(publisher, _build_approval_messages(registration, settings, approver, reason))
     except ValidationError:
-        raise WrongUse("ADDRESS and --as need email addresses, and --why a short reason.") from None
+        raise WrongUse("ADDRESS and --as must be email addresses, and --why must be a short reason.") from None
     except NotAnswered as refused:  # The workers did not accept one of the messages.
         if json:
             print_json(refused.answer.model_dump(mode="json", exclude_none=True))
@@ -75,7 +81,7 @@ async def approve(
     if json:
         print_json({"status": "accepted", "account_id": registration.registration_id})
     else:
-        print_wrapped(f"{registration.email} is an administrator now, and can sign in.")
+        print_wrapped(f"{registration.email} is now an administrator and can sign in.")
     return EXIT_OK
 
 
@@ -110,12 +116,14 @@ async def _find_registration(
         if isinstance(item, ListedRegistration) and normalize_address(item.email) == normalize_address(address):
             if not load_roles(settings.roles_file).named(item.role).is_admin:
                 raise Permanent(
-                    f"This registration is for the role {item.role}. An administrator decides it in the portal."
+                    f"This registration is for the role {item.role}. An administrator must review it in the portal."
                 )
             if item.verified_at is None:
-                raise Permanent("The address is not confirmed yet. Open the link in the email first.")
+                raise Permanent(
+                    "The email address has not been verified yet. Open the link in the verification email first."
+                )
             return item
-    raise Permanent("This address has no open registration. Register with the role Admin first.")
+    raise Permanent("There is no pending registration for this email address. Register with the Admin role first.")
 
 
 def _build_approval_messages(

@@ -31,8 +31,12 @@ from workers.cli.installers.publishers import add, load_added_publishers, passwo
 from workers.cli.output import print_json, print_line, print_list, print_table, print_wrapped
 from workers.factory import build_management_client, build_renderer, examine_broker
 
-topology_app = App(name="topology", help="Show the queues, exchanges and policies that RabbitMQ needs, or create them.")
-publishers_app = App(name="publishers", help="Show who may send which messages. Add or remove a pharmacy's login.")
+topology_app = App(
+    name="topology", help="Show or create the queues, exchanges and policies that are required in RabbitMQ."
+)
+publishers_app = App(
+    name="publishers", help="Show which broker users can send which messages. Add or remove a pharmacy's login."
+)
 topology_app.command(claim)
 publishers_app.command(add)
 publishers_app.command(password)
@@ -40,9 +44,9 @@ publishers_app.command(remove)
 
 
 async def doctor(*, json: AsJson = False) -> int:
-    """Check whether RabbitMQ is set up correctly. Say what is wrong, the worst first.
+    """Check the RabbitMQ configuration, and list any problems in order of severity.
 
-    Exit code 1: something must be corrected. Exit code 78: one of this site's email templates is wrong.
+    Exit code 1: a problem must be corrected. Exit code 78: one of this site's email templates is invalid.
     """
     settings = load_site_settings()
     build_renderer(settings).check()  # This raises an error if an email template is invalid.
@@ -58,13 +62,13 @@ async def doctor(*, json: AsJson = False) -> int:
         if advice := remedy(findings):
             print_wrapped(advice)
         passed = len(findings) - len(problems)
-        print_line(f"{passed} checks passed, {len(problems)} did not." if problems else f"All {passed} checks passed.")
+        print_line(f"{passed} checks passed, {len(problems)} failed." if problems else f"All {passed} checks passed.")
     return EXIT_FAILURE if any(problem.severity in ("loses_messages", "fault") for problem in problems) else EXIT_OK
 
 
 @topology_app.command
 def show(*, json: AsJson = False) -> None:
-    """Show the queues, exchanges and policies that RabbitMQ needs. This works without RabbitMQ."""
+    """Show the required queues, exchanges and policies. This command does not connect to RabbitMQ."""
     topology = plan()
     if json:
         print_json(_build_topology_json(topology))
@@ -102,12 +106,16 @@ def _build_topology_json(topology: Plan) -> dict[str, object]:
 async def declare(
     *,
     journal: Annotated[
-        bool, Parameter(negative="", help="Also keep a copy of all messages for 7 days, for `pmp recover`.")
+        bool,
+        Parameter(
+            negative="",
+            help="Also create the journal, which keeps a copy of all messages for 7 days for `pmp recover`.",
+        ),
     ] = False,
     dry_run: DryRun = False,
     json: AsJson = False,
 ) -> None:
-    """Create the queues, exchanges and policies that are missing or different. Nothing is removed."""
+    """Create missing queues, exchanges and policies, and update those that differ. Nothing is removed."""
     settings = load_site_settings()
     url = require_broker_url(settings)
     topology = plan()
@@ -122,7 +130,7 @@ async def declare(
     for change in changes:
         print_line(f"{'would ' if dry_run else ''}{change}")
     print_line(
-        f"{format_count(len(changes), 'change')}." if changes else "Nothing to change: everything exists already."
+        f"{format_count(len(changes), 'change')}." if changes else "Nothing to change: the topology is up to date."
     )
 
 
@@ -130,11 +138,12 @@ async def declare(
 def list_(
     *,
     dispensers: Annotated[
-        bool, Parameter(negative="", help="List only the added logins, with their dispensers.")
+        bool,
+        Parameter(negative="", help="List only the logins created with `pmp publishers add`, and their dispensers."),
     ] = False,
     json: AsJson = False,
 ) -> None:
-    """List each broker user with the kinds of messages that it may send."""
+    """List each broker user and the message types that it is allowed to send."""
     settings = load_site_settings()
     publishers = Publishers(settings.publishers, settings.speaks_for)
     kinds_by_user = {user: publishers.kinds_of(user) for user in publishers}
@@ -153,8 +162,8 @@ def list_(
             rows += [(user, text) for text in _format_kinds(allowed_kinds)]
     for user, dispenser_numbers in dispensers_by_login.items():
         rows.append((user, f"dispensation.* for {', '.join(dispenser_numbers) or 'no dispenser'}"))
-    empty = "no login was added" if dispensers else "nobody may send anything (PMP_PUBLISHERS)"
-    print_table("Publishers", ["broker user", "may send"], rows, empty=empty)
+    empty = "no logins have been added" if dispensers else "no broker user is allowed to send messages (PMP_PUBLISHERS)"
+    print_table("Publishers", ["broker user", "allowed to send"], rows, empty=empty)
 
 
 def _format_kinds(allowed: Sequence[str]) -> Sequence[str]:
@@ -171,11 +180,13 @@ def _format_kinds(allowed: Sequence[str]) -> Sequence[str]:
 
 @publishers_app.command
 def permissions(
-    *, vhost: Annotated[str, Parameter(help="The virtual host. Default: that of PMP_AMQP_URL, or pmp.")] = ""
+    *,
+    vhost: Annotated[str, Parameter(help="The virtual host. Default: the virtual host in PMP_AMQP_URL, or pmp.")] = "",
 ) -> None:
-    """Print the same as RabbitMQ definitions. Import them after you created the users: then RabbitMQ enforces them too.
+    """Print the publishers' permissions as RabbitMQ definitions.
 
-    The user of PMP_AMQP_URL is left out, because the workers need all its permissions.
+    Create the users and then import the definitions, so that RabbitMQ also enforces the permissions. The user in
+    PMP_AMQP_URL is omitted, because the workers need all of its permissions.
     """
     settings = load_site_settings()
     publishers = Publishers(settings.publishers, settings.speaks_for)

@@ -30,12 +30,12 @@ from workers.settings import Settings
 
 
 async def claim(*, why: ReasonOption, json: AsJson = False) -> int:
-    """Give the virtual host to the database of PMP_STORE, and create that if it is missing. Stop all processes first.
+    """Assign the virtual host to the database in PMP_STORE, creating the database if necessary. Stop all processes first.
 
-    This database then gets the waiting messages, and the earlier one no longer starts here. After the loss of a database,
-    restore a backup instead.
+    This database will receive the queued messages, and processes that use the previous database will no longer start
+    with this virtual host. If you have lost a database, restore a backup instead.
 
-    Exit code 1: workers still run. Nothing was changed.
+    Exit code 1: workers are still running. Nothing was changed.
     """
     from workers.local.up import with_broker  # noqa: PLC0415 - it loads every role
 
@@ -54,13 +54,16 @@ async def _assign_virtual_host(settings: Settings, operator_decision: Decision, 
     url = require_broker_url(settings)
     queues = await depths(url, None)
     if any(queue.consumers for queue in queues):
-        print_notice("Workers still take messages from this virtual host. Stop all processes first.")
+        print_notice("Workers are still consuming messages from this virtual host. Stop all processes first.")
         return EXIT_FAILURE
     waiting_count = sum(queue.depth or 0 for queue in queues)
     async with open_migrated_store(partial(open_store, settings), settings.store_patience_seconds) as store:
         store_id = await move_host(
             store, url, operator=operator_decision.operator, reason=operator_decision.why, now=operator_decision.now()
         )
-    text = f"The virtual host now belongs to this database, {store_id}. It gets {format_count(waiting_count, 'waiting message')}."
+    text = (
+        f"The virtual host now belongs to this database, {store_id}, which will receive "
+        f"{format_count(waiting_count, 'queued message')}."
+    )
     print_result({"database": store_id, "waiting": waiting_count}, text, json=json)
     return EXIT_OK

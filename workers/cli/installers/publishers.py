@@ -38,7 +38,7 @@ from workers.factory import build_management_client
 from workers.operator_tools.operator_actions import Decision
 from workers.settings import Settings
 
-Name = Annotated[str, Parameter(help="The user name of the login, such as main-street-pharmacy.")]
+Name = Annotated[str, Parameter(help="The username for the login, such as main-street-pharmacy.")]
 _PASSWORD_BYTES = 16  # In hexadecimal, so that the password needs no quoting in a URL or a shell.
 
 
@@ -51,18 +51,19 @@ async def add(
         Parameter(
             negative="",
             consume_multiple=True,
-            help="The DEA, NPI or NCPDP numbers of the dispensers that it reports for.",
+            help="The DEA, NPI or NCPDP numbers of the dispensers that this login reports for.",
         ),
     ],
     why: ReasonOption,
     json: AsJson = False,
 ) -> None:
-    """Create the login of a pharmacy or gateway, and print its password once. It works at once over AMQP, HTTP and SFTP.
+    """Create a login for a pharmacy or gateway, and print its password once.
 
-    If it was added before, it gets these dispensers too, and keeps its password.
+    The login works immediately over AMQP, HTTP and SFTP. If it already exists, the dispensers are added to it and its
+    password is not changed.
     """
     if not dispenser:
-        raise WrongUse("--dispenser needs at least one number.")
+        raise WrongUse("--dispenser requires at least one number.")
     settings = load_site_settings()
     operator_decision = build_decision(settings, why)
     management = _get_management_api(settings, name)
@@ -70,7 +71,9 @@ async def add(
         state = await store.read(lambda tx: publishers.load_state(tx, name))
         has_login = await users.has_user(management, name)
         if has_login and state == "unknown":
-            raise Invalid(f"RabbitMQ has a user {name} that `pmp publishers add` did not create. Choose another name.")
+            raise Invalid(
+                f"RabbitMQ already has a user {name} that was not created by `pmp publishers add`. Choose another name."
+            )
         if state == "removed":  # Its old password must not work again.
             await users.delete_user(management, name)
             has_login = False
@@ -87,15 +90,18 @@ async def add(
     if json:
         print_json({"name": name, "dispensers": current_dispensers, "password": new_password})
         return
-    print_line(f"{name} may report for {', '.join(current_dispensers)}.")
+    print_line(f"{name} can report for {', '.join(current_dispensers)}.")
     if new_password is None:
-        print_line(f"Its password stays. `pmp publishers password {name}` makes a new one.")
+        print_line(f"The password has not changed. Run `pmp publishers password {name}` to generate a new password.")
     else:
         _print_password(new_password)
 
 
 async def password(name: Name, /, *, why: ReasonOption, json: AsJson = False) -> None:
-    """Give an added login a new password, and print it once. The old one stops working, also on open connections."""
+    """Generate a new password for a login, and print it once.
+
+    The old password stops working, and open connections are closed.
+    """
     settings = load_site_settings()
     operator_decision = build_decision(settings, why)
     management = _get_management_api(settings, name)
@@ -118,11 +124,14 @@ async def remove(
     why: ReasonOption,
     dispenser: Annotated[
         list[str] | None,
-        Parameter(negative="", consume_multiple=True, help="Keep the login, and take only these dispensers from it."),
+        Parameter(negative="", consume_multiple=True, help="Remove only these dispensers, and keep the login."),
     ] = None,
     json: AsJson = False,
 ) -> None:
-    """Delete an added login. Its stored fills stay. Its messages that still wait become dead letters."""
+    """Delete a login that was created with `pmp publishers add`.
+
+    Its dispensation records are kept. Any of its messages that are still pending become dead letters.
+    """
     settings = load_site_settings()
     if dispenser is not None:
         await _remove_dispensers(settings, name, dispenser, build_decision(settings, why), json=json)
@@ -140,17 +149,20 @@ async def remove(
         try:
             await users.delete_user(management, name)
         except (Transient, Misconfigured):
-            print_notice(f"The workers now refuse {name}, but RabbitMQ still has its login. Repeat this command.")
+            print_notice(
+                f"The workers now reject messages from {name}, but the login still exists in "
+                "RabbitMQ. Run this command again."
+            )
             raise
         await store.write(lambda tx: publishers.delete(tx, name))
-    print_result({"name": name, "removed": True}, f"{name} is removed.", json=json)
+    print_result({"name": name, "removed": True}, f"{name} has been removed.", json=json)
 
 
 async def _remove_dispensers(
     settings: Settings, name: str, numbers: Sequence[str], operator_decision: Decision, *, json: bool
 ) -> None:
     if not numbers:
-        raise WrongUse("--dispenser needs at least one number.")
+        raise WrongUse("--dispenser requires at least one number.")
 
     async def store_change(tx: Transaction) -> Sequence[str]:
         dispenser_ids = await _resolve_dispenser_numbers(tx, numbers)
@@ -164,7 +176,7 @@ async def _remove_dispensers(
     if json:
         print_json({"name": name, "removed": False, "dispensers": current_dispensers})
     else:
-        print_line(f"{name} may report for {', '.join(current_dispensers) or 'no dispenser'}.")
+        print_line(f"{name} can report for {', '.join(current_dispensers) or 'no dispenser'}.")
 
 
 async def load_added_publishers(settings: Settings) -> Mapping[str, Sequence[str]]:
@@ -173,19 +185,24 @@ async def load_added_publishers(settings: Settings) -> Mapping[str, Sequence[str
         async with open_existing_store(settings) as store:
             return await store.read(publishers.load_active)
     except (Misconfigured, Transient) as error:
-        print_notice(f"warning: Logins from `pmp publishers add` are left out. {error}")
+        print_notice(f"warning: Logins created with `pmp publishers add` are not shown. {error}")
         return {}
 
 
 def _get_management_api(settings: Settings, name: str) -> Management:
     """Return the management API, if these commands may change a user of this name."""
     if not ADDED_NAME.fullmatch(name):
-        raise WrongUse("A name has up to 64 letters, digits, - and _, and begins with a letter or a digit.")
+        raise WrongUse(
+            "The name must start with a letter or a digit, and can contain up to 64 "
+            "letters, digits, hyphens and underscores."
+        )
     if name in settings.publishers or name == _get_workers_user(settings):
-        raise WrongUse(f"{name} is in the settings (PMP_PUBLISHERS or PMP_AMQP_URL). This command does not change it.")
+        raise WrongUse(
+            f"{name} is defined in the settings (PMP_PUBLISHERS or PMP_AMQP_URL), so this command cannot change it."
+        )
     management = build_management_client(settings)
     if management is None:
-        raise Misconfigured("Set PMP_MANAGEMENT_URL, with a RabbitMQ user that has the tag administrator.")
+        raise Misconfigured("Set PMP_MANAGEMENT_URL, using a RabbitMQ user that has the administrator tag.")
     return management
 
 
@@ -195,7 +212,7 @@ def _get_workers_user(settings: Settings) -> str:
 
 async def _require_state(store: Store, name: str, states: Sequence[publishers.State]) -> None:
     if await store.read(lambda tx: publishers.load_state(tx, name)) not in states:
-        raise Invalid(f"No login {name} was added. `pmp publishers list` shows all.")
+        raise Invalid(f"No login named {name} has been added. Run `pmp publishers list` to see all logins.")
 
 
 async def _resolve_dispenser_numbers(tx: Transaction, typed_numbers: Sequence[str]) -> Sequence[str]:
@@ -219,4 +236,4 @@ async def _set_login(management: Management, settings: Settings, name: str, new_
 
 def _print_password(new_password: str) -> None:
     print_line(f"Password: {new_password}")
-    print_line("It is shown only now. Give it to the sender by a safe way.")
+    print_line("This password will not be shown again. Share it with the sender over a secure channel.")

@@ -44,12 +44,12 @@ from workers.settings.descriptions import describe_settings
 
 
 def settings(*, json: AsJson = False) -> None:
-    """List every setting with its value, its source and its meaning. Secrets are hidden.
+    """List every setting with its value, source and description. Secrets are hidden.
 
-    Exit code 78: a setting is wrong.
+    Exit code 78: a setting is invalid.
     """
     loaded_settings = load_environment_settings()
-    columns = {"variable": "name", "from": "source", "value": "value", "meaning": "meaning"}
+    columns = {"variable": "name", "source": "source", "value": "value", "description": "meaning"}
     print_list("Settings", describe_settings(loaded_settings), columns, json=json)
     warn_about_settings(with_running_site_settings(loaded_settings))
 
@@ -60,11 +60,11 @@ app = App(name="keys", help="Create, list and retire the keys that protect passw
 @app.command
 def new(
     *,
-    key_id: Annotated[str, Parameter(help="The id of the key. Default: today's date.")] = "",
+    key_id: Annotated[str, Parameter(help="The key ID. Default: based on today's date.")] = "",
     reports: Annotated[bool, Parameter(help="Create a key for stored reports instead of a sealing key.")] = False,
     json: AsJson = False,
 ) -> None:
-    """Create a key and print the setting for it, with the older keys. The key is not stored anywhere."""
+    """Generate a key, and print the new value of its setting, including the older keys. The key is not saved anywhere."""
     if reports:
         _print_new_report_key(key_id, json=json)
         return
@@ -80,7 +80,7 @@ def new(
     print_line(f"PMP_SEALING_KEYS={jsonlib.dumps(entries)}")
     print_notice(f"For portals: {key_id} {public_key}")
     if existing_keys:
-        print_notice("Set this for every worker first. Then give the new public key to the portals.")
+        print_notice("Apply this setting to every worker first. Then give the new public key to the portals.")
         print_notice(
             f"Keep the older keys ({', '.join(existing_keys)}) until `pmp keys retire` allows you to remove them."
         )
@@ -90,21 +90,24 @@ def _print_new_report_key(key_id: str, *, json: bool) -> None:
     existing_keys = _reveal_keys(load_site_settings().report_keys)
     key_id = _choose_key_id(key_id, "r", existing_keys)
     if key_id.startswith(key_uses.DERIVED_KEY_PREFIX):
-        raise WrongUse(f"Ids that begin with {key_uses.DERIVED_KEY_PREFIX} belong to the report keys of sealing keys.")
+        raise WrongUse(
+            f"IDs that start with {key_uses.DERIVED_KEY_PREFIX} are reserved for report keys derived from sealing keys."
+        )
     if json:
         print_json({"key_id": key_id, "private_key": _generate_key()})
         return
     print_line(f"{key_uses.REPORT_SETTING}={jsonlib.dumps({key_id: _generate_key()} | existing_keys)}")
     print_notice(
-        "Set this on every machine, and keep a copy in a safe place. Stored reports still need the older keys."
+        "Apply this setting on every machine, and keep a copy in a safe place. Stored "
+        "reports still need the older keys."
     )
 
 
 def _choose_key_id(requested_id: str, prefix: str, existing_ids: Container[str]) -> str:
     if requested_id and not re.fullmatch("[A-Za-z0-9_-]{1,64}", requested_id):
-        raise WrongUse("--key-id allows letters, digits, - and _.")
+        raise WrongUse("--key-id can only contain letters, digits, hyphens and underscores.")
     if requested_id in existing_ids:
-        raise WrongUse(f"There is already a key {requested_id}.")
+        raise WrongUse(f"A key with the ID {requested_id} already exists.")
     return requested_id or _make_id_unique(f"{prefix}{now():%Y%m%d}", existing_ids)
 
 
@@ -119,16 +122,21 @@ def _reveal_keys(keys: Mapping[str, SecretStr]) -> dict[str, str]:
 @app.command(name="list")
 async def list_(
     *,
-    all_: Annotated[bool, Parameter(name="--all", help="With --json: also report, audit and missing keys.")] = False,
+    all_: Annotated[
+        bool, Parameter(name="--all", help="With --json, also include report keys, audit keys and missing keys.")
+    ] = False,
     json: AsJson = False,
 ) -> None:
-    """List the keys, what in the database still needs each, and whether it opens that. A setting's first key is for new data."""
+    """List the keys, the stored data that depends on each key, and whether the key can decrypt that data.
+
+    The first key in each setting is used for new data.
+    """
     site = load_site_settings()
     try:
         keys = await _load_key_uses(site)
     except PmpError as error:
         keys = key_uses.list_configured_keys(site)
-        print_notice(f"What needs the keys is unknown. {error}")
+        print_notice(f"Unable to determine which data depends on the keys. {error}")
     public_keys = _derive_public_keys(site.private_keys())
     sealing_keys = [key for key in keys if key.setting == key_uses.SEALING_SETTING and key.is_set]
     if json:
@@ -145,7 +153,7 @@ async def list_(
         keys,
         {"setting": "setting", "key": _format_key_id, "needed by": "needs"},
         json=False,
-        empty="none. `pmp keys new` creates one. `pmp up` creates its own in .local/sealing-key.",
+        empty="none. Run `pmp keys new` to create a key. `pmp up` creates its own in .local/sealing-key.",
     )
     for key_id, public_key in public_keys.items():
         purpose = "for new" if key_id == sealing_keys[0].key_id else "only for older"
@@ -164,12 +172,13 @@ def _format_key_id(use: key_uses.KeyUse) -> str:
 
 
 @app.command
-async def retire(key_id: Annotated[str, Parameter(help="An older sealing key.")], /) -> int:
-    """Print the settings without an old sealing key. Stored reports that need it get a report key instead. Nothing is changed.
+async def retire(key_id: Annotated[str, Parameter(help="The ID of an older sealing key.")], /) -> int:
+    """Print the settings with an old sealing key removed. This command does not change anything.
 
-    Wait until portals have used the newer key for 7 days: this command does not see RabbitMQ's queues and journal.
+    If stored reports depend on the key, a report key is added for them. Wait until portals have been using the newer
+    key for 7 days, because this command does not check the queues or the journal in RabbitMQ.
 
-    Exit code 1: dead letters, waiting messages, unsent emails or second factors still need the key.
+    Exit code 1: dead letters, deferred messages, unsent emails or MFA secrets still depend on the key.
     """
     site = load_site_settings()
     sealing_keys = _reveal_keys(site.sealing_keys)
@@ -177,7 +186,7 @@ async def retire(key_id: Annotated[str, Parameter(help="An older sealing key.")]
     older_ids = list(sealing_keys)[1:]
     if key_id not in older_ids:
         raise WrongUse(
-            f"{key_id} is not one of the older keys in {key_uses.SEALING_SETTING}. `pmp keys list` shows them."
+            f"{key_id} is not one of the older keys in {key_uses.SEALING_SETTING}. Run `pmp keys list` to see them."
         )
     all_uses = await _load_key_uses(site)
     use = next(use for use in all_uses if use.setting == key_uses.SEALING_SETTING and use.key_id == key_id)
@@ -187,10 +196,10 @@ async def retire(key_id: Annotated[str, Parameter(help="An older sealing key.")]
         return EXIT_FAILURE
     if needed_by - {key_uses.REPORTS}:
         print_notice(
-            f"The key {key_id} is still needed by {use.needs}. Finish or discard the messages and emails first."
+            f"The key {key_id} is still needed by {use.needs}. Process or discard the messages and emails first."
         )
         if key_uses.FACTORS in needed_by:
-            print_notice("The nightly sweep `factor_seeds` moves second factors to the newest key.")
+            print_notice("The nightly scheduled job `factor_seeds` re-encrypts MFA secrets with the newest key.")
         return EXIT_FAILURE
     if needed_by:  # Only stored reports remain. Keep their derived key as an ordinary report key.
         derived_id = key_uses.DERIVED_KEY_PREFIX + key_id
@@ -200,7 +209,8 @@ async def retire(key_id: Annotated[str, Parameter(help="An older sealing key.")]
     del sealing_keys[key_id]
     print_line(f"{key_uses.SEALING_SETTING}={jsonlib.dumps(sealing_keys)}")
     print_notice(
-        "Set all of this on every machine, restart, and run `pmp prove`. Keep a copy of the old key for your backups."
+        "Apply these settings on every machine, restart the processes, and run `pmp prove`. "
+        "Keep a copy of the old key for your backups."
     )
     return EXIT_OK
 
@@ -212,24 +222,22 @@ async def _load_key_uses(site: Settings) -> list[key_uses.KeyUse]:
 
 @app.command
 def public(*, json: AsJson = False) -> None:
-    """Print the id and the public key that portals must use now.
+    """Print the ID and public key of the current sealing key, which portals must use.
 
-    To protect a secret, a portal puts this JSON object into a libsodium sealed box:
+    To encrypt a secret, a portal puts this JSON object into a libsodium sealed box:
 
-    {"sender": "its broker user", "kind": "account.login_attempted",
-    "message_id": "…", "sealed_at": 1781533200, "secret": "…"}
+    {"sender": "its broker user", "kind": "account.login_attempted", "message_id": "…", "sealed_at": 1781533200, "secret": "…"}
 
-    The field of the message is then "KEY_ID.BOX", with the box in base64url.
-    The same user must send it, with this kind and this message_id.
-    "sealed_at" is in seconds since 1970 (UTC). A login must arrive within
-    PMP_PROGRAMME__LOGIN_SEALED_MINUTES.
+    The value of the message field is then "KEY_ID.BOX", with the box encoded as base64url. The message must be sent by
+    the same user, with the same kind and message_id. "sealed_at" is a Unix timestamp in seconds. A sign-in message must
+    arrive within PMP_PROGRAMME__LOGIN_SEALED_MINUTES.
 
     Exit code 78: no key is set.
     """
     for key_id, key in _derive_public_keys(load_site_settings().private_keys()).items():
         print_result({"key_id": key_id, "public_key": key}, f"{key_id} {key}", json=json)
         return
-    raise Misconfigured("No sealing key is set (PMP_SEALING_KEYS). `pmp keys new` creates one.")
+    raise Misconfigured("No sealing key is set (PMP_SEALING_KEYS). Run `pmp keys new` to create a key.")
 
 
 def _derive_public_keys(private_keys: dict[str, bytes]) -> dict[str, str]:
@@ -246,7 +254,7 @@ def _make_id_unique(key_id: str, existing_ids: Container[str]) -> str:
 
 
 def roles(*, json: AsJson = False) -> None:
-    """List every role: what an applicant needs before the approval, and what the role may do (rules 3–10)."""
+    """List every user role with its permissions, required fields and approval requirements (rules 3–10 and 100)."""
     all_roles = list(site_roles.load_roles(load_site_settings().roles_file))
     if json:
         print_json([role.model_dump(mode="json") | {"credentials": sorted(role.credentials)} for role in all_roles])
@@ -254,13 +262,19 @@ def roles(*, json: AsJson = False) -> None:
     columns: dict[str, Callable[[Role], object]] = {
         "role": lambda role: role.name,
         "group": lambda role: role.group,
-        "patients": lambda role: role.queries.replace("_", " "),
+        "patients": _describe_patient_access,
         "delegates": lambda role: "yes" if role.delegates else "no",
         "credentials": lambda role: ", ".join(sorted(role.credentials)),
-        "fields": lambda role: len(role.fields),
-        "needed before approval": _describe_requirements,
+        "required for approval": _describe_requirements,
+        "required fields": lambda role: ", ".join(role.fields),
     }
-    print_list("Roles", all_roles, columns, json=False, next_steps=["`pmp roles --json` names the required fields"])
+    print_list("Roles", all_roles, columns, json=False)
+
+
+def _describe_patient_access(role: Role) -> str:
+    if role.history == "administrator":  # Rule 100 applies regardless of ``queries``.
+        return "with reason"
+    return role.queries.replace("_", " ")
 
 
 def _describe_requirements(role: Role) -> str:
@@ -268,7 +282,7 @@ def _describe_requirements(role: Role) -> str:
         "documents": role.documents,
         "supervisor": role.supervisor,
         "agency list": role.agency_list,
-        "authorisation": role.authorised,
+        "authorization": role.authorised,
     }
     required = [name for name, is_required in requirements.items() if is_required]
     if role.training:

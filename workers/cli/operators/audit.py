@@ -32,7 +32,7 @@ from workers.cli.app import (
 from workers.cli.output import format_timestamp, print_json, print_line, print_table, print_wrapped
 from workers.command_support.terminal import print_notice
 
-app = App(name="audit", help="Verify the audit trail. Show what was done to a record, or by whom.")
+app = App(name="audit", help="Verify the audit trail, or show its entries for a record or a user.")
 
 
 @app.command
@@ -40,15 +40,16 @@ async def verify(
     *,
     expect: Annotated[
         tuple[str, ...],
-        Parameter(negative="", help="Heads from an email to the administrators, or from `pmp audit heads`."),
+        Parameter(
+            negative="", help="The expected chain heads, from an email to the administrators or from `pmp audit heads`."
+        ),
     ] = (),
     json: AsJson = False,
 ) -> int:
-    """Check that nobody changed, removed or moved an entry of the audit trail.
+    """Check that no audit trail entry has been changed, removed or reordered.
 
-    Entries removed at the end are found only with --expect.
-
-    Exit code 1: something was changed.
+    Entries removed from the end of a chain can only be detected with --expect. Exit code 1: the audit trail was
+    changed.
     """
     settings = load_site_settings()
     keys = settings.keys_of_audit()
@@ -56,10 +57,11 @@ async def verify(
     if not keys.first:
         print_notice("PMP_AUDIT_KEY is not set. Anyone who can write to the database could forge the whole trail.")
     if keys.lost:
-        print_notice("The entries up to the last one of a key in PMP_LOST_KEYS cannot be verified.")
+        print_notice("Entries up to the last one signed with a key in PMP_LOST_KEYS cannot be verified.")
     if not expected_heads:
         print_notice(
-            "Entries removed at the end are found only with --expect and the heads from an email to the administrators."
+            "To detect entries removed from the end of a chain, use --expect with the heads "
+            "from an email to the administrators."
         )
 
     async def verify_trail(tx: Transaction) -> Verified:
@@ -72,8 +74,8 @@ async def verify(
         print_json({"rows": result.rows, "breaks": result.breaks})
     elif result.breaks:
         print_table(
-            f"WRONG: the audit trail was changed ({format_count(result.rows, 'entry', 'entries')} checked)",
-            ["chain", "place", "problem"],
+            f"FAILED: the audit trail was changed ({format_count(result.rows, 'entry', 'entries')} checked)",
+            ["chain", "entry", "problem"],
             [(chain_break.chain, chain_break.place, chain_break.what) for chain_break in result.breaks],
         )
     else:
@@ -84,7 +86,7 @@ async def verify(
 
 @app.command
 async def heads(*, json: AsJson = False) -> None:
-    """Print the heads: the last entry of each chain. Keep them elsewhere for `verify --expect`."""
+    """Print the head (last entry) of each audit chain. Store the heads elsewhere, for use with `verify --expect`."""
     async with open_existing_store(load_site_settings()) as store:
         chain_heads = await store.read(audit.heads)
     if json:
@@ -97,20 +99,23 @@ async def heads(*, json: AsJson = False) -> None:
 @app.command
 async def show(
     *,
-    record: Annotated[str, Parameter(help="The id of a registration, account, ticket, dispenser or patient.")] = "",
+    record: Annotated[str, Parameter(help="The ID of a registration, account, ticket, dispenser or patient.")] = "",
     actor: Annotated[
         str, Parameter(help="A broker user, operator:NAME, sweep:NAME, or a person's email address.")
     ] = "",
     since: Annotated[
         str,
-        Parameter(help="From this day or moment on: 2026-11-24, 2026-11-24T08:00 (the program's time) or …T13:00Z."),
+        Parameter(
+            help="Only entries from this date or time onward: 2026-11-24, 2026-11-24T08:00 (in the "
+            "program's time zone) or 2026-11-24T13:00Z."
+        ),
     ] = "",
     most: LimitOption = 100,
     json: AsJson = False,
 ) -> None:
-    """Show what was done to a record, by someone, or since a moment. Values are never shown."""
+    """Show audit trail entries by record, actor or time. Field values are never shown."""
     if not (record or actor or since):
-        raise WrongUse("Give --record, --actor or --since.")
+        raise WrongUse("Specify --record, --actor or --since.")
     settings = load_site_settings()
     start_time = (
         format_db_timestamp(parse_time_option(since, settings.programme.zone, option="--since")) if since else ""
@@ -130,11 +135,11 @@ async def show(
         print_json(entries)
         return
     if not entries:
-        print_line("Nothing was found.")
+        print_line("No entries were found.")
     for entry in entries:
         _print_entry(entry)
     if len(entries) == most:
-        print_notice(f"Only the newest {most} are shown. --most N shows more.")
+        print_notice(f"Only the newest {most} entries are shown. Use --most N to see more.")
 
 
 def _parse_entry(row: Row) -> dict[str, Any]:
@@ -180,7 +185,9 @@ def _parse_heads(text: str) -> list[ChainHead]:
     for word in re.split(r"[\s,]+", text.strip(" ,")):
         match = re.fullmatch(r"([0-9]+):([0-9]+):([0-9a-f]{16,64})", word)
         if match is None:
-            raise WrongUse("--expect takes CHAIN:PLACE:HASH,CHAIN:PLACE:HASH,… as `pmp audit heads` prints it.")
+            raise WrongUse(
+                "--expect must have the format CHAIN:PLACE:HASH,CHAIN:PLACE:HASH,… as printed by `pmp audit heads`."
+            )
         chain, position, entry_hash = match.groups()
         parsed.append(ChainHead(int(chain), int(position), entry_hash))
     return parsed

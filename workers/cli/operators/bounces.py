@@ -23,7 +23,7 @@ _COUNT_LABELS = {
     "published": "Bounces published",
     "without_failure": "Reports without a failure",
     "not_reports": "Other emails",
-    "unreadable": "Not readable",
+    "unreadable": "Unreadable",
 }
 
 
@@ -31,20 +31,24 @@ async def bounce(
     source: Annotated[
         Path | None,
         Parameter(
-            help="An email, an mbox, or a folder or Maildir of them. Without it, or with -, standard input.",
+            help="An email file, mbox, folder or Maildir. If omitted or -, standard input is read.",
             allow_leading_hyphen=True,
         ),
     ] = None,
     /,
     *,
-    delete: Annotated[bool, Parameter(negative="", help="Delete each report when RabbitMQ has its bounces.")] = False,
+    delete: Annotated[
+        bool,
+        Parameter(negative="", help="Delete each delivery report after its bounces have been published to RabbitMQ."),
+    ] = False,
     json: AsJson = False,
 ) -> int:
     """Read delivery reports (RFC 3464), and publish mail.bounced for each address that failed.
 
-    A report counts once, however often it is read. Reports of delays and other emails change nothing.
+    Reading the same report again has no effect. Delay notifications and other emails are ignored.
 
-    Exit code 1: a report cannot be read. The others were published. Exit code 69: RabbitMQ is away, or the mbox stays locked.
+    Exit code 1: a report could not be read, but the others were published. Exit code 69: RabbitMQ is unavailable, or
+    the mbox is locked.
     """
     files = _list_files(source)
     counts = Counter[str]()
@@ -68,7 +72,7 @@ async def bounce(
 def _list_files(source: Path | None) -> list[Path | None]:
     """Return the files to read. None is standard input."""
     if source is None and sys.stdin.isatty():
-        raise WrongUse("Name a file or a folder, or pipe an email into this command.")
+        raise WrongUse("Specify a file or a folder, or pipe an email into this command.")
     if source is None or str(source) == "-":
         return [None]
     with translate_os_errors(source):

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from messages.values.date_display import format_date
 from store.contract import Transaction
 from store.operations import clocks
 from workers.cli.app import AsJson, ReasonOption, build_decision, load_site_settings, store_to_change
@@ -9,9 +10,10 @@ from workers.cli.output import print_json, print_line
 
 
 async def clock(*, why: ReasonOption, json: AsJson = False) -> None:
-    """Confirm that the clock is right now. Sweeps that ran for future dates will run again on those dates.
+    """Confirm that the system clock is now correct, after it was set to a future date.
 
-    What they have changed and sent stays as it is.
+    Scheduled jobs that ran for future dates will run again on those dates. Changes they made and emails they sent are
+    not undone.
     """
     settings = load_site_settings()
     operator_decision = build_decision(settings, why)
@@ -26,4 +28,6 @@ async def clock(*, why: ReasonOption, json: AsJson = False) -> None:
     if json:
         print_json({"today": today.isoformat(), "runs_forgotten": deleted_count})
     else:
-        print_line(f"Today is {today}. Runs of sweeps for later dates that no longer count: {deleted_count}.")
+        print_line(
+            f"Today is {format_date(today)}. Scheduled job runs for future dates that were cleared: {deleted_count}."
+        )

@@ -16,20 +16,26 @@ from workers.web.role import create_sign_in_link
 
 async def console(
     *,
-    only_look: Annotated[bool, Parameter(negative="", help="The link may show pages, but not act or reveal.")] = False,
+    only_look: Annotated[
+        bool,
+        Parameter(
+            negative="",
+            help="Create a read-only link, which does not allow taking actions or revealing message contents.",
+        ),
+    ] = False,
     json: AsJson = False,
 ) -> None:
-    """Print a link that opens the console in a browser. It works once, within 10 minutes.
+    """Print a sign-in link for the operator console. The link can be used once and expires in 10 minutes.
 
-    The role `pmp web` must run on this machine. `pmp up` and `pmp run` include it.
+    `pmp web` must be running on this machine. It is included in `pmp up` and `pmp run`.
     """
     settings = load_site_settings()
     if not settings.console_listen:
-        raise Misconfigured("There is no console, because PMP_CONSOLE_LISTEN is empty.")
+        raise Misconfigured("The console is disabled because PMP_CONSOLE_LISTEN is empty.")
     async with open_existing_store(settings) as store:
         link = await create_sign_in_link(store, settings, ("look",) if only_look else RIGHTS)
     if json:
         print_json({"link": link})
         return
     print_line(link)
-    print_notice("It works once, within 10 minutes.")
+    print_notice("This link can be used once and expires in 10 minutes.")

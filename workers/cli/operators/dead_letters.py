@@ -20,7 +20,7 @@ from typing import Annotated, Literal
 
 from cyclopts import App, Parameter, validators
 
-from handlers.program.dates import format_age, format_duration
+from handlers.program.dates import format_age, format_count, format_duration
 from messages.codec import Limits
 from messages.errors import Permanent
 from store.contract import Row, Store, parse_timestamp
@@ -51,19 +51,24 @@ from workers.operator_tools.operator_actions import (
     read_dead_letter,
 )
 
-app = App(name="dead-letters", help="List messages that failed for good. Replay or discard them.")
+app = App(name="dead-letters", help="List, replay or discard messages that failed permanently.")
 
 _PER_SECOND = 20.0
 """A tenth of what one process can handle, so that new messages are not delayed."""
 
-Kind = Annotated[str, Parameter(help="Only this kind of message.")]
-Code = Annotated[str, Parameter(help="Only this error code.")]
-From = Annotated[str, Parameter(help="Only from this sender.")]
-OfCause = Annotated[str, Parameter(help="Only this cause: 8 digits from `pmp dead-letters list` or the console.")]
-Upto = Annotated[int, Parameter(help="Leave out those with a greater number. They came later.", validator=POSITIVE)]
+Kind = Annotated[str, Parameter(help="Filter by message type.")]
+Code = Annotated[str, Parameter(help="Filter by error code.")]
+From = Annotated[str, Parameter(help="Filter by sender.")]
+OfCause = Annotated[
+    str, Parameter(help="Filter by cause, using the 8-character ID from `pmp dead-letters list` or the console.")
+]
+Upto = Annotated[
+    int, Parameter(help="Exclude dead letters with a higher number, which arrived later.", validator=POSITIVE)
+]
 Numbers = Annotated[int, Parameter(help="Numbers from `pmp dead-letters list`.", validator=POSITIVE)]
 PerSecond = Annotated[
-    float, Parameter(help="Replay at most this many in a second.", validator=validators.Number(gt=0, lte=1000))
+    float,
+    Parameter(help="The maximum number of messages to replay per second.", validator=validators.Number(gt=0, lte=1000)),
 ]
 
 _FIELDS = (
@@ -80,9 +85,9 @@ async def list_(
     state: Literal["open", "replayed", "discarded", "refused", "any"] = "open",
     json: AsJson = False,
 ) -> None:
-    """List dead letters, oldest first, without their bodies.
+    """List dead letters, oldest first, without their message bodies.
 
-    Messages in the state "refused" need no operator: their senders were told what to correct.
+    Messages in the state `refused` require no action, because their senders have been told what to correct.
     """
     async with open_existing_store(load_site_settings()) as store:
         rows = await find_dead_letters(store, Filter("" if state == "any" else state, kind, code, sender))
@@ -91,7 +96,7 @@ async def list_(
         "no": "no",
         "age": lambda row: format_age(parse_timestamp(row["died_at"]), current_time),
         "state": "state",
-        "kind": "kind",
+        "type": "kind",
         "sender": "sender",
         "message": "message_id",
         "cause": "cause",
@@ -101,7 +106,9 @@ async def list_(
         del columns["state"]
     next_steps = []
     if state == "open":
-        next_steps.append("`pmp dead-letters show NO`, then `rehearse NO`, `replay NO --why …` or `discard NO --why …`")
+        next_steps.append(
+            "Run `pmp dead-letters show NO`, then `rehearse NO`, `replay NO --why …` or `discard NO --why …`"
+        )
     print_list(f"Dead letters ({state})", rows, columns, json=json, fields=_FIELDS, next_steps=next_steps)
     if state == "refused" and not json:
         refusals = Counter((row["sender"], row["code"]) for row in rows)
@@ -119,13 +126,16 @@ async def show(
     no: Annotated[int, Parameter(help="The number from `pmp dead-letters list`.", validator=POSITIVE)],
     /,
     *,
-    reveal: Annotated[bool, Parameter(negative="", help="Show the whole body. Needs --why, and is recorded.")] = False,
+    reveal: Annotated[
+        bool,
+        Parameter(negative="", help="Show the full message body. Requires --why, and is recorded in the audit trail."),
+    ] = False,
     why: ReasonOption = "",
     json: AsJson = False,
 ) -> None:
-    """Show one dead letter: the error, the names of the fields, and the shapes of their values."""
+    """Show a dead letter's error, its field names, and the type and length of each value."""
     if reveal and not why.strip():
-        raise WrongUse("--reveal shows personal data and needs a reason: --why …")
+        raise WrongUse("--reveal shows personal data, so a reason is required. Add --why.")
     settings = load_site_settings()
     async with open_existing_store(settings) as store:
         row = await read_dead_letter(store, no, build_decision(settings, why) if reveal else None)
@@ -151,7 +161,7 @@ async def show(
         return
     for field, shape in shapes.items():
         print_line(f"  {field:<30} {shape}")
-    print_line("→ Values are hidden. `--reveal --why …` shows them, and records that you saw them.")
+    print_line("→ Values are hidden. Add `--reveal --why …` to show them. Your access will be recorded.")
 
 
 def _build_body_json(body: bytes) -> dict[str, object]:
@@ -165,17 +175,20 @@ def _build_body_json(body: bytes) -> dict[str, object]:
 async def rehearse_(
     *numbers: Numbers,
     cause: OfCause = "",
-    most: Annotated[int, Parameter(help="Rehearse at most this many, the oldest.", validator=POSITIVE)] = 200,
+    most: Annotated[
+        int, Parameter(help="The maximum number of messages to test, starting with the oldest.", validator=POSITIVE)
+    ] = 200,
     json: AsJson = False,
 ) -> int:
-    """Run failed messages with the present code, and keep nothing. So you see whether a repair works.
+    """Do a dry run of failed messages with the current code, to see whether a fix works. Nothing is saved.
 
-    Give the numbers of the dead letters, or --cause. It stops after 10 seconds. It needs the same settings as a worker.
+    Specify the dead letter numbers or --cause. The dry run stops after 10 seconds, and requires the same settings as a
+    worker.
 
-    Exit code 1: not all of them would succeed, or one of them is not open.
+    Exit code 1: at least one message would not succeed, or a dead letter is not open.
     """
     if bool(numbers) == bool(cause):
-        raise WrongUse("Give either the numbers of dead letters or --cause. `pmp dead-letters list` shows both.")
+        raise WrongUse("Specify either dead letter numbers or --cause. Run `pmp dead-letters list` to see both.")
     from workers.consumer.processor import Processor  # noqa: PLC0415 - only this command needs all handlers
     from workers.operator_tools.rehearsal import rehearse  # noqa: PLC0415
 
@@ -194,8 +207,12 @@ async def rehearse_(
             {"done": outcome.done, "mails": outcome.mails} | {name: dict(by_code) for name, by_code in counts.items()}
         )
     else:
-        print_line(f"Would succeed: {outcome.done}, with {outcome.mails} emails. Nothing was changed.")
-        for verb, codes in (("be refused", outcome.refused), ("wait", outcome.waiting), ("fail again", outcome.failed)):
+        print_line(f"Would succeed: {outcome.done}, with {format_count(outcome.mails, 'email')}. Nothing was changed.")
+        for verb, codes in (
+            ("be rejected", outcome.refused),
+            ("be deferred", outcome.waiting),
+            ("fail again", outcome.failed),
+        ):
             for code, count in codes.most_common():
                 print_line(f"Would {verb}: {count} ({code}).")
     return EXIT_OK if outcome.done and not (outcome.refused or outcome.waiting or outcome.failed) else EXIT_FAILURE
@@ -210,7 +227,7 @@ async def _require_open(store: Store, numbers: Sequence[int]) -> list[int]:
     open_numbers = await REPLAY.find_eligible(store, sorted(set(numbers)))
     for number in numbers:
         if number not in open_numbers:
-            raise Permanent(f"There is no open dead letter {number}. Nothing was rehearsed.")
+            raise Permanent(f"There is no open dead letter {number}. The dry run was not started.")
     return open_numbers
 
 
@@ -228,9 +245,9 @@ async def replay(
     why: ReasonOption,
     json: AsJson = False,
 ) -> int:
-    """Handle dead letters again. Correct the cause first.
+    """Process dead letters again. Fix the cause of the failure first.
 
-    Exit code 1: one of them is not open any more.
+    Exit code 1: at least one dead letter is no longer open.
     """
     settings = load_site_settings()
     select_matching = _build_selector(kind, code, sender, cause, upto) if all_matching else None
@@ -247,13 +264,15 @@ async def replay(
     )
     duration = timedelta(seconds=len(replayed) / per_second)
     if not json and duration > timedelta(seconds=2):
-        print_line(f"The last one starts in {format_duration(duration)}, at {per_second:g} a second (--per-second).")
+        print_line(
+            f"The last message will start in {format_duration(duration)}, at {per_second:g} per second (--per-second)."
+        )
     if replayed and not dry_run:
         async with open_existing_store(settings) as store:
             row = await read_dead_letter(store, replayed[0])
         if row is not None:
-            subject = "it" if len(replayed) == 1 else "the first one"
-            print_next_step(f"`pmp trace {shlex.quote(row['message_id'])}` shows what happens to {subject}")
+            subject = "the message" if len(replayed) == 1 else "the first message"
+            print_next_step(f"Run `pmp trace {shlex.quote(row['message_id'])}` to track {subject}")
     return exit_code
 
 
@@ -270,9 +289,9 @@ async def discard(
     why: ReasonOption,
     json: AsJson = False,
 ) -> int:
-    """Close dead letters. They are kept, with your reason.
+    """Close dead letters without processing them. They are kept, along with your reason.
 
-    Exit code 1: one of them is not open any more.
+    Exit code 1: at least one dead letter is no longer open.
     """
     select_matching = _build_selector(kind, code, sender, cause, upto) if all_matching else None
     exit_code, _ = await apply_operator_action(
@@ -293,7 +312,7 @@ def _build_selector(
 ) -> Callable[[Store], Awaitable[Sequence[int]]]:
     """Return a function that finds the numbers of the open dead letters that match the filters, up to the number ``upto``."""
     if cause and any((kind, code, sender)):
-        raise WrongUse("A cause has one kind and one code. Give --cause alone.")
+        raise WrongUse("--cause cannot be combined with --kind, --code or --sender.")
 
     async def select_numbers(store: Store) -> Sequence[int]:
         if cause:

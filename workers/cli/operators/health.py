@@ -14,10 +14,10 @@ _STATE_NAMES = ("OK", "WARNING", "CRITICAL", "UNKNOWN")
 
 
 async def health(*, json: AsJson = False) -> int:
-    """Say in one line whether something needs a person.
+    """Summarize the active operator alerts in one line, for Nagios and similar monitoring systems.
 
-    The exit codes are those of Nagios: 0 nothing, 1 something today, 2 something now, 3 unknown, because the database
-    does not answer.
+    The exit codes follow the Nagios convention: 0 OK, 1 warning (act today), 2 critical (act now), 3 unknown (the
+    database is unavailable).
     """
     try:
         settings = load_site_settings()
@@ -35,7 +35,7 @@ async def health(*, json: AsJson = False) -> int:
         code = _WARNING if alerts else _OK
         if any(alert.urgency == "now" for alert in alerts):
             code = _CRITICAL
-        text = ". ".join(alert.text for alert in alerts) or "Nothing needs a person"
+        text = ". ".join(alert.text for alert in alerts) or "No active alerts"
     if json:
         print_json({"code": code, "state": _STATE_NAMES[code].lower(), "text": text})
     else:

@@ -48,12 +48,13 @@ from workers.settings import Settings
 
 _DEAD_LETTERS_MOVE_SECONDS = 15.0
 """RabbitMQ moves them in a moment, but its counts can be five seconds old."""
-_POSTGRES_ADVICE = """PostgreSQL has its own tools, and they copy while everything runs:
+_POSTGRES_ADVICE = """Back up PostgreSQL with its own tools, which work while the system is running:
   pg_dump --format=custom --file FILE postgresql://USER@HOST/DATABASE
-For large databases use pgBackRest. It can also restore any moment.
-If an alert asked for the backup, end it with `pmp backup --taken`."""
+For large databases, use pgBackRest, which also supports point-in-time recovery.
+If an alert requested the backup, clear it with `pmp backup --taken`."""
 _DOCUMENTS_ADVICE = (
-    "Applicants' documents are not in the database. If you run the portal, copy its folder next (PMP_PORTAL_DOCUMENTS)."
+    "Applicants' documents are not in the database. "
+    "If you run the portal, back up its document folder next (PMP_PORTAL_DOCUMENTS)."
 )
 
 
@@ -74,14 +75,14 @@ class _CheckResults:
 
 
 async def prove(*, json: AsJson = False) -> int:
-    """Prove that every message is in exactly one place, with its effects, and that the audit trail is intact.
+    """Run a full integrity check of the messages, audit trail, keys and journal.
 
-    This does the work of `pmp reconcile` and `pmp audit verify`. It also checks that the trail still has the end that the last
-    proof saw, that no needed key is missing or wrong, that every stored report and second factor opens, and that the journal
-    has lost nothing.
-    The result is stored, and `pmp status` shows it. The scheduler does this every night.
+    This includes `pmp reconcile` and `pmp audit verify`. It also checks that no audit entries seen by the previous
+    check have been removed, that no required key is missing or incorrect, that every stored report and MFA secret can
+    be decrypted, and that the journal is complete. The result is saved and shown by `pmp status`. The scheduler runs
+    this check every night.
 
-    Exit code 1: something is wrong.
+    Exit code 1: a problem was found.
     """
     settings = load_site_settings()
     audit_keys = settings.keys_of_audit()
@@ -159,17 +160,17 @@ def _print_results(results: _CheckResults, settings: Settings, *, is_journal_che
     print_reconciliation(results.reconciliation, results.queues, is_clean=is_reconciled)
     _show_trail(results.trail)
     for problem in results.key_problems:
-        print_wrapped(f"WRONG: {problem}")
+        print_wrapped(f"FAILED: {problem}")
     if results.journal_gap:
-        print_wrapped(f"WRONG: {results.journal_gap}")
+        print_wrapped(f"FAILED: {results.journal_gap}")
     if settings.lost_keys:
-        print_wrapped(f"Not checked: the data of {', '.join(settings.lost_keys)} (PMP_LOST_KEYS).")
+        print_wrapped(f"Not checked: data protected by {', '.join(settings.lost_keys)} (PMP_LOST_KEYS).")
     if results.problem_count:
-        print_line(f"NOT PROVED: {format_count(results.problem_count, 'fault')}.")
+        print_line(f"Integrity check FAILED: {format_count(results.problem_count, 'problem')} found.")
     elif not is_journal_checked:
-        print_line("NOT PROVED: the journal was not checked.")
+        print_line("Integrity check INCOMPLETE: the journal was not checked.")
     else:
-        print_line("Proved: nothing is wrong.")
+        print_line("Integrity check passed: no problems found.")
 
 
 async def _find_journal_gap(
@@ -197,30 +198,31 @@ async def _find_journal_gap(
 
 def _show_trail(trail: Verified) -> None:
     for chain_break in trail.breaks:
-        print_wrapped(f"WRONG: audit trail, chain {chain_break.chain}, entry {chain_break.place}: {chain_break.what}.")
+        print_wrapped(f"FAILED: audit trail, chain {chain_break.chain}, entry {chain_break.place}: {chain_break.what}.")
     if not trail.breaks:
         print_line(f"OK: {format_count(trail.rows, 'entry', 'entries')} of the audit trail checked.")
 
 
 async def backup(
-    file: Annotated[Path | None, Parameter(help="A new file. It contains patient data.")] = None,
+    file: Annotated[Path | None, Parameter(help="The backup file to create. It will contain patient data.")] = None,
     /,
     *,
     taken: Annotated[
-        bool, Parameter(negative="", help="Copy nothing. Record that another tool has just made a backup.")
+        bool, Parameter(negative="", help="Record that another tool has just made a backup, without copying anything.")
     ] = False,
     give_up_journal: Annotated[
-        bool, Parameter(negative="", help="Copy nothing. Record that the journal was deleted on purpose.")
+        bool,
+        Parameter(negative="", help="Record that the journal was deleted intentionally, without copying anything."),
     ] = False,
 ) -> None:
-    """Copy the SQLite database to a new file. Everything can run meanwhile.
+    """Back up the SQLite database to a new file. The system can keep running during the backup.
 
-    The database may be from any release, so you can copy it before `pmp migrate`.
-    For PostgreSQL, this names the command to use instead.
-    The portal's documents (PMP_PORTAL_DOCUMENTS) are not in the database, and need their own backup.
+    This works with a database from any release, so you can back up before `pmp migrate`. For PostgreSQL, it prints the
+    command to use instead. The portal's documents (PMP_PORTAL_DOCUMENTS) are not in the database, and must be backed up
+    separately.
     """
     if [file is not None, taken, give_up_journal].count(True) != 1:
-        raise WrongUse("Give exactly one of FILE, --taken and --give-up-journal.")
+        raise WrongUse("Specify exactly one of FILE, --taken and --give-up-journal.")
     settings = load_site_settings()
     if file is not None:
         await _copy_database(settings, file)
@@ -228,7 +230,7 @@ async def backup(
         async with open_existing_store(settings) as store:
             coverage_before = await store.read(coverage.read)
             await store.write(lambda tx: coverage.record_backup(tx, coverage_before, now()))
-        print_line("Recorded: a backup has everything up to now.")
+        print_line("Recorded that a backup contains all data up to now.")
     else:
         await _give_up_journal(settings)
 
@@ -245,7 +247,10 @@ async def _give_up_journal(settings: Settings) -> None:
         finally:
             await publisher.close()
         await store.write(coverage.give_up)
-    print_line("This site has no journal now. If its database is lost, so is everything after the last backup.")
+    print_line(
+        "This site no longer has a journal. If the database is lost, all changes "
+        "since the last backup will be lost too."
+    )
 
 
 async def _copy_database(settings: Settings, file: Path) -> None:
@@ -265,7 +270,7 @@ async def _copy_database(settings: Settings, file: Path) -> None:
             if coverage_before is not None and coverage_before.head.format:  # The site has a journal.
                 await store.write(lambda tx: coverage.record_backup(tx, coverage_before, began_at))
         except PmpError as error:  # the copy of a full or damaged database is worth the most
-            print_notice(f"warning: The copy is complete, but the database could not record it. {error}")
+            print_notice(f"warning: The backup is complete, but it could not be recorded in the database. {error}")
     size = (await asyncio.to_thread(file.stat)).st_size
     print_line(f"Copied to {file} ({size / 1e6:,.1f} MB). It contains patient data. Keep it encrypted.")
     print_line(_DOCUMENTS_ADVICE)

@@ -35,7 +35,7 @@ from workers.command_support.files import open_for_writing
 from workers.command_support.terminal import print_notice
 from workers.factory import build_renderer, build_transport, now
 
-app = App(name="mail", help="Read the emails in the mail folder. Preview every notice.")
+app = App(name="mail", help="Read the emails in the mail folder, preview email templates, and manage bounces.")
 app.command(bounce)
 app.command(stopped)
 app.command(restore)
@@ -56,24 +56,29 @@ def list_(*, json: AsJson = False) -> None:
         for mail in read_folder(settings.mail_folder)
     ]
     if settings.transport != "folder":
-        print_notice("Emails go to a mail server (PMP_TRANSPORT=smtp): see `pmp outbox list --all --channel mail`.")
+        print_notice(
+            "Emails are sent through a mail server (PMP_TRANSPORT=smtp). To see them, run "
+            "`pmp outbox list --all --channel mail`."
+        )
     print_list(
         "Emails",
         mails,
         {
             "id": lambda mail: mail["id"][:12],
             "date": lambda mail: format_timestamp(mail["date"]),
-            "notice": "notice",
+            "template": "notice",
             "to": "to",
             "subject": "subject",
         },
         json=json,
-        next_steps=["`pmp mail show ID` shows one"],
+        next_steps=["Run `pmp mail show ID` to read an email"],
     )
 
 
 @app.command(name="show")
-def show(mail_id: Annotated[str, Parameter(help="The id, or its beginning.")], /, *, json: AsJson = False) -> None:
+def show(
+    mail_id: Annotated[str, Parameter(help="The email's ID, or its first few characters.")], /, *, json: AsJson = False
+) -> None:
     """Show one email as text."""
     folder = load_site_settings().mail_folder
     if not folder.is_dir():
@@ -82,9 +87,9 @@ def show(mail_id: Annotated[str, Parameter(help="The id, or its beginning.")], /
     exact_matches = [mail for mail in prefix_matches if mail.id == mail_id]
     matches = exact_matches or prefix_matches
     if not matches:
-        raise Permanent("There is no such email.")
+        raise Permanent("No email has this ID. Run `pmp mail list` to see the IDs.")
     if len(matches) > 1:
-        raise Permanent("Several emails have an id that begins like this.")
+        raise Permanent("Several emails have an ID that starts with these characters. Enter more of the ID.")
     mail = matches[0]
     if json:
         print_json(mail)
@@ -93,10 +98,12 @@ def show(mail_id: Annotated[str, Parameter(help="The id, or its beginning.")], /
 
 
 @app.command
-async def test(address: Annotated[str, Parameter(help="The address to send to.")], /, *, json: AsJson = False) -> None:
-    """Send a test email through the outbox, as all others are sent. `pmp outbox list --all` shows the result.
+async def test(
+    address: Annotated[str, Parameter(help="The recipient's email address.")], /, *, json: AsJson = False
+) -> None:
+    """Send a test email through the outbox, like any other email. Run `pmp outbox list --all` to see the result.
 
-    Exit code 78: the mail server refuses the login. Then nothing is sent.
+    Exit code 78: the mail server rejected the login, and nothing was sent.
     """
     settings = load_site_settings()
     sent_at = now()
@@ -115,20 +122,21 @@ async def test(address: Annotated[str, Parameter(help="The address to send to.")
     async with open_existing_store(settings) as store:
         await store.write(lambda tx: outbox.stage_all(tx, [email], sent_at))
     if probe_failure is not None:
-        print_notice(f"warning: {probe_failure.reply}. The relay tries again until it works.")
+        print_notice(f"warning: {probe_failure.reply}. The relay will keep retrying.")
     if json:
         print_json({"notice": email.name, "to": email.destination, "staged_at": sent_at})
         return
-    print_line("The test email is in the outbox. A running relay sends it within seconds.")
+    print_line("The test email is in the outbox. If a relay is running, it will be sent within seconds.")
 
 
 @app.command
 def templates(*, json: AsJson = False) -> None:
-    """List every notice: to whom it is sent, by which rule, and when.
+    """List every email template with its recipients, its rule, and when it is sent.
 
-    "if unclear" says what happens if nobody knows whether the email arrived: it is sent again, or held for an operator.
+    The "if unconfirmed" column shows what happens when delivery cannot be confirmed: the email is either resent or held
+    for an operator.
 
-    Exit code 78: one of this site's own templates is wrong.
+    Exit code 78: one of this site's custom templates is invalid.
     """
     build_renderer(load_site_settings()).check()
     fields = "name purpose audience rule on_unknown deadline_days digest".split()
@@ -137,35 +145,38 @@ def templates(*, json: AsJson = False) -> None:
         for notice in load_catalog()
     ]
     print_list(
-        "Notices",
+        "Email templates",
         notices,
         {
-            "notice": "name",
+            "template": "name",
             "to": "audience",
             "rule": "rule",
-            "if unclear": "on_unknown",
+            "if unconfirmed": "on_unknown",
             "when": "purpose",
         },
         json=json,
-        next_steps=["`pmp mail preview NOTICE` shows one with made-up data"],
+        next_steps=["Run `pmp mail preview NAME` to preview an email with sample data"],
     )
 
 
 @app.command
 def preview(
-    name: Annotated[str, Parameter(help="The notice, from `pmp mail templates`.")],
+    name: Annotated[str, Parameter(help="The template name from `pmp mail templates`.")],
     /,
     *,
-    text: Annotated[bool, Parameter(negative="", help="Show the text. This is the default.")] = False,
-    html: Annotated[Path | None, Parameter(help="Write the HTML into this file.")] = None,
+    text: Annotated[bool, Parameter(negative="", help="Show the plain-text version. This is the default.")] = False,
+    html: Annotated[Path | None, Parameter(help="Write the HTML version to this file.")] = None,
     open_page: Annotated[
-        Path | None, Parameter(help="Write a page with subject, HTML and text into this file, and open it.")
+        Path | None,
+        Parameter(
+            help="Write a preview page with the subject and both versions to this file, and open it in a browser."
+        ),
     ] = None,
     json: AsJson = False,
 ) -> None:
-    """Show a notice as this site would send it, with made-up data.
+    """Preview an email as this site would send it, using sample data.
 
-    Exit code 1: there is no such notice.
+    Exit code 1: the template does not exist.
     """
     if sum((text, html is not None, open_page is not None, json)) > 1:
         raise WrongUse("Use only one of --text, --html, --open-page and --json.")
@@ -178,7 +189,7 @@ def preview(
     elif open_page is not None:
         _write_file(open_page, render_preview_page(email))
         if not webbrowser.open(open_page.resolve().as_uri()):
-            print_notice("There is no browser here. Open the file on another machine.")
+            print_notice("No browser is available. Open the file on another machine.")
     else:
         print_line(f"From: {email.sender}\nTo: {email.to}\nSubject: {email.subject}\n\n{email.text.rstrip()}")
 
@@ -202,4 +213,4 @@ def _describe_variable_types(facts: Iterable[Fact]) -> dict[str, object]:
 def _write_file(file: Path, content: str) -> None:
     with open_for_writing(file, permissions=0o666) as out:
         out.write(content)
-    print_notice(f"Written: {file}")
+    print_notice(f"Saved to {file}")

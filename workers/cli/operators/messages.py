@@ -19,23 +19,27 @@ from workers.command_support.terminal import print_notice
 from workers.operator_tools.message_filters import INCOMPLETE_SEARCH_WARNING, STATES, find_messages
 
 _STATE_LABELS = {state: word for word, state in STATES.items()}
-_TIME_HELP = "2026-01-31 or 2026-01-31T14:30, in the program's time zone unless it ends in Z or an offset."
+_TIME_HELP = "2026-01-31 or 2026-01-31T14:30. The program's time zone is used unless you add Z or an offset."
 
 
 async def messages(
     *,
-    kind: Annotated[str, Parameter(help="Only this kind of message. `unknown` means all that do not exist.")] = "",
-    sender: Annotated[str, Parameter(help="Only from this sender.")] = "",
-    state: Annotated[str, Parameter(help=f"Only in this state: {', '.join(STATES)}.")] = "",
-    since: Annotated[str, Parameter(help=f"Only those received at or after this time: {_TIME_HELP}")] = "",
-    until: Annotated[str, Parameter(help="Only those received before this time.")] = "",
-    before: Annotated[str, Parameter(help="The next page: the number that the previous one gave.")] = "",
-    most: Annotated[int, Parameter(help="The size of a page.", validator=validators.Number(gte=1, lte=500))] = 50,
+    kind: Annotated[str, Parameter(help="Filter by message type. Use `unknown` for all unrecognized types.")] = "",
+    sender: Annotated[str, Parameter(help="Filter by sender.")] = "",
+    state: Annotated[str, Parameter(help=f"Filter by state: {', '.join(STATES)}.")] = "",
+    since: Annotated[str, Parameter(help=f"Only messages received at or after this time: {_TIME_HELP}")] = "",
+    until: Annotated[str, Parameter(help="Only messages received before this time.")] = "",
+    before: Annotated[
+        str, Parameter(help="Show the next page, using the number printed below the previous page.")
+    ] = "",
+    most: Annotated[
+        int, Parameter(help="The number of messages per page.", validator=validators.Number(gte=1, lte=500))
+    ] = 50,
     json: AsJson = False,
 ) -> int:
-    """Find messages by kind, sender, state and time, newest first. `pmp trace` shows what happened to one.
+    """Find messages by type, sender, state and time, newest first. Use `pmp trace` to see a message's history.
 
-    Exit code 1: the search was cut short.
+    Exit code 1: the search was incomplete.
     """
     settings = load_site_settings()
     filters = {"kind": kind, "sender": sender, "state": state, "since": since, "until": until, "before": before}
@@ -66,13 +70,15 @@ def _print_page(page: SearchPage) -> None:
         for message in page.messages
     ]
     if page.is_cut_short:
-        empty = "not known"
+        empty = "unable to determine"
     elif page.in_backlog:
         empty = "none processed"
     else:
-        empty = "none match"
-    print_table("Messages", ["no", "received", "state", "kind", "sender", "message"], rows, empty=empty)
+        empty = "no matches"
+    print_table("Messages", ["no", "received", "state", "type", "sender", "message"], rows, empty=empty)
     if page.in_backlog:
-        print_wrapped(f"→ Received, but not processed yet: {page.in_backlog:,}. `--state received` lists them.")
+        print_wrapped(
+            f"→ Received but not processed yet: {page.in_backlog:,}. Use `--state received` to list these messages."
+        )
     if page.next_before is not None:
-        print_wrapped(f"→ There are more: run the same command with `--before {page.next_before}`")
+        print_wrapped(f"→ To see more, run the same command with `--before {page.next_before}`")

@@ -38,16 +38,16 @@ from workers.operator_tools.operator_actions import (
     retry_emails_now,
 )
 
-app = App(name="outbox", help="List emails, events and answers that were not sent. Send them again or discard them.")
+app = App(name="outbox", help="List, resend or discard unsent emails, events and replies.")
 
 Numbers = Annotated[int, Parameter(help="Numbers from `pmp outbox list`.", validator=POSITIVE)]
-Channel = Annotated[Literal["any", "mail", "event", "answer"], Parameter(help="Only on this channel.")]
-Name = Annotated[str, Parameter(help="Only with this name, such as ticket.opened.")]
-_STATE = Parameter(help="Only in this state.")
+Channel = Annotated[Literal["any", "mail", "event", "answer"], Parameter(help="Filter by channel.")]
+Name = Annotated[str, Parameter(help="Filter by name, such as ticket.opened.")]
+_STATE = Parameter(help="Filter by state.")
 _FIELDS = "no channel name destination state attempts created_at due_at settled_at reply seq".split()
 _NEXT_STEPS = {
-    "Held emails may have arrived. Ask the recipient before you send one again.": frozenset({"held"}),
-    "Send again: `pmp outbox release NO --why …`. Never send: `pmp outbox discard NO --why …`.": SEND_AGAIN.states,
+    "Held emails may already have been delivered. Check with the recipient before resending.": frozenset({"held"}),
+    "To resend: `pmp outbox release NO --why …`. To discard: `pmp outbox discard NO --why …`.": SEND_AGAIN.states,
 }
 
 
@@ -60,12 +60,12 @@ async def outbox_list(
         Literal["any", "due", "claimed", "handed_over", "sent", "refused", "unknown", "held", "discarded"], _STATE
     ] = "any",
     everything: Annotated[
-        bool, Parameter(name="--all", negative="", help="Also list what was sent or discarded.")
+        bool, Parameter(name="--all", negative="", help="Include sent and discarded messages.")
     ] = False,
     most: LimitOption = 100,
     json: AsJson = False,
 ) -> None:
-    """List emails, events and answers that were not sent, oldest first, with the reason."""
+    """List unsent emails, events and replies, oldest first, with the reason for each."""
     includes_finished = everything or state != "any"
 
     async def read_rows(tx: Transaction) -> Sequence[Row]:
@@ -89,7 +89,7 @@ async def outbox_list(
             "channel": "channel",
             "name": "name",
             "state": lambda row: row["state"].replace("_", " "),
-            "tries": "attempts",
+            "attempts": "attempts",
             "to": lambda row: format_destination(row["destination"]),
             "last reply": lambda row: None if row["state"] == "sent" else row["reply"],
         },
@@ -106,15 +106,19 @@ async def release(
     name: Name = "",
     state: Annotated[Literal["any", "refused", "unknown", "held"], _STATE] = "any",
     all_matching: Annotated[
-        bool, Parameter(negative="", help="All that the filters match. Held ones only with --state held.")
+        bool,
+        Parameter(
+            negative="",
+            help="Resend everything that matches the filters. Held messages are only included with --state held.",
+        ),
     ] = False,
     dry_run: DryRun = False,
     why: ReasonOption,
     json: AsJson = False,
 ) -> int:
-    """Send messages again that were refused, are held, or may not have arrived. The Message-ID stays the same.
+    """Resend messages that were rejected, are held, or may not have been delivered. The Message-ID stays the same.
 
-    Exit code 1: for one of them this is not possible.
+    Exit code 1: at least one message could not be resent.
     """
     return await _apply_action(
         SEND_AGAIN,
@@ -138,15 +142,19 @@ async def discard(
     name: Name = "",
     state: Annotated[Literal["any", "due", "refused", "unknown", "held"], _STATE] = "any",
     all_matching: Annotated[
-        bool, Parameter(negative="", help="All that the filters match. Due ones only with --state due.")
+        bool,
+        Parameter(
+            negative="",
+            help="Discard everything that matches the filters. Due messages are only included with --state due.",
+        ),
     ] = False,
     dry_run: DryRun = False,
     why: ReasonOption,
     json: AsJson = False,
 ) -> int:
-    """Never send these messages. They are kept, with your reason.
+    """Discard messages so that they are never sent. They are kept, along with your reason.
 
-    Exit code 1: for one of them this is not possible, for example because it was sent already.
+    Exit code 1: at least one message could not be discarded, for example because it has already been sent.
     """
     return await _apply_action(
         NEVER_SEND,
@@ -165,7 +173,7 @@ async def discard(
 
 @app.command
 async def retry(*, why: ReasonOption, json: AsJson = False) -> None:
-    """Try now to send the emails that wait for their next attempt. A running relay begins within 30 seconds."""
+    """Immediately retry all emails that are waiting for their next attempt. A running relay starts within 30 seconds."""
     settings = load_site_settings()
     operator_decision = build_decision(settings, why)
     async with open_existing_store(settings) as store:
@@ -174,7 +182,7 @@ async def retry(*, why: ReasonOption, json: AsJson = False) -> None:
         print_json({"due_now": count})
     else:
         print_line(
-            f"{format_count(count, 'email')} will be tried now." if count else "No email waits for a later attempt."
+            f"{format_count(count, 'email')} will be retried now." if count else "No emails are waiting to be retried."
         )
 
 

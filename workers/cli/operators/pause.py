@@ -27,22 +27,26 @@ from workers.cli.app import (
 from workers.cli.output import print_json, print_line
 
 Part = Annotated[
-    str, Parameter(help="A queue (pmp.ticket), a sweep (retention), or mail, publish or waiting for the relays.")
+    str,
+    Parameter(
+        help="The component: a queue (such as pmp.ticket), a scheduled job (such as retention), "
+        "or a relay (mail, publish or waiting)."
+    ),
 ]
 
 
 async def pause(part: Part, /, *, why: ReasonOption, json: AsJson = False) -> int:
-    """Pause a queue, a relay or a sweep on all machines, within 10 seconds. Nothing is lost meanwhile.
+    """Pause a queue, relay or scheduled job on all machines, within 10 seconds. No data is lost while it is paused.
 
-    Exit code 1: it was paused already.
+    Exit code 1: the component was already paused.
     """
     return await _set_paused(part, why, json=json, is_pause=True)
 
 
 async def resume(part: Part, /, *, why: ReasonOption, json: AsJson = False) -> int:
-    """Let a paused part work again, on all machines.
+    """Resume a paused queue, relay or scheduled job on all machines.
 
-    Exit code 1: it was not paused.
+    Exit code 1: the component was not paused.
     """
     return await _set_paused(part, why, json=json, is_pause=False)
 
@@ -50,7 +54,7 @@ async def resume(part: Part, /, *, why: ReasonOption, json: AsJson = False) -> i
 async def _set_paused(component: str, reason: str, *, json: bool, is_pause: bool) -> int:
     components = {*paused.RELAYS, *sweeps(), *(queue.name for queue in plan(families()).queues)}
     if component not in components:
-        raise WrongUse(f"There is no part {component}. There are: {', '.join(sorted(components))}.")
+        raise WrongUse(f"There is no component {component}. Choose from: {', '.join(sorted(components))}.")
     settings = load_site_settings()
     operator_decision = build_decision(settings, reason)
     change = paused.pause if is_pause else paused.resume
@@ -67,7 +71,7 @@ async def _set_paused(component: str, reason: str, *, json: bool, is_pause: bool
     if json:
         print_json({"part": component, "paused": is_pause, "changed": was_changed})
     elif was_changed:
-        print_line(f"{component} {'is paused' if is_pause else 'works again'} on all machines within 10 seconds.")
+        print_line(f"{component} will {'pause' if is_pause else 'resume'} on all machines within 10 seconds.")
     else:
-        print_line(f"Nothing was done. {component} {'was paused already' if is_pause else 'was not paused'}.")
+        print_line(f"Nothing was changed. {component} {'is already paused' if is_pause else 'was not paused'}.")
     return EXIT_OK if was_changed else EXIT_FAILURE

@@ -51,7 +51,7 @@ from workers.startup.process import build_processor
 
 _PAUSE_REASON = "pmp recover"
 _NO_JOURNAL = RecoveryFinding(
-    "no_journal", "There is no journal. Messages that came after the backup are lost, unless their senders repeat them."
+    "no_journal", "There is no journal. Messages received after the backup are lost unless their senders resend them."
 )
 
 
@@ -75,19 +75,24 @@ async def recover(
     *,
     since: Annotated[
         str,
-        Parameter(help="Read the journal from this day or moment on. Default: all of it, which is safe, but slower."),
+        Parameter(
+            help="Read the journal from this date or time onward. Default: the entire journal, which is safe but slower."
+        ),
     ] = "",
     checked: Annotated[
-        str, Parameter(help="Recover nothing. End the alert about an incomplete recovery, and store this reason.")
+        str,
+        Parameter(
+            help="Clear the alert about an incomplete recovery and record this reason, without recovering anything."
+        ),
     ] = "",
     json: AsJson = False,
 ) -> int:
-    """Restore what happened after the backup. Run this before you start anything else.
+    """Recover the changes made since the restored backup. Run this before starting any other process.
 
-    RabbitMQ has kept the changed rows in the journal (`pmp topology declare --journal`). Where they are missing, the
-    messages are processed again. Emails that may have been sent before the loss are held until you decide.
+    The changed rows are read from the journal in RabbitMQ (`pmp topology declare --journal`). If any are missing, the
+    messages are processed again. Emails that may already have been sent are held for your review.
 
-    Exit code 1: something could not be restored. It is listed, and the operators get an alert.
+    Exit code 1: some data could not be recovered. The details are listed, and an operator alert is raised.
     """
     settings = load_site_settings()
     if checked:
@@ -123,7 +128,7 @@ async def _restore(settings: Settings, store: Store, begins_at: datetime | None,
         queued_count = 0 if findings else await survey.without_outcome()
         lost_count = await survey.lost() if queued_count else 0
         if lost_count:
-            text = f"Messages that the journal has, but neither the database nor a queue: {lost_count:,}."
+            text = f"Messages that are in the journal, but not in the database or any queue: {lost_count:,}."
             findings.append(RecoveryFinding("unnoted_messages", text))
         await store.migrate()  # The backup may be older than the last upgrade.
         await _store_findings(store, findings)
@@ -160,20 +165,20 @@ def _build_json(recovery: _Recovery) -> dict[str, object]:
 def _print_recovery(recovery: _Recovery) -> None:
     if recovery.has_journal:
         messages = format_count(recovery.journal_messages, "message")
-        records = format_count(recovery.restored_records, "note")
-        print_line(f"{messages} in the journal. {recovery.missing_messages:,} were missing in the database.")
-        print_line(f"{records} restored. Messages that still wait in their queues: {recovery.queued_messages:,}.")
+        records = format_count(recovery.restored_records, "change record")
+        print_line(f"{messages} in the journal. {recovery.missing_messages:,} were missing from the database.")
+        print_line(f"{records} restored. Messages still in their queues: {recovery.queued_messages:,}.")
     print_line(
-        f"Held emails: {recovery.held_emails:,}. They may have been sent before the loss. "
-        "See `pmp outbox list --state held`."
+        f"Held emails: {recovery.held_emails:,}. They may have been sent before the database "
+        "was lost. See `pmp outbox list --state held`."
     )
     if not recovery.findings:
-        print_next_step("`pmp prove` checks everything. Then start the processes.")
+        print_next_step("Run `pmp prove` to check the integrity of the data. Then start the processes.")
         return
-    print_line("INCOMPLETE: access that was withdrawn after the backup may work again. Keep the portals closed.")
+    print_line("INCOMPLETE: access that was revoked after the backup may be active again. Keep the portals offline.")
     for finding in recovery.findings:
         print_wrapped(f"- {finding.text}")
-    print_next_step("Repeat what is missing. Then `pmp recover --checked REASON` ends the alert.")
+    print_next_step("Redo the missing changes. Then run `pmp recover --checked REASON` to clear the alert.")
 
 
 async def _was_interrupted(store: Store) -> bool:
@@ -233,5 +238,5 @@ async def _clear_alert(settings: Settings, reason: str, *, json: bool) -> int:
 
     async with open_existing_store(settings) as store:
         count = await store.write(mark_checked)
-    print_result({"checked": count}, f"{format_count(count, 'finding')} checked.", json=json)
+    print_result({"checked": count}, f"{format_count(count, 'finding')} marked as reviewed.", json=json)
     return 0

@@ -28,7 +28,15 @@ from store.reviews import projection_progress
 from workers.broker import queue_depths
 from workers.broker.queue_depths import Depth
 from workers.cli.app import EXIT_FAILURE, EXIT_OK, AsJson, exit_code, load_site_settings, open_existing_store
-from workers.cli.output import format_timestamp, print_json, print_line, print_table, print_wrapped, progress_bar
+from workers.cli.output import (
+    format_table_time,
+    format_timestamp,
+    print_json,
+    print_line,
+    print_table,
+    print_wrapped,
+    progress_bar,
+)
 from workers.command_support.terminal import print_notice
 from workers.factory import build_management_client, now
 from workers.operator_tools.write_probe import WriteProbe
@@ -36,19 +44,20 @@ from workers.settings import Settings
 
 _STATE_LABELS = {"dead": "failed", "claimed": "being sent", "handed_over": "being sent"}
 """Clearer words for some states."""
-_CHANNEL_LABELS = {"mail": "email", "event": "event", "answer": "answer"}
+_CHANNEL_LABELS = {"mail": "email", "event": "event", "answer": "reply"}
 
 
 async def status(
     *,
     everything: Annotated[
-        bool, Parameter(name="--all", negative="", help="Also list empty queues and finished sweeps.")
+        bool, Parameter(name="--all", negative="", help="Also list empty queues, scheduled jobs and processes.")
     ] = False,
     json: AsJson = False,
 ) -> int:
-    """Show whether everything runs, and what needs a person.
+    """Show the current state of the system: operator alerts, failed messages, queues and unsent messages.
 
-    Exit code 69: RabbitMQ does not answer. Exit code 78: it refuses the login. The rest is shown all the same.
+    Exit code 69: RabbitMQ is unavailable. Exit code 78: RabbitMQ rejected the login. In both cases, the rest of the
+    status is still shown.
     """
     settings = load_site_settings()
     current_time = now()
@@ -77,7 +86,7 @@ async def status(
 async def read_queue_depths(settings: Settings) -> tuple[Sequence[Depth], PmpError | None]:
     """Return the counts of the queues. If RabbitMQ cannot be asked, print the error, and return it with no queues."""
     if not settings.amqp_url.get_secret_value():
-        print_notice("The queues were not checked: no RabbitMQ is set (PMP_AMQP_URL).")
+        print_notice("The queues were not checked: RabbitMQ is not configured (PMP_AMQP_URL).")
         return (), None
     try:
         return await queue_depths.depths(settings.amqp_url.get_secret_value(), build_management_client(settings)), None
@@ -89,23 +98,27 @@ async def read_queue_depths(settings: Settings) -> tuple[Sequence[Depth], PmpErr
 def _find_broker_alerts(queues: Sequence[Depth], error: PmpError | None) -> Iterator[OperatorAlert]:
     """Yield what only RabbitMQ can tell."""
     if error is not None:
-        text = "RabbitMQ cannot be reached, so no message arrives"
-        yield OperatorAlert("broker_away", "now", text, "Start it, or correct PMP_AMQP_URL.", "pmp doctor")
+        text = "RabbitMQ cannot be reached, so no messages are being received"
+        yield OperatorAlert("broker_away", "now", text, "Start RabbitMQ, or correct PMP_AMQP_URL.", "pmp doctor")
     if missing := [queue.name for queue in queues if queue.depth is None]:
         text = f"Queues are missing: {', '.join(missing)}"
-        yield OperatorAlert("queues_missing", "now", text, "Nobody can send these messages.", "pmp topology declare")
+        yield OperatorAlert(
+            "queues_missing", "now", text, "Messages cannot be sent to these queues.", "pmp topology declare"
+        )
 
 
 def _show_alerts(alerts: Sequence[OperatorAlert], *, are_queues_checked: bool) -> None:
     """Print one sentence on whether everything runs, and then each alert with the command that helps."""
-    summary = f"{format_count(len(alerts), 'thing')} need{'s' if len(alerts) == 1 else ''} you"
+    summary = f"{format_count(len(alerts), 'alert')} need{'s' if len(alerts) == 1 else ''} attention"
     if any(alert.urgency == "now" for alert in alerts):
-        print_line(f"Not everything runs, and {summary}:")
+        print_line(f"The system is not fully operational, and {summary}:")
     elif not are_queues_checked:
-        ending = f"{summary}:" if alerts else "nothing else needs you."
+        ending = f"{summary}:" if alerts else "there are no other alerts."
         print_line(f"The queues were not checked; {ending}")
     else:
-        print_line(f"Everything runs, but {summary}:" if alerts else "Everything runs, and nothing needs you.")
+        print_line(
+            f"The system is running, but {summary}:" if alerts else "The system is running, with no active alerts."
+        )
     for alert in alerts:
         print_wrapped(f"- {alert.text}. {alert.detail} → `{alert.command}`", rest="  ")
     print_line()
@@ -115,11 +128,11 @@ def _show_status(site: Status, queues: Sequence[Depth], rebuild_percent: int | N
     if site.causes:
         _show_causes("Failed messages", site.causes, site.seen_at)
     if site.waiting:
-        _show_causes("Waiting messages", site.waiting, site.seen_at)
+        _show_causes("Deferred messages", site.waiting, site.seen_at)
     if site.backlog:
         _show_backlog(site)
     if rebuild_percent is not None:
-        print_line(f"Patient data is being rebuilt: {rebuild_percent} % of the records are read.")
+        print_line(f"Patient data is being rebuilt: {rebuild_percent}% of the records have been processed.")
     _show_traffic(site)
     _show_queues(queues, include_empty=everything)
     if everything:
@@ -137,7 +150,7 @@ def _show_backlog(site: Status) -> None:
 def _show_traffic(site: Status) -> None:
     """Print how many messages were handled in the last day, and how many outgoing ones are not sent yet."""
     handled = [f"{count:,} {_STATE_LABELS.get(state, state)}" for state, count in sum_by_outcome(site.passed).items()]
-    print_wrapped(f"Last 24 hours: {', '.join(handled) or 'nothing was handled'}.")
+    print_wrapped(f"Last 24 hours: {', '.join(handled) or 'no messages were processed'}.")
     unsent = [
         f"{format_capped_count(group.count)} {_CHANNEL_LABELS[group.channel]} {_STATE_LABELS.get(group.state, group.state)}"
         for group in site.outbox
@@ -162,12 +175,12 @@ def _show_sweeps_and_processes(site: Status) -> None:
         (run.sweep, format_timestamp(run.for_date), f"{format_age(run.ran_at, site.seen_at)} ago")
         for run in site.sweeps
     ]
-    print_table("Sweeps", ["sweep", "last for", "ran"], sweeps)
+    print_table("Scheduled jobs", ["job", "scheduled for", "last run"], sweeps)
     processes = [
         (process.machine, " ".join(process.roles), process.version, f"{format_age(process.seen_at, site.seen_at)} ago")
         for process in site.processes
     ]
-    print_table("Processes", ["process", "does", "version", "last sign"], processes)
+    print_table("Processes", ["process", "roles", "version", "last heartbeat"], processes)
 
 
 def _show_causes(title: str, causes: Sequence[FailureGroup], current_time: datetime) -> None:
@@ -181,7 +194,7 @@ def _show_causes(title: str, causes: Sequence[FailureGroup], current_time: datet
         )
         for cause in causes
     ]
-    print_table(title, ["kind", "number", "oldest", "place", "reason"], rows)
+    print_table(title, ["type", "count", "oldest", "location", "reason"], rows)
     print_line()
 
 
@@ -216,16 +229,17 @@ async def trace(
     reference: Annotated[
         str,
         Parameter(
-            help="A message id; or the number of a ticket, registration, account, dispenser or transaction; or a file name."
+            help="A message ID, a file name, or the number of a ticket, registration, "
+            "account, dispenser or transaction."
         ),
     ],
     /,
     *,
     json: AsJson = False,
 ) -> int:
-    """Show what happened to a message, in order, and each of its attempts.
+    """Show the history of a message, including each processing attempt.
 
-    Exit code 1: nothing was found.
+    Exit code 1: no message was found.
     """
 
     async def find_histories(tx: Transaction) -> tuple[message_history.MessageHistory, ...]:
@@ -238,35 +252,37 @@ async def trace(
         return EXIT_OK if histories else EXIT_FAILURE
     if not histories:
         print_notice(
-            "Nothing with this id, number or file name has been received. It may still be in a queue: see `pmp status`."
+            "No message with this ID, number or file name has been received. It may still be "
+            "in a queue. Run `pmp status` to check."
         )
         return EXIT_FAILURE
     for history in histories:
         state = _STATE_LABELS.get(history.state, history.state)
         print_wrapped(f"{history.kind} from {history.sender}: {state} ({history.message_id})")
         for event in history.events:
-            print_wrapped(f"{event.at:%Y-%m-%d %H:%M:%S} UTC  {event.what:<10} {event.text}", indent="  ", rest=" " * 6)
+            print_wrapped(f"{format_table_time(event.at)}  {event.what:<10} {event.text}", indent="  ", rest=" " * 6)
         if history.attempts:
             print_line("  Attempts:")
         for attempt in history.attempts:
             print_wrapped(_format_attempt(attempt), indent="  ", rest=" " * 6)
         if history.lost_attempts:
-            print_line(f"  The process ended during {format_count(history.lost_attempts, 'attempt')}.")
+            print_line(f"  The process exited during {format_count(history.lost_attempts, 'attempt')}.")
     return EXIT_OK
 
 
 def _format_attempt(attempt: PastAttempt) -> str:
-    timestamp = "" if attempt.at is None else f"{attempt.at:%Y-%m-%d %H:%M:%S} UTC  "
+    timestamp = "" if attempt.at is None else f"{format_table_time(attempt.at)}  "
     number = "" if attempt.number is None else f"{attempt.number}. "
     return f"{timestamp}{number}{OUTCOME_LABELS[attempt.outcome]}: {attempt.cause}"
 
 
 async def reconcile(*, json: AsJson = False) -> int:
-    """Check that no message is lost or handled twice, and that its effects are still in the database.
+    """Check that no message was lost or processed twice, and that each message's changes are still in the database.
 
-    This compares inbox, waiting messages, dead letters, outbox and audit trail. `pmp audit verify` checks the trail itself.
+    This compares the inbox, deferred messages, dead letters, outbox and audit trail. To check the audit trail itself,
+    run `pmp audit verify`.
 
-    Exit code 1: something is wrong.
+    Exit code 1: a problem was found.
     """
     settings = load_site_settings()
     async with open_existing_store(settings) as store:
@@ -307,9 +323,9 @@ def print_reconciliation(reconciliation: Reconciliation, queues: Sequence[Depth]
     _show_message_counts(reconciliation, queues)
     _show_inconsistencies(reconciliation, queues)
     if not is_clean:
-        print_line("Something is wrong: see the lines above.")
+        print_line("Problems were found. See the details above.")
     elif queues:
-        print_line("OK: no message is lost, none was handled twice.")
+        print_line("OK: no messages were lost or processed twice.")
     else:
         print_line("OK in the database. The queues were not checked.")
 
@@ -317,9 +333,9 @@ def print_reconciliation(reconciliation: Reconciliation, queues: Sequence[Depth]
 def _show_message_counts(counts: Reconciliation, queues: Sequence[Depth]) -> None:
     states = [f"{count:,} {state}" for state, count in counts.inbox.items()]
     if counts.retired:
-        states.append(f"{counts.retired:,} finished and deleted by age")
+        states.append(f"{counts.retired:,} completed and deleted after the retention period")
     print_wrapped(f"{format_count(counts.taken, 'message')} received: {', '.join(states) or 'none'}.")
-    print_line(f"Waiting: {counts.inbox.get('waiting', 0):,}. Planned retries: {counts.deferred:,}.")
+    print_line(f"Deferred: {counts.inbox.get('waiting', 0):,}. Scheduled retries: {counts.deferred:,}.")
     print_line(f"Failed: {counts.inbox.get('dead', 0):,}. Open dead letters: {counts.open_dead_letters:,}.")
     if counts.backlog:
         print_line(f"In the backlog, not processed yet: {counts.backlog:,}.")
@@ -331,12 +347,16 @@ def _show_inconsistencies(reconciliation: Reconciliation, queues: Sequence[Depth
     for violation in reconciliation.offences:
         examples = violation.places  # the first few messages or rows that have this problem
         for example in examples:
-            print_wrapped(f"WRONG: {example} {violation.text}.")
+            print_wrapped(f"FAILED: {example} {violation.text}.")
         if violation.count > len(examples):
-            print_line(f"WRONG: … and {violation.count - len(examples):,} more.")
+            print_line(f"FAILED: … and {violation.count - len(examples):,} more.")
     for queue in queues:
         if queue.hidden:
             stuck = format_count(queue.hidden, "message")
-            print_wrapped(f"WRONG: {queue.name} holds {stuck} that RabbitMQ cannot move: see `pmp doctor`.")
+            print_wrapped(
+                f"FAILED: {queue.name} contains {stuck} that RabbitMQ cannot move. Run `pmp doctor` for details."
+            )
     if any(queue.hidden is None and queue.depth is not None for queue in queues):
-        print_notice("Not checked: dead letters that RabbitMQ cannot move. Its management API gave no counts.")
+        print_notice(
+            "Not checked: dead letters that RabbitMQ cannot move. The management API did not return any counts."
+        )

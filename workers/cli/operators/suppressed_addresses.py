@@ -34,26 +34,33 @@ from workers.operator_tools.operator_actions import Decision
 from workers.operator_tools.suppressed_addresses import RESTORE, describe_bounce_cause, find_suppressed_addresses
 from workers.settings import Settings
 
-_Domain = Annotated[str, Parameter(help="Only at this domain, such as example.org.")]
+_Domain = Annotated[str, Parameter(help="Filter by domain, such as example.org.")]
 _Status = Annotated[
     str,
-    Parameter(help="Only with this status (5.1.1) or its beginning (5.4). doubtful: all whose mailbox may exist."),
+    Parameter(
+        help="Filter by status code (5.1.1) or prefix (5.4). Use `doubtful` for all addresses whose mailbox may exist."
+    ),
 ]
-_Since = Annotated[str, Parameter(help="Only if it bounced at or after this time: 2026-01-31 or 2026-01-31T14:30.")]
-_Until = Annotated[str, Parameter(help="Only if it bounced before this time.")]
+_Since = Annotated[
+    str, Parameter(help="Only addresses that bounced at or after this time: 2026-01-31 or 2026-01-31T14:30.")
+]
+_Until = Annotated[str, Parameter(help="Only addresses that bounced before this time.")]
 
 
 async def stopped(
     *, domain: _Domain = "", status: _Status = "", since: _Since = "", until: _Until = "", json: AsJson = False
 ) -> None:
-    """List the addresses that get only urgent emails because of bounces, newest first."""
+    """List suppressed email addresses, newest first. Because of bounces, they receive only urgent emails."""
     settings = load_site_settings()
     async with open_existing_store(settings) as store:
         matches = await _find_addresses(
             store, settings, {"domain": domain, "status": status, "since": since, "until": until}
         )
     _print_addresses(
-        "Stopped addresses", matches, json=json, next_steps=["Restore: `pmp mail restore ADDRESS --why …`"]
+        "Suppressed addresses",
+        matches,
+        json=json,
+        next_steps=["To restore an address: `pmp mail restore ADDRESS --why …`"],
     )
 
 
@@ -68,15 +75,17 @@ async def restore(
     why: ReasonOption,
     json: AsJson = False,
 ) -> int:
-    """Send emails to stopped addresses again. Those that were refused meanwhile stay in `pmp outbox list`.
+    """Resume sending emails to suppressed addresses.
 
-    Exit code 1: one of the addresses is not stopped. The others were restored.
+    Emails that were blocked during the suppression remain in `pmp outbox list`.
+
+    Exit code 1: at least one address was not suppressed. The others were restored.
     """
     filters = {"domain": domain, "status": status, "since": since, "until": until}
     if bool(addresses) == all_matching:
-        raise WrongUse("Give either addresses or --all-matching.")
+        raise WrongUse("Specify either addresses or --all-matching.")
     if addresses and any(filters.values()):
-        raise WrongUse("Filters go with --all-matching, not with addresses.")
+        raise WrongUse("Filters can only be used with --all-matching, not with addresses.")
     settings = load_site_settings()
     requested = {normalize_address(address.strip()) for address in addresses}
     operator_decision = build_decision(settings, why)
@@ -113,7 +122,7 @@ def _print_result(
     else:
         print_line(f"Restored {count_text}.")
     if not_suppressed:
-        print_notice(f"Not stopped: {', '.join(not_suppressed)}")
+        print_notice(f"Not suppressed: {', '.join(not_suppressed)}")
 
 
 async def _find_addresses(store: Store, settings: Settings, filters: Mapping[str, str]) -> list[SuppressedAddress]:

@@ -21,7 +21,7 @@ from workers.cli.app import (
 from workers.cli.output import format_timestamp, print_fields, print_json, print_list
 from workers.operator_tools.operator_actions import read_alert
 
-app = App(name="alerts", help="List alerts that users posted about patients. Read one of them.")
+app = App(name="alerts", help="List or read the patient alerts that users have posted.")
 
 State = Literal["posted", "withdrawn", "any"]
 _FIELDS = "no alert_id author_id concern state posted_at withdrawn_at withdrawn_by".split()
@@ -30,18 +30,18 @@ _FIELDS = "no alert_id author_id concern state posted_at withdrawn_at withdrawn_
 @app.command(name="list")
 async def list_(
     *,
-    state: Annotated[State, Parameter(help="Only in this state.")] = "posted",
-    before: Annotated[int, Parameter(help="Only alerts with a smaller number, to see the next page.")] = NO_LIMIT,
+    state: Annotated[State, Parameter(help="Filter by state.")] = "posted",
+    before: Annotated[int, Parameter(help="Show the next page: only alerts with a lower number.")] = NO_LIMIT,
     most: LimitOption = 100,
     json: AsJson = False,
 ) -> None:
-    """List alerts, newest first, without the patient and the text."""
+    """List patient alerts, newest first, without the patient or the alert text."""
     async with open_existing_store(load_site_settings()) as store:
         rows = await store.read(
             lambda tx: alerts.load_page(tx, state=choice_to_filter(state), before=before, limit=most)
         )
     print_list(
-        f"Alerts ({state})",
+        f"Patient alerts ({state})",
         rows,
         {
             "no": "no",
@@ -53,19 +53,21 @@ async def list_(
         },
         json=json,
         fields=_FIELDS,
-        next_steps=["`pmp alerts show ALERT --why …` shows patient and text, and records that you saw them."],
+        next_steps=[
+            "Run `pmp alerts show ALERT --why …` to see the patient and the text. Your access will be recorded."
+        ],
     )
 
 
 @app.command
 async def show(
-    alert_id: Annotated[str, Parameter(help="The id from `pmp alerts list`.")],
+    alert_id: Annotated[str, Parameter(help="The alert ID from `pmp alerts list`.")],
     /,
     *,
     why: ReasonOption,
     json: AsJson = False,
 ) -> None:
-    """Show one alert with its patient and text. This is recorded, with your reason."""
+    """Show a patient alert, including the patient and the text. Your access and reason are recorded."""
     settings = load_site_settings()
     operator_decision = build_decision(settings, why)
     async with open_existing_store(settings) as store:

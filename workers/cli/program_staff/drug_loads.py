@@ -41,19 +41,19 @@ _BULK_FILE: Final = "ndc_unfinished.zip"
 """The FDA publishes it in the same folder as the directory."""
 _BOT_FILTER: Final = "/apology_objects/"
 """The FDA redirects a client that it takes for a bot to a page in this folder, which may itself be a 404."""
-_BLOCKED: Final = "the FDA's bot filter blocks this machine"
+_BLOCKED: Final = "the FDA's bot filter is blocking this machine"
 _READ_TIMEOUT_SECONDS: Final = 60
 _DOWNLOAD_SECONDS_MAX: Final = 3600
 _BLOCK_BYTES: Final = 256 * 1024
 _LINES_PER_PROGRESS_UPDATE: Final = 5000
 _REMARKS_SHOWN: Final = 10
 _REMARK_TITLES: Final = {
-    "left_out": "left out, so histories call them unknown",
-    "doubtful": "doubtful",
-    "unknown": "loaded, but their substance is unknown",
-    "replaced": "replaced, though they may have been your corrections",
-    "kept": "kept as they were",
-    "disagreeing": "loaded, though schedule, substance or listings disagree",
+    "left_out": "skipped, so patient reports will show them as unknown",
+    "doubtful": "questionable",
+    "unknown": "loaded, but the substance is unknown",
+    "replaced": "replaced, although they may have been your corrections",
+    "kept": "left unchanged",
+    "disagreeing": "loaded, although the schedule, substance or listings conflict",
     "strength": "loaded without a usable strength",
     "corrected": "corrected",
     "completed": "completed",
@@ -81,7 +81,7 @@ def download(url: str, into: IO[bytes], *, exempt: Collection[str], quiet: bool)
     except HTTPError as error:
         error.close()
         raise _build_download_error(
-            url, _BLOCKED if _BOT_FILTER in error.url else f"the server answers {error.code}"
+            url, _BLOCKED if _BOT_FILTER in error.url else f"the server returned HTTP {error.code}"
         ) from None
     except (OSError, HTTPException) as error:
         if certificate_problem := explain_certificate_error(error):
@@ -90,7 +90,7 @@ def download(url: str, into: IO[bytes], *, exempt: Collection[str], quiet: bool)
             ) from None
         raise _build_download_error(url, str(getattr(error, "reason", error))) from None
     if expected_size is not None and into.tell() < expected_size:
-        raise _build_download_error(url, f"it ended after {into.tell():,} of {expected_size:,} bytes")
+        raise _build_download_error(url, f"the transfer ended after {into.tell():,} of {expected_size:,} bytes")
 
 
 def _copy_body(response: HTTPResponse, output: IO[bytes], url: str, *, quiet: bool) -> None:
@@ -102,7 +102,7 @@ def _copy_body(response: HTTPResponse, output: IO[bytes], url: str, *, quiet: bo
             output.write(block)
             bar.move_to(output.tell())
             if max(output.tell(), expected_size or 0) > LIMITS.bytes_max:
-                raise Malformed(f"The download has more than {LIMITS.bytes_max:,} bytes.")
+                raise Malformed(f"The download is larger than {LIMITS.bytes_max:,} bytes.")
             if monotonic() > deadline:
                 raise _build_download_error(url, "it took more than an hour")
 
@@ -125,7 +125,7 @@ def download_bulk(directory_url: str, ndc_digits: int, *, exempt: Collection[str
 def _check_address(url: str, exempt: Collection[str]) -> None:
     try:
         if not url.startswith(("http://", "https://")):
-            raise Misconfigured("PMP_DRUG_DIRECTORY_URL must lead to an https:// address.")
+            raise Misconfigured("PMP_DRUG_DIRECTORY_URL must point to an https:// address.")
         refuse_unverified_address(url, exempt)
     except ValueError as error:
         raise Misconfigured(f"PMP_DRUG_DIRECTORY_URL: {error}.") from None
@@ -133,8 +133,8 @@ def _check_address(url: str, exempt: Collection[str]) -> None:
 
 def _build_download_error(url: str, reason: str) -> Transient:
     return Transient(
-        f"{url.partition('?')[0]} could not be downloaded: {reason}. Nothing of it was loaded. Try again later, or fetch "
-        "the file on another machine and run `pmp drugs load FILE`."
+        f"{url.partition('?')[0]} could not be downloaded: {reason}. Nothing from this file was loaded. Try again "
+        "later, or download the file on another machine and run `pmp drugs load FILE`."
     )
 
 
@@ -171,11 +171,11 @@ def read_stream(file: IO[bytes], name: str, files: DrugFiles, *, quiet: bool) ->
                         raise Malformed(HIDDEN_TABLE)
             if len(skipped) == len(members):
                 location = name
-                raise Malformed("None of its sheets has the header of a table of drugs.")
+                raise Malformed("None of its sheets has a drug table header.")
     except Permanent as error:
         raise Permanent(f"{location}: {error.text} Nothing was loaded.", field=error.field) from None
     for skipped_location in skipped:
-        print_notice(f"warning: {skipped_location} is left out, because it has no header of a table of drugs.")
+        print_notice(f"warning: {skipped_location} was skipped because it has no drug table header.")
 
 
 def read_strengths_file(path: Path, *, ndc_digits: int) -> dict[str, Composition]:
@@ -186,7 +186,7 @@ def read_strengths_file(path: Path, *, ndc_digits: int) -> dict[str, Composition
         open_table(file, [STRENGTHS], LIMITS) as opened,
     ):
         for name in opened.left_out:
-            print_notice(f"warning: {name} is left out, because it has no header of a table of strengths.")
+            print_notice(f"warning: {name} was skipped because it has no strength table header.")
         return parse_strengths_table(opened.table, ndc_digits=ndc_digits)
 
 
@@ -217,10 +217,11 @@ def print_report(files: DrugFiles, loaded: LoadResult, *, dry_run: bool, details
 def _warn_of_unused_rows(files: DrugFiles, *, loaded_count: int) -> None:
     if files.packages and not (files.has_products or files.bulk or loaded_count):
         print_notice(
-            "warning: package.txt has only numbers, and their products are not loaded. Load it with product.txt."
+            "warning: package.txt contains only package codes, and their products have not been "
+            "loaded. Load it together with product.txt."
         )
     if len(files.examples) > loaded_count and not files.has_products:
-        print_notice("warning: Examples are left out where a real drug has their NDC.")
+        print_notice("warning: Example drugs were skipped where a real drug has the same NDC.")
 
 
 def _print_counts(files: DrugFiles, *, loaded_count: int, dry_run: bool) -> None:
@@ -245,7 +246,7 @@ def _format_remarks(remarks: Sequence[Remark], *, details: bool) -> Iterator[str
             yield f"  {location}{remark.ndc} {remark.name}: {remark.text}"
         is_truncated = is_truncated or len(shown) < len(remarks_of_kind)
     if is_truncated:
-        yield "\nRun it again with --details to see all rows."
+        yield "\nRun the command again with --details to see all rows."
 
 
 def _select_remarks(remarks: Sequence[Remark]) -> list[Remark]:

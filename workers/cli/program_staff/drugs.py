@@ -22,11 +22,12 @@ from handlers.drugs.strengths import apply_strengths
 from handlers.drugs.table import DrugFiles, normalize_labeler_code, normalize_package_or_product_code
 from handlers.drugs.unknown_drugs import unknown_drugs
 from messages.errors import Permanent, PmpError, Transient
+from messages.values.date_display import format_date
 from messages.values.identifiers import normalize_ndc
 from store.dispensing import drugs as store_drugs
 from store.dispensing.drugs import Drug, resolve_drug
 from workers.cli.app import POSITIVE, AsJson, DryRun, WrongUse, load_site_settings, open_existing_store, store_to_change
-from workers.cli.output import print_json, print_line, print_list, print_result
+from workers.cli.output import format_stored_date, print_json, print_line, print_list, print_result
 from workers.cli.program_staff.drug_loads import (
     download,
     download_bulk,
@@ -42,19 +43,19 @@ from workers.settings import Settings
 
 app = App(name="drugs", help="Update, list or look up the drugs that must be reported.")
 
-Schedule = Annotated[str, Parameter(help="Only this schedule: II, III, IV or V.")]
-Details = Annotated[bool, Parameter(negative="", help="List every row that was completed, corrected or left out.")]
+Schedule = Annotated[str, Parameter(help="Filter by schedule: II, III, IV or V.")]
+Details = Annotated[bool, Parameter(negative="", help="List every row that was completed, corrected or skipped.")]
 
 
 @app.command
 async def update(*, dry_run: DryRun = False, details: Details = False, json: AsJson = False) -> None:
-    """Download the FDA's NDC directory and its bulk ingredients, and load them. Run this every week.
+    """Download and load the FDA's NDC Directory and bulk ingredients. Run this command weekly.
 
-    Your corrections and discontinued products stay. If the download or the
-    load fails, the table stays as it was. PMP_DRUG_DIRECTORY_URL names the file.
+    Your corrections and discontinued products are kept. If the download or the load fails, the drug table is not
+    changed. PMP_DRUG_DIRECTORY_URL sets the file to download.
 
-    The bulk ingredients are in ndc_unfinished.zip, beside that file. If only
-    they fail, the directory is loaded, and the command then reports the failure.
+    The bulk ingredients are downloaded from ndc_unfinished.zip in the same location. If only that file fails, the
+    directory is still loaded, and the command then reports the failure.
     """
     settings = load_site_settings()
     files = DrugFiles(settings.programme.ndc_digits)
@@ -70,7 +71,7 @@ async def update(*, dry_run: DryRun = False, details: Details = False, json: AsJ
         is_bulk_expected = _is_from_fda(settings) or await store.read(store_drugs.has_bulk)
     print_report(files, loaded, dry_run=dry_run, details=details, json=json)
     if bulk_error:
-        text = f"The directory {'would be' if dry_run else 'is'} loaded, but not the bulk ingredients. {bulk_error}"
+        text = f"The directory {'would be' if dry_run else 'was'} loaded, but not the bulk ingredients. {bulk_error}"
         if is_bulk_expected:
             raise Transient(text) if isinstance(bulk_error, Transient) else Permanent(text)
         print_notice(f"warning: {text}")
@@ -99,30 +100,27 @@ async def load(
     ] = None,
     /,
     *,
-    example: Annotated[bool, Parameter(negative="", help="Load made-up drugs, to try things out.")] = False,
+    example: Annotated[bool, Parameter(negative="", help="Load fictional example drugs for testing.")] = False,
     dry_run: DryRun = False,
     details: Details = False,
     json: AsJson = False,
 ) -> None:
-    """Load the FDA's NDC directory, or your own corrections, from files.
+    """Load the FDA's NDC Directory, or your own corrections, from files.
 
-    If a file has an error, nothing is loaded, and the line is named.
+    If a file contains an error, the line number is reported and nothing is loaded.
 
-    The directory is read as the FDA publishes it. It replaces the made-up
-    examples, but not your corrections. Discontinued products stay. The bulk
-    ingredients in ndc_unfinished.zip never replace a finished product.
+    The directory is read in the format that the FDA publishes. It replaces the example drugs, but not your corrections.
+    Discontinued products are kept. The bulk ingredients in ndc_unfinished.zip never replace a finished product.
 
-    A CSV file has corrections, in the columns ndc, name, schedule, class,
-    monitoring and for_animals. "monitoring" is over_48_hours or any_supply.
-    "for_animals" is yes or no. Write NDCs with hyphens. Without its last group,
-    an NDC means all packages of a product.
+    A CSV file of corrections has the columns ndc, name, schedule, class, monitoring and for_animals. "monitoring" is
+    over_48_hours or any_supply, and "for_animals" is yes or no. Enter NDCs with hyphens. An NDC without its last
+    segment applies to all packages of the product.
 
-    It can have three more columns: ingredient,strength,form. Examples are
-    oxycodone,10 mg,tablet and fentanyl,25 mcg/h,patch. Patients' histories show
-    them, and the daily amount of opioids is computed from them.
+    The file can have three additional columns: ingredient,strength,form. Examples are oxycodone,10 mg,tablet and
+    fentanyl,25 mcg/h,patch. These values appear in patient reports, and are used to calculate MME/day.
 
-    A CSV file with the column device_labeler names makers of diabetes supplies,
-    each by the first group of its NDCs.
+    A CSV file with the column device_labeler lists manufacturers of diabetes supplies by labeler code (the first
+    segment of the NDC).
     """
     if not files and not example:
         raise WrongUse("Name a file, or use --example.")
@@ -139,21 +137,23 @@ async def load(
 
 @app.command
 async def revert(
-    ndc: Annotated[str, Parameter(help="A product, a package or a labeler of devices, as in your CSV file.")],
+    ndc: Annotated[str, Parameter(help="The code of a product, package or device labeler, as in your CSV file.")],
     /,
     *,
     json: AsJson = False,
 ) -> None:
-    """Take a correction back. The FDA's entry applies again, if there is one."""
+    """Revert a correction. The FDA's entry, if there is one, applies again."""
     settings = load_site_settings()
     ndc_length = settings.programme.ndc_digits
     code = normalize_package_or_product_code(ndc, ndc_length) or normalize_labeler_code(ndc, ndc_length)
     if code is None:
-        raise WrongUse("Write a product as 0093-0058, a package as 0093-0058-01, or a labeler as 08290.")
+        raise WrongUse("Enter a product as 0093-0058, a package as 0093-0058-01, or a labeler as 08290.")
     async with store_to_change(settings) as store:
         if not await drug_changes.remove_drug_correction(store, code, now=now()):
-            raise Permanent(f"{code} has no correction. `pmp drugs list --corrections` shows those that exist.")
-    print_result({"reverted": code}, f"The correction of {code} is taken back.", json=json)
+            raise Permanent(
+                f"{code} has no correction. Run `pmp drugs list --corrections` to see the existing corrections."
+            )
+    print_result({"reverted": code}, f"The correction for {code} has been reverted.", json=json)
 
 
 @app.command
@@ -161,28 +161,34 @@ async def unknown(
     *,
     days: Annotated[
         int,
-        Parameter(help="Count the fills received in this many days.", validator=validators.Number(gte=1, lte=36_500)),
+        Parameter(help="Include fills received within this many days.", validator=validators.Number(gte=1, lte=36_500)),
     ] = 90,
     most: Annotated[
-        int, Parameter(name=("--most", "--limit"), help="Show at most this many.", validator=POSITIVE)
+        int, Parameter(name=("--most", "--limit"), help="The maximum number of results to show.", validator=POSITIVE)
     ] = 100,
     json: AsJson = False,
 ) -> None:
-    """List the dispensed NDCs that the table does not know, the most frequent first."""
+    """List dispensed NDCs that are not in the drug table, most frequent first."""
     settings = load_site_settings()
     today = settings.programme.local_date(now())
     first_day = today - timedelta(days=days - 1)
     async with open_existing_store(settings) as store:
         report = await store.read(lambda tx: unknown_drugs(tx, received_from=first_day, received_to=today))
     print_list(
-        f"Unknown drugs, received since {first_day}",
+        f"Unknown drugs, received since {format_date(first_day)}",
         report.products[:most],
-        {"ndc": lambda product: product.ndc or "no NDC", "fills": "fills", "last filled": "last_filled_on"},
+        {
+            "ndc": lambda product: product.ndc or "no NDC",
+            "fills": "fills",
+            "last filled": lambda product: format_stored_date(product.last_filled_on, short=True),
+        },
         json=json,
-        next_steps=("Run `pmp drugs update`. Add what is still unknown with `pmp drugs load FILE.csv`.",),
+        next_steps=(
+            "Run `pmp drugs update`. Then add any drugs that are still unknown with `pmp drugs load FILE.csv`.",
+        ),
     )
     if len(report.products) > most:
-        print_notice(f"{len(report.products) - most:,} more are not shown. Raise --most.")
+        print_notice(f"{len(report.products) - most:,} more are not shown. Increase --most to see them.")
 
 
 async def strengths(
@@ -191,13 +197,13 @@ async def strengths(
     *,
     json: AsJson = False,
 ) -> None:
-    """Set the strengths of opioids that are loaded as drugs. If the file has an error, nothing changes.
+    """Set the strengths of opioids in the drug table. If the file contains an error, nothing is changed.
 
-    A strength is in milligrams, or for fentanyl_patch in micrograms an hour.
-    An NDC without its last 2 digits means all packages of a product.
+    Strengths are in milligrams, or in micrograms per hour for fentanyl_patch. An NDC without its last 2 digits applies
+    to all packages of the product.
 
-    Run it after `pmp drugs load`. The strengths are corrections, and survive
-    an update. The FDA's directory has the strengths already.
+    Run this command after `pmp drugs load`. The strengths are saved as corrections, so updates do not overwrite them.
+    The FDA's directory already includes strengths.
     """
     settings = load_site_settings()
     new_strengths = read_strengths_file(file, ndc_digits=settings.programme.ndc_digits)
@@ -211,13 +217,13 @@ async def strengths(
         await drug_changes.load(store, DrugFiles(corrections={drug.ndc: drug for drug in updated_drugs}), now=now())
     if unknown_ndcs:
         print_notice(
-            f"warning: {len(unknown_ndcs)} strengths are not stored, because their drugs are not loaded (the first is "
-            f"{unknown_ndcs[0]}). Run `pmp drugs load`, and then this command again."
+            f"warning: {len(unknown_ndcs)} strengths were not saved because their drugs are not in the drug table "
+            f"(the first is {unknown_ndcs[0]}). Run `pmp drugs load`, and then run this command again."
         )
     if json:
         print_json({"loaded": len(new_strengths) - len(unknown_ndcs), "not_loaded": unknown_ndcs})
     else:
-        print_line(f"{len(new_strengths) - len(unknown_ndcs)} strengths are loaded.")
+        print_line(f"{len(new_strengths) - len(unknown_ndcs)} strengths loaded.")
 
 
 def _build_drug_json(drug: Drug) -> dict[str, object]:
@@ -228,13 +234,13 @@ def _build_drug_json(drug: Drug) -> dict[str, object]:
 async def list_(
     *,
     schedule: Schedule = "",
-    corrections: Annotated[bool, Parameter(negative="", help="Only your own entries.")] = False,
+    corrections: Annotated[bool, Parameter(negative="", help="List only your own corrections.")] = False,
     json: AsJson = False,
 ) -> None:
     """List the monitored drugs by NDC."""
     schedule_filter = read_schedule(schedule)
     if schedule_filter is None:
-        raise WrongUse("--schedule takes II, III, IV or V.")
+        raise WrongUse("--schedule must be II, III, IV or V.")
     async with open_existing_store(load_site_settings()) as store:
         table = (await store.read(store_drugs.load_contents)).entries
     ndcs = sorted(ndc for ndc, entry in table.items() if entry.source == "operator" or not corrections)
@@ -262,21 +268,23 @@ async def list_(
 
 
 @app.command
-async def show(ndc: Annotated[str, Parameter(help="With or without hyphens.")], /, *, json: AsJson = False) -> None:
-    """Show how one drug is monitored.
+async def show(
+    ndc: Annotated[str, Parameter(help="The NDC, with or without hyphens.")], /, *, json: AsJson = False
+) -> None:
+    """Show how a drug is monitored.
 
-    Exit code 1: it is not monitored.
+    Exit code 1: the drug is not in the table of monitored drugs.
     """
     settings = load_site_settings()
     ndc_length = settings.programme.ndc_digits
     normalized_ndc = normalize_ndc(ndc, ndc_length)
     if normalized_ndc is None:
-        raise WrongUse(f"An NDC has {ndc_length} digits, or three groups with hyphens.")
+        raise WrongUse(f"An NDC must have {ndc_length} digits, or three segments separated by hyphens.")
     async with open_existing_store(settings) as store:
         lookup = await store.read(lambda tx: store_drugs.look_up_drugs(tx, [normalized_ndc]))
     if normalized_ndc not in lookup.monitored:
         name = lookup.unmonitored.get(normalized_ndc)
-        reason = "It is unknown" if name is None else f"The FDA lists it as {name}, without a monitored substance"
+        reason = "This NDC is unknown" if name is None else f"The FDA lists it as {name}, without a monitored substance"
         raise Permanent(f"{normalized_ndc} is not in the table of monitored drugs. {reason}.")
     drug = complete_drug(lookup.monitored[normalized_ndc])
     if json:

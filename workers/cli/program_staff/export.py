@@ -41,22 +41,25 @@ What = Literal["dispensers", "licenses", "accounts", "delegates", "fills", "revi
 
 
 async def export(
-    what: Annotated[What, Parameter(help="The table. lookups says who looked at whom.")],
-    file: Annotated[Path, Parameter(help="The new CSV file.")],
+    what: Annotated[What, Parameter(help="The table to export. `lookups` is the patient search audit.")],
+    file: Annotated[Path, Parameter(help="The CSV file to create.")],
     /,
     *,
     why: ReasonOption,
-    from_on: Annotated[str, Parameter(name="--from", help="Only fills that were filled on this day or later.")] = "",
-    to_on: Annotated[str, Parameter(name="--to", help="Only fills that were filled on this day or earlier.")] = "",
+    from_on: Annotated[str, Parameter(name="--from", help="Only fills with a fill date on or after this date.")] = "",
+    to_on: Annotated[str, Parameter(name="--to", help="Only fills with a fill date on or before this date.")] = "",
     json: AsJson = False,
 ) -> None:
-    """Write a table as CSV, in the form that `pmp import` reads. Only you can read the file, and the audit trail has the act."""
+    """Export a table as CSV, in the format that `pmp import` reads.
+
+    Only you can read the file. The export is recorded in the audit trail.
+    """
     if (from_on or to_on) and what != "fills":
-        raise WrongUse("--from and --to are only for fills.")
+        raise WrongUse("--from and --to can only be used when exporting fills.")
     first_day = parse_date_option(from_on, option="--from") if from_on else date.min
     last_day = parse_date_option(to_on, option="--to") if to_on else date.max
     if first_day > last_day:
-        raise WrongUse("--from is after --to.")
+        raise WrongUse("--from must not be after --to.")
     settings = load_site_settings()
     operator_decision = build_decision(settings, why)
     table = TABLES[what]
@@ -64,7 +67,7 @@ async def export(
     written_count = 0
     skipped_count = 0
     async with store_to_change(settings) as store:
-        with create_private_file(file) as out, progress_bar(f"Export {what}", quiet=json) as bar:
+        with create_private_file(file) as out, progress_bar(f"Exporting {what}", quiet=json) as bar:
             # Audit the start as well, because an export that is killed also leaves data on the disk.
             await store.write(lambda tx: operator_decision.record(tx, "export begun", audit_subject))
             writer = csv.writer(out)
@@ -86,7 +89,8 @@ async def export(
         print_line(f"Wrote {format_count(written_count, 'row')} to {file}.")
     if skipped_count:
         print_notice(
-            f"Left out: {format_count(skipped_count, 'review')} of patients without a fill. The store has no name for them."
+            f"Skipped: {format_count(skipped_count, 'review')} of patients with no fills, "
+            "whose names are not in the database."
         )
 
 
@@ -108,7 +112,10 @@ def create_private_file(file: Path) -> Iterator[IO[str]]:
     check_writable(file, must_be_new=True)
     partial_file = file.with_name(f"{file.name}.part")
     if os.path.lexists(partial_file):
-        raise Invalid(f"{partial_file} exists. Another export runs, or one was killed: then delete that file.")
+        raise Invalid(
+            f"{partial_file} already exists, so another export is running or was interrupted. "
+            "If none is running, delete that file."
+        )
     with open_for_writing(
         partial_file, "x", encoding="utf-8-sig"
     ) as out:  # Excel reads UTF-8 only behind a byte order mark.

@@ -50,22 +50,24 @@ from workers.history_client import HistoryClient, NotAnswered
 from workers.patient_report.gaps import list_similar_persons
 from workers.patient_report.page import answer_page
 
-app = App(name="history", help="Show prescription histories, as users of the program see them.")
+app = App(name="history", help="Request patient reports as a user of the program.")
 
 
 Last = Annotated[str, Parameter(help="The patient's last name.")]
-First = Annotated[str, Parameter(help="The patient's first name. For a person with one name, write FNU.")]
-Middle = Annotated[str, Parameter(help="The patient's middle name or initial. It tells namesakes apart.")]
-Sex = Annotated[Literal["F", "M"] | None, Parameter(name="--sex", help="The patient's sex, if it is known.")]
-Choose = Annotated[str, Parameter(help="If several persons are listed: the numbers that you mean, such as 1 or 1,2.")]
-Born = Annotated[date, DATE_PARAMETER, Parameter(help="The patient's date of birth, such as 1980-01-31 or 1/31/1980.")]
-Zip = Annotated[str, Parameter(name="--zip", help="The patient's ZIP code, if it is known.")]
-Account = Annotated[str, Parameter(name="--as", help="The account that asks. The request is recorded under it.")]
-Html = Annotated[Path | None, Parameter(help="Write the answer as a page for screen and paper.")]
-FromOn = Annotated[
-    date | None, DATE_PARAMETER, Parameter(help="The first day. Without it, the last 90 days are shown.")
+First = Annotated[str, Parameter(help="The patient's first name. If the patient has only one name, enter FNU.")]
+Middle = Annotated[
+    str, Parameter(help="The patient's middle name or initial, to distinguish patients with the same name.")
 ]
-ToOn = Annotated[date | None, DATE_PARAMETER, Parameter(help="The last day. Without it, it is today.")]
+Sex = Annotated[Literal["F", "M"] | None, Parameter(name="--sex", help="The patient's sex, if known.")]
+Choose = Annotated[str, Parameter(help="If several patients match, the numbers of those to include, such as 1 or 1,2.")]
+Born = Annotated[date, DATE_PARAMETER, Parameter(help="The patient's date of birth, such as 1980-01-31 or 1/31/1980.")]
+Zip = Annotated[str, Parameter(name="--zip", help="The patient's ZIP code, if known.")]
+Account = Annotated[
+    str, Parameter(name="--as", help="The requesting account. The request is recorded under this account.")
+]
+Html = Annotated[Path | None, Parameter(help="Save the result to this file as a printable HTML page.")]
+FromOn = Annotated[date | None, DATE_PARAMETER, Parameter(help="The start date. Default: the last 90 days are shown.")]
+ToOn = Annotated[date | None, DATE_PARAMETER, Parameter(help="The end date. Default: today.")]
 
 
 @dataclass(frozen=True, slots=True)
@@ -96,36 +98,39 @@ async def patient(
     middle: Middle = "",
     gender: Sex = None,
     choose: Choose = "",
-    add: Annotated[str, Parameter(help="The numbers of similar persons whose fills the report shall include.")] = "",
+    add: Annotated[
+        str, Parameter(help="The numbers of similar patients whose fills should be included in the report.")
+    ] = "",
     animal: Annotated[
-        str | None, Parameter(help='The name of an animal, or "" for any. The other facts then describe its owner.')
+        str | None,
+        Parameter(help='The name of the animal, or "" for any animal. The other options then describe the owner.'),
     ] = None,
-    animal_born: Annotated[
-        date | None, DATE_PARAMETER, Parameter(help="The animal's own date of birth, if it is known.")
-    ] = None,
+    animal_born: Annotated[date | None, DATE_PARAMETER, Parameter(help="The animal's date of birth, if known.")] = None,
     from_on: Annotated[
-        date | None, DATE_PARAMETER, Parameter(help="The first day, if not that of the usual period.")
+        date | None, DATE_PARAMETER, Parameter(help="The start date. Default: the start of the standard report period.")
     ] = None,
     to_on: ToOn = None,
-    on_behalf_of: Annotated[str, Parameter(help="The supervisor's account, if a delegate asks.")] = "",
-    reason: Annotated[str, Parameter(help="The reason, if an administrator asks.")] = "",
-    case_number: Annotated[str, Parameter(help="The case, if an investigator or a medical examiner asks.")] = "",
+    on_behalf_of: Annotated[str, Parameter(help="The supervisor's account, for a request by a delegate.")] = "",
+    reason: Annotated[str, Parameter(help="The reason, for a request by an administrator.")] = "",
+    case_number: Annotated[
+        str, Parameter(help="The case number, for a request by an investigator or medical examiner.")
+    ] = "",
     died: Annotated[
-        date | None, DATE_PARAMETER, Parameter(help="The date of death, if a medical examiner asks.")
+        date | None, DATE_PARAMETER, Parameter(help="The date of death, for a request by a medical examiner.")
     ] = None,
     html: Html = None,
     json: AsJson = False,
 ) -> int:
-    """Show the prescription history of a patient.
+    """Show a patient report.
 
-    It asks through RabbitMQ, as a portal does. Nobody else can open the answer.
-    If several persons are possible, it lists them and reads your choice, unless you give --choose or --json.
-    If the report names a similar person who is your patient too, ask again with --add.
+    The request is sent through RabbitMQ, as it is from a portal, and the reply is encrypted so that only you can read
+    it. If several patients match, you are prompted to choose, unless you use --choose or --json. If the report lists a
+    similar patient who is the same person, run the command again with --add.
 
-    Exit code 1: there is no report. The output says what to do.
+    Exit code 1: no report was produced. The output explains what to do.
     """
     if to_on is not None and from_on is None:
-        raise WrongUse("--to-on needs --from-on.")
+        raise WrongUse("--to-on requires --from-on.")
     options = _ReportOptions(
         choose=_parse_person_numbers(choose, "--choose"),
         add=_parse_person_numbers(add, "--add"),
@@ -154,16 +159,16 @@ async def patient(
 async def fills(
     *,
     account: Account,
-    prescriber: Annotated[str, Parameter(help="The DEA number or NPI of a prescriber. Only for administrators.")] = "",
-    pharmacy: Annotated[str, Parameter(help="A number of a pharmacy. Only for administrators.")] = "",
-    reason: Annotated[str, Parameter(help="The reason, if an administrator asks.")] = "",
+    prescriber: Annotated[str, Parameter(help="A prescriber's DEA number or NPI. For administrators only.")] = "",
+    pharmacy: Annotated[str, Parameter(help="A pharmacy's identification number. For administrators only.")] = "",
+    reason: Annotated[str, Parameter(help="The reason, for a request by an administrator.")] = "",
     from_on: FromOn = None,
     to_on: ToOn = None,
     json: AsJson = False,
 ) -> int:
-    """List all fills that pharmacies reported under a prescriber's own numbers.
+    """List all fills that pharmacies reported under a prescriber's own identification numbers.
 
-    An administrator lists those of any prescriber or pharmacy.
+    Administrators can list the fills of any prescriber or pharmacy.
     """
     request_fields = {"prescriber": prescriber or None, "pharmacy": pharmacy or None, "reason": reason or None}
 
@@ -189,7 +194,9 @@ async def copy(
     born: Born,
     account: Account,
     document: Annotated[Path, Parameter(help="A scan of the patient's identity document. Only its hash is sent.")],
-    document_kind: Annotated[Literal["drivers_license", "state_id", "passport", "other"], Parameter(help="Its kind.")],
+    document_kind: Annotated[
+        Literal["drivers_license", "state_id", "passport", "other"], Parameter(help="The type of identity document.")
+    ],
     zip_code: Zip = "",
     middle: Middle = "",
     gender: Sex = None,
@@ -197,7 +204,7 @@ async def copy(
     html: Html = None,
     json: AsJson = False,
 ) -> int:
-    """Make the patient's own copy, with the list of who looked. Only administrators can do this."""
+    """Create the patient's copy of a report, including who accessed the patient's records. For administrators only."""
     criteria = _build_criteria(last, first, born, zip_code, middle, gender)
     options = _ReportOptions(choose=_parse_person_numbers(choose, "--choose"), add=(), html=html, json=json)
     sha256 = hashlib.sha256(read_file_bytes(document)).hexdigest()
@@ -216,12 +223,12 @@ async def card(
     /,
     *,
     born: Annotated[
-        date, DATE_PARAMETER, Parameter(help="The holder's date of birth, such as 1980-01-31 or 1/31/1980.")
+        date, DATE_PARAMETER, Parameter(help="The cardholder's date of birth, such as 1980-01-31 or 1/31/1980.")
     ],
     account: Account,
     json: AsJson = False,
 ) -> int:
-    """Check whether a medical marijuana card is valid. Only users of the registry can do this.
+    """Verify a medical marijuana card. For Medical Marijuana Registry users only.
 
     Exit code 1: the card is not valid.
     """
@@ -267,7 +274,8 @@ def _build_criteria(
         )
     except ValidationError:
         raise WrongUse(
-            "Give both names, and the date of birth as 1980-01-31. For a person with one name, write --first FNU."
+            "Enter the first and last name, and the date of birth in the format 1980-01-31. If the "
+            "patient has only one name, use --first FNU."
         ) from None
 
 
@@ -277,13 +285,15 @@ def _build_animal(name: str | None, born: date | None) -> Animal | None:
     try:
         return Animal(name=name or None, date_of_birth=born)
     except ValidationError:
-        raise WrongUse("Give --animal as one short line, and --animal-born as 2019-04-01.") from None
+        raise WrongUse(
+            "--animal must be a short, single-line name, and --animal-born must be a date such as 2019-04-01."
+        ) from None
 
 
 def _parse_person_numbers(text: str, flag: str) -> tuple[int, ...]:
     words = text.replace(",", " ").split()
     if not all(re.fullmatch("[1-9]|10", word) for word in words):
-        raise WrongUse(f"Give {flag} the numbers of persons from 1 to 10, such as 1 or 1,2.")
+        raise WrongUse(f"{flag} must be one or more patient numbers from 1 to 10, such as 1 or 1,2.")
     return tuple(sorted({int(word) for word in words}))
 
 
@@ -293,7 +303,7 @@ def _build_period(from_on: date | None, to_on: date | None) -> Period | None:
     try:
         return Period(from_on=from_on, to_on=to_on or load_site_settings().programme.local_date(now()))
     except ValidationError:
-        raise WrongUse("The period ends before it begins.") from None
+        raise WrongUse("The end date (--to-on) must not be before the start date (--from-on).") from None
 
 
 async def _show_patient(
@@ -305,7 +315,10 @@ async def _show_patient(
     if options.add and answer.report is not None:
         similar_numbers = {person.no for person in list_similar_persons(answer.report, answer.persons)}
         if not set(options.add) <= similar_numbers:
-            raise WrongUse("The report names no similar person with a number of --add. Ask without it first.")
+            raise WrongUse(
+                "A number in --add does not match any similar patient in the report. Run the "
+                "command without --add to see the numbers."
+            )
         answer = await client.choose(options.add)
     answer = answer.model_copy(update={"animal": answer.animal or options.animal})
     _print_answer(answer, criteria, options)
@@ -313,7 +326,7 @@ async def _show_patient(
         page = answer_page(answer, criteria, client.account, programme_name=load_site_settings().programme_name)
         await asyncio.to_thread(write_page, options.html, page)
         print_notice(
-            f"The page is {options.html}. It contains patient data. Delete it when you do not need it any more."
+            f"The page was saved to {options.html}. It contains patient data, so delete it when you no longer need it."
         )
     return EXIT_OK if answer.report else EXIT_FAILURE
 
@@ -337,9 +350,9 @@ def _print_answer(answer: HistoryAnswer, criteria: Criteria, options: _ReportOpt
     elif answer.outcome != "choose":
         print_missing_report(answer, criteria)
     if answer.outcome == "choose":
-        print_notice("To choose without being asked, ask again with --choose and the numbers.")
+        print_notice("To select a patient without being prompted, run the command again with --choose and the numbers.")
     elif answer.report and not options.add and list_similar_persons(answer.report, answer.persons):
-        print_notice("To include the fills of a similar person, ask again with --add and the number.")
+        print_notice("To include a similar patient's fills, run the command again with --add and the patient's number.")
 
 
 def write_page(file: Path, page: str) -> None:
@@ -350,7 +363,9 @@ def write_page(file: Path, page: str) -> None:
 
 def _read_choice(candidates: tuple[ListedPerson, ...]) -> tuple[int, ...]:
     """Read numbers from standard input. An empty line or other numbers choose nobody."""
-    print_notice("Type the number, or several with commas if they are one patient. Press Enter to end.")
+    print_notice(
+        "Enter a number, or several numbers separated by commas if they are the same patient. Leave blank to cancel."
+    )
     typed_numbers = {word.strip() for word in sys.stdin.readline().split(",")}
     chosen = tuple(person.no for person in candidates if str(person.no) in typed_numbers)
     return chosen if len(chosen) == len(typed_numbers) else ()

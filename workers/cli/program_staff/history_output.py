@@ -31,17 +31,17 @@ def print_candidates(answer: HistoryAnswer, criteria: Criteria) -> None:
     """Print the numbered list of people who may be the requested patient."""
 
     def compare_with_request(person: ListedPerson) -> str:
-        return "same" if person.is_exact else f"other {describe_differences(person, criteria)}"
+        return "same" if person.is_exact else f"different {describe_differences(person, criteria)}"
 
     print_list(
-        "Which patient is it?",
+        "Select the patient",
         answer.persons,
         {
             "no": lambda person: person.no,
             "name": patient_name,
-            "born": lambda person: format_inline_date(person.date_of_birth),
+            "date of birth": lambda person: format_inline_date(person.date_of_birth),
             "sex": lambda person: sex(person.gender),
-            "town": lambda person: readable(person.town),
+            "city": lambda person: readable(person.town),
             "compared with your request": compare_with_request,
         },
         json=False,
@@ -58,8 +58,12 @@ def print_missing_report(answer: HistoryAnswer, criteria: Criteria) -> None:
     """Explain why an answer has no report."""
     patient = f"{criteria.first_name} {criteria.last_name}, born {format_inline_date(criteria.date_of_birth)}"
     if answer.animal is not None:
-        patient = f"an animal of {patient}"
-    print_line(f"Nobody found for {patient}." if answer.outcome == "no-data" else f"There is no report for {patient}.")
+        patient = f"an animal owned by {patient}"
+    print_line(
+        f"No matching patient was found for {patient}."
+        if answer.outcome == "no-data"
+        else f"There is no report for {patient}."
+    )
     if answer.text:
         print_wrapped(answer.text)
 
@@ -71,18 +75,19 @@ def print_patient_report(report: HistoryReport, candidates: Sequence[ListedPerso
     rows = [
         _format_patient_row(row, with_dose=report_view.is_clinical) for _, group in report_view.groups for row in group
     ]
-    columns = ("no", "filled", "drug", "qty", "days", "until", "MME a day", "prescriber", "pharmacy", "note")
+    columns = ("no", "filled", "drug", "qty", "days", "supply ends", "MME/day", "prescriber", "pharmacy", "note")
     print_table(format_count(len(rows), "fill"), columns, rows)
     for alert in report.alerts or ():
         print_wrapped(
-            f"Alert of {format_inline_date(alert.posted_at.date())} by {alert.author} ({alert.concern}): {alert.text}"
+            f"Patient alert posted on {format_inline_date(alert.posted_at.date())} by "
+            f"{alert.author} ({alert.concern}): {alert.text}"
         )
     if report.access is not None:  # Only the patient's own copy has the access log.
         print_line()
         access_rows = [
             (format_inline_date(entry.at.date()), entry.name, entry.role, entry.on_behalf_of) for entry in report.access
         ]
-        print_table("Who looked", ("day", "name", "role", "on behalf of"), access_rows, empty="nobody")
+        print_table("Who accessed these records", ("date", "name", "role", "on behalf of"), access_rows, empty="no one")
     _print_notices(report)
 
 
@@ -122,9 +127,20 @@ def _format_patient_row(row: Row, *, with_dose: bool) -> tuple[object, ...]:
 def print_activity_report(report: HistoryReport) -> None:
     """Print the fills of a prescriber or a pharmacy, newest first."""
     period = f"{format_inline_date(report.period.from_on)} to {format_inline_date(report.period.to_on)}"
-    columns = ("no", "filled", "patient", "born", "drug", "qty", "days", "prescription", "prescriber", "pharmacy")
+    columns = (
+        "no",
+        "filled",
+        "patient",
+        "date of birth",
+        "drug",
+        "qty",
+        "days",
+        "prescription",
+        "prescriber",
+        "pharmacy",
+    )
     rows = [_format_activity_row(report, fill) for fill in report.fills]
-    print_table(f"{format_count(len(rows), 'fill')} of {report.subject}, {period}", columns, rows)
+    print_table(f"{format_count(len(rows), 'fill')} for {report.subject}, {period}", columns, rows)
     for data_warning in list_cautions(report):
         print_wrapped(data_warning.text)
     print_wrapped(describe_cutoff(report))

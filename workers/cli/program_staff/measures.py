@@ -23,16 +23,21 @@ from workers.command_support.terminal import print_notice
 
 
 async def measures(
-    quarter: Annotated[str, Parameter(help="A quarter that is over, such as 2026-Q3.")],
-    file: Annotated[Path, Parameter(help="The new CSV file.")],
+    quarter: Annotated[str, Parameter(help="A completed quarter, such as 2026-Q3.")],
+    file: Annotated[Path, Parameter(help="The CSV file to create.")],
     /,
     *,
     why: ReasonOption,
-    exact: Annotated[bool, Parameter(help="Hide no cell of 1 to 10 people. For staff only.")] = False,
-    by_prescriber: Annotated[bool, Parameter(help="List each prescriber's exact figures. For staff only.")] = False,
+    exact: Annotated[bool, Parameter(help="Do not suppress counts of 1 to 10 people. For internal use only.")] = False,
+    by_prescriber: Annotated[
+        bool, Parameter(help="List exact statistics for each prescriber. For internal use only.")
+    ] = False,
     json: AsJson = False,
 ) -> None:
-    """Write a quarter's figures as CSV, with small cells hidden. Only you can read the file, and the audit trail has the act."""
+    """Export quarterly statistics as CSV, with small counts suppressed.
+
+    Only you can read the file. The export is recorded in the audit trail.
+    """
     try:
         period = Quarter.parse(quarter)
     except Invalid as error:
@@ -64,4 +69,4 @@ async def measures(
     for sentence in (*statistics.notes, *statistics.hints):
         print_notice(sentence)
     if exact or by_prescriber:
-        print_notice("The file shows small cells. Do not publish it.")
+        print_notice("The file contains unsuppressed small counts. Do not publish it.")

@@ -48,10 +48,12 @@ from workers.command_support.files import APP_ID
 from workers.factory import build_programme, now
 from workers.patient_report.side_by_side import compare_persons
 
-app = App(name="patients", help="List patients who may be one person. Compare them, merge them, or undo a merge.")
+app = App(
+    name="patients", help="Review possible patient matches and mix-ups. Merge or separate records, or undo a merge."
+)
 
 No = Annotated[int, Parameter(help="The number from `pmp patients list`.", validator=POSITIVE)]
-Administrator = Annotated[str, Parameter(name="--as", help="Your email address as an administrator.")]
+Administrator = Annotated[str, Parameter(name="--as", help="Your administrator email address.")]
 
 _FIELDS: Final = "no patient_id other_id evidence state found_at decided_at decided_by".split()
 _TIMEOUT_SECONDS: Final = 30.0
@@ -60,33 +62,42 @@ _TIMEOUT_SECONDS: Final = 30.0
 @app.command(name="list")
 async def list_(
     *,
-    state: Annotated[State, Parameter(help="Only in this state. `merged` shows what can be undone.")] = "open",
-    before: Annotated[int, Parameter(help="The last number of a page, to see the next one.")] = NO_LIMIT,
+    state: Annotated[
+        State, Parameter(help="Filter by state. Use `merged` to see the merges that can be undone.")
+    ] = "open",
+    before: Annotated[
+        int, Parameter(help="Show the next page, using the last number on the previous page.")
+    ] = NO_LIMIT,
     most: LimitOption = 100,
     json: AsJson = False,
 ) -> None:
-    """List the proposals without names: open ones with the likeliest first, others with the newest."""
+    """List possible patient matches and mix-ups, without names.
+
+    Open items are sorted by likelihood, and all others by date, newest first.
+    """
     async with open_existing_store(load_site_settings()) as store:
         ranked_proposals = await store.read(lambda tx: proposals.load_ranked_page(tx, state, before=before, limit=most))
     current_time = now()
     print_list(
-        f"Patients to compare ({state.replace('_', ' ')})",
+        f"Patient matching ({state.replace('_', ' ')})",
         ranked_proposals,
         {
             "no": "no",
             "found": lambda proposal: f"{format_age(proposal.found_at, current_time)} ago",
-            "question": _phrase_question,
+            "type": _describe_type,
             "evidence": lambda proposal: _format_evidence(proposal.evidence, with_details=False),
         },
         json=json,
         fields=_FIELDS,
-        next_steps=["`pmp patients show NO --why …` shows the persons side by side, and records that you saw them."],
+        next_steps=[
+            "Run `pmp patients show NO --why …` to compare the patients side by side. Your access will be recorded."
+        ],
     )
 
 
 @app.command
 async def show(no: No, /, *, why: ReasonOption, json: AsJson = False) -> None:
-    """Show the persons of a proposal side by side. This is recorded, with your reason."""
+    """Compare the patients in a possible match or mix-up side by side. Your access and reason are recorded."""
     settings = load_site_settings()
     operator_decision = build_decision(settings, why)
     policy = build_programme(settings).policy
@@ -99,24 +110,24 @@ async def show(no: No, /, *, why: ReasonOption, json: AsJson = False) -> None:
     if json:
         print_json(comparison.model_dump(mode="json", exclude_none=True))
         return
-    print_line(f"Proposal {no}: {_phrase_question(proposal)}")
+    print_line(f"Item {no}: {_describe_type(proposal)}")
     print_wrapped(
-        f"Evidence: {_format_evidence(proposal.evidence) or 'none. An administrator merged them without a proposal'}."
+        f"Evidence: {_format_evidence(proposal.evidence) or 'none. An administrator merged these records manually'}."
     )
     additional_evidence = _format_evidence([fact for fact in comparison.evidence if fact not in proposal.evidence])
     if additional_evidence:
         print_wrapped(f"Also compared: {additional_evidence}.")
     if comparison.text:
-        print_wrapped(f"The user wrote: {comparison.text}")
+        print_wrapped(f"User's comment: {comparison.text}")
     if proposal.reason:
         print_wrapped(f"{proposal.state.replace('_', ' ').capitalize()} by {proposal.decided_by}: {proposal.reason}")
     print_line()
-    columns = [f"person {number}" for number in range(1, len(comparison.persons) + 1)]
+    columns = [f"patient {number}" for number in range(1, len(comparison.persons) + 1)]
     print_table(
         "Side by side",
         ["", *columns, "compared"],
         _build_comparison_rows(comparison),
-        empty="These persons have no fills any more.",
+        empty="These patients no longer have any fills.",
     )
     print_line()
     for step in _list_next_steps(comparison):
@@ -130,20 +141,21 @@ async def merge(
     *,
     zip_codes: Annotated[
         tuple[str, ...],
-        Parameter(name="--zip", help="After tell-apart: a ZIP code of one person who has moved. Give two or more."),
+        Parameter(name="--zip", help="After tell-apart, a ZIP code of a patient who has moved. Specify two or more."),
     ] = (),
     why: ReasonOption,
     by: Administrator,
 ) -> int:
-    """Merge the two patients of a proposal. From now on they have one history.
+    """Merge the records of a possible patient match into a single prescription history.
 
-    Exit code 1: it was refused. The output says why.
+    Exit code 1: the request was rejected. The output explains why.
     """
     proposal = await _load_proposal(no)
     are_options_valid = len(zip_codes) >= 2 if proposal.is_mix else not zip_codes
     if not are_options_valid:
         raise WrongUse(
-            f"Only after `pmp patients tell-apart`, --zip says what to merge, at least twice. See `show {no}`."
+            "--zip is only used after `pmp patients tell-apart`, and must then be specified at "
+            f"least twice. See `pmp patients show {no}`."
         )
     if zip_codes:  # Each person who was told apart has the shared ID plus a suffix that is derived from the ZIP code.
         shared_id = proposal.patient_id
@@ -152,38 +164,43 @@ async def merge(
         patient_ids = [proposal.patient_id, proposal.other_id]
     target_id, *other_ids = patient_ids
     fields = {"patient_id": target_id, "same_as": tuple(other_ids)}
-    success_text = "Merged. `pmp patients list --state merged` shows the number with which you can undo it."
+    success_text = "Merged. To undo the merge, find its number with `pmp patients list --state merged`."
     return await _send_decision(PatientMerged, fields, why, by, success_text)
 
 
 @app.command
 async def decline(no: No, /, *, why: ReasonOption, by: Administrator) -> int:
-    """Decline a proposal. It returns only if there is new evidence.
+    """Decline a possible patient match or mix-up. It will be listed again only if there is new evidence.
 
-    Exit code 1: it was refused. The output says why.
+    Exit code 1: the request was rejected. The output explains why.
     """
     return await _send_decision(PatientMergeDeclined, {"proposal": no}, why, by, "Declined.")
 
 
 @app.command
 async def undo(no: No, /, *, why: ReasonOption, by: Administrator) -> int:
-    """Undo a merge. Each person gets back the fills from before.
+    """Undo a merge, and return each fill to its original patient.
 
-    Exit code 1: it was refused. The output says why.
+    Exit code 1: the request was rejected. The output explains why.
     """
     return await _send_decision(PatientMergeUndone, {"proposal": no}, why, by, "The patients are separate again.")
 
 
 @app.command(name="tell-apart", alias="told-apart")
 async def tell_apart(no: No, /, *, why: ReasonOption, by: Administrator) -> int:
-    """Separate two persons who share a report. From now on the ZIP code, middle name and identity number tell them apart.
+    """Separate the records of two people who appear in the same patient report.
 
-    Exit code 1: it was refused. The output says why.
+    From then on, they are distinguished by ZIP code, middle name and ID number.
+
+    Exit code 1: the request was rejected. The output explains why.
     """
     proposal = await _load_proposal(no)
     if not proposal.is_mix:
-        raise WrongUse(f"The persons of proposal {no} are separate. `pmp patients decline` keeps them separate.")
-    success_text = "The persons are told apart. Each has a report of their own now."
+        raise WrongUse(
+            f"The patients in item {no} already have separate records. Run `pmp patients "
+            "decline` to keep them separate."
+        )
+    success_text = "The records have been separated. Each patient now has their own report."
     return await _send_decision(PatientToldApart, {"patient_id": proposal.patient_id}, why, by, success_text)
 
 
@@ -196,11 +213,13 @@ async def _load_proposal(number: int) -> proposals.Proposal:
 
 
 def _build_not_found_error(number: int) -> Permanent:
-    return Permanent(f"There is no proposal {number}. `pmp patients list` shows all.")
+    return Permanent(
+        f"There is no possible patient match or mix-up {number}. Run `pmp patients list` to see the numbers."
+    )
 
 
-def _phrase_question(proposal: proposals.Proposal) -> str:
-    return "Does one report show two persons?" if proposal.is_mix else "Are they one person?"
+def _describe_type(proposal: proposals.Proposal) -> str:
+    return "Possible patient mix-up" if proposal.is_mix else "Possible patient match"
 
 
 async def _send_decision(
@@ -210,7 +229,7 @@ async def _send_decision(
     try:
         message = model.model_validate({**fields, "administrator": administrator, "reason": reason})
     except ValueError:
-        raise WrongUse("--why needs a reason, and --as an email address. Nothing was changed.") from None
+        raise WrongUse("--why must be a reason, and --as must be an email address. Nothing was changed.") from None
     async with Publisher(require_broker_url(load_site_settings()), app_id=APP_ID) as publisher:
         answer = await publisher.ask(message, timeout_seconds=_TIMEOUT_SECONDS)
     if answer.status != "accepted":
@@ -240,20 +259,21 @@ def _build_comparison_rows(comparison: Proposal) -> list[list[str]]:
 def _list_next_steps(proposal: Proposal) -> list[str]:
     number = proposal.no
     if proposal.state == "merged":
-        return [f"Two persons after all: `pmp patients undo {number} --why … --as …`"]
+        return [f"If they are different people: `pmp patients undo {number} --why … --as …`"]
     if proposal.state == "told_apart":
-        return [f"One of them has moved: `pmp patients merge {number} --zip OLD --zip NEW --why … --as …`"]
+        return [f"If one of them has moved: `pmp patients merge {number} --zip OLD --zip NEW --why … --as …`"]
     if proposal.kind == "tell_apart":
         undo_first = [
-            f"This patient was merged. If that was wrong: `pmp patients undo {merge_number} --why … --as …`"
+            "This patient's records were merged. If that was a mistake: `pmp patients "
+            f"undo {merge_number} --why … --as …`"
             for merge_number in proposal.merges
         ]
         return [
             *undo_first,
-            f"Two persons: `pmp patients tell-apart {number} --why … --as …`",
-            f"One person: `pmp patients decline {number} --why … --as …`",
+            f"Different people: `pmp patients tell-apart {number} --why … --as …`",
+            f"Same person: `pmp patients decline {number} --why … --as …`",
         ]
     return [
-        f"One person: `pmp patients merge {number} --why … --as …`",
-        f"Two persons: `pmp patients decline {number} --why … --as …`",
+        f"Same person: `pmp patients merge {number} --why … --as …`",
+        f"Different people: `pmp patients decline {number} --why … --as …`",
     ]

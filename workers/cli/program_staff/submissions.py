@@ -11,12 +11,14 @@ from __future__ import annotations
 
 import json as jsonlib
 from collections.abc import Mapping, Sequence
+from datetime import UTC
 from typing import Annotated, Literal
 
 from cyclopts import App, Parameter
 
 from messages.answer import Answer
 from messages.errors import Permanent
+from messages.values.date_display import format_datetime
 from store.contract import Row
 from store.dispensing import submissions
 from workers.cli.app import (
@@ -29,6 +31,7 @@ from workers.cli.app import (
     open_existing_store,
 )
 from workers.cli.output import (
+    format_stored_date,
     format_timestamp,
     print_fields,
     print_json,
@@ -40,7 +43,7 @@ from workers.cli.output import (
 
 Report = Mapping[str, object]
 
-app = App(name="submissions", help="List the files and records that pharmacies sent, and see their reports.")
+app = App(name="submissions", help="List pharmacy submissions, and view their file status reports.")
 
 Outcome = Literal["any", "accepted", "partly_accepted", "refused"]
 Verdict = Literal["any", "accepted", "partly_accepted", "refused", "failed", "zero_report", "test", "void"]
@@ -50,7 +53,7 @@ _FIELDS = (
 )
 _TEST_COUNT_TITLES = {
     "total": "total",
-    "valid": "checked, not stored",
+    "valid": "validated, not saved",
     "with_errors": "with errors",
     "with_warnings": "with warnings",
 }
@@ -60,16 +63,16 @@ _COUNT_KEYS = "total stored duplicates revised voided voids_not_found with_error
 @app.command(name="list")
 async def list_(
     *,
-    sender: Annotated[str, Parameter(help="Only from this broker user.")] = "",
-    status: Annotated[Outcome, Parameter(help="Only with this status.")] = "any",
-    verdict: Annotated[Verdict, Parameter(help="Only with this verdict; accepted includes partly_accepted.")] = "any",
+    sender: Annotated[str, Parameter(help="Filter by broker user.")] = "",
+    status: Annotated[Outcome, Parameter(help="Filter by status.")] = "any",
+    verdict: Annotated[Verdict, Parameter(help="Filter by verdict. `accepted` includes `partly_accepted`.")] = "any",
     before: Annotated[
-        int, Parameter(help="Only smaller numbers, to see the next page.", validator=POSITIVE)
+        int, Parameter(help="Show the next page: only submissions with a lower number.", validator=POSITIVE)
     ] = NO_LIMIT,
     most: LimitOption = 100,
     json: AsJson = False,
 ) -> None:
-    """List submissions, newest first, with the number of records that still need a correction."""
+    """List submissions, newest first, with the number of records that still need to be corrected."""
     filters = {"sender": sender, "status": choice_to_filter(status), "verdict": choice_to_filter(verdict)}
     async with open_existing_store(load_site_settings()) as store:
         rows = await store.read(lambda tx: submissions.load_page(tx, **filters, before=before, limit=most))
@@ -87,13 +90,13 @@ async def list_(
         },
         json=json,
         fields=_FIELDS,
-        next_steps=["`pmp submissions report NO` shows what was wrong"],
+        next_steps=["Run `pmp submissions report NO` to see a submission's errors and warnings"],
     )
 
 
 @app.command
 async def show(no: Number, /, *, json: AsJson = False) -> None:
-    """Show one submission, and for each pharmacy what happened to its records."""
+    """Show a submission, with the record counts for each pharmacy."""
     row = await _load_submission(no)
     report = jsonlib.loads(row["report"])
     pharmacies = report["pharmacies"]
@@ -106,7 +109,7 @@ async def show(no: Number, /, *, json: AsJson = False) -> None:
     keys = ["dea", "npi", "ncpdp", *count_titles]
     table_rows = [[pharmacy[key] for key in keys] for pharmacy in pharmacies]
     print_table("Records", ["dea", "npi", "ncpdp", *count_titles.values()], table_rows)
-    print_line(f"→ `pmp submissions report {no}` lists the problems ({report['faults_total']}).")
+    print_line(f"→ Run `pmp submissions report {no}` to see the errors and warnings ({report['faults_total']}).")
 
 
 def _choose_count_columns(pharmacies: Sequence[Report]) -> dict[str, str]:
@@ -120,20 +123,20 @@ def _choose_count_columns(pharmacies: Sequence[Report]) -> dict[str, str]:
 
 @app.command(name="report")
 async def report_(no: Number, /, *, json: AsJson = False) -> None:
-    """Show the report that the sender got. --json prints exactly that."""
+    """Show the file status report for a submission. With --json, print it exactly as the sender received it."""
     report = jsonlib.loads((await _load_submission(no))["report"])
     if json:
         print_json(report)
         return
     print_list(
-        f"Problems ({len(report['faults'])} of {report['faults_total']})",
+        f"Errors and warnings ({len(report['faults'])} of {report['faults_total']})",
         report["faults"],
         {
             "check": "check",
             "severity": "severity",
             "pharmacy": lambda error: error.get("pharmacy"),
             "prescription": "prescription",
-            "filled": lambda error: error.get("fill_date"),
+            "filled": lambda error: format_stored_date(error.get("fill_date") or "", short=True),
             "field": lambda error: error["field"] or error["segment"],
             "message": "message",
         },
@@ -168,10 +171,11 @@ def print_reply(name: str, answer: Answer) -> None:
         print_wrapped(f"{error.field}: {error.text} ({error.code})", indent="  ", rest="    ")
     if answer.until is not None:
         print_line(
-            f"  It waits until {answer.until:%Y-%m-%d %H:%M} UTC at most. `pmp trace {answer.message_id}` shows more."
+            f"  The message is deferred until {format_datetime(answer.until, UTC)} at the latest. Run "
+            f"`pmp trace {answer.message_id}` for details."
         )
     if answer.status == "failed":
-        print_line("An operator must look at it: see `pmp dead-letters list`.")
+        print_line("An operator needs to review this message. See `pmp dead-letters list`.")
 
 
 def print_status_report(name: str, report: Report) -> None:
@@ -213,7 +217,7 @@ def _describe_location(error: Report, *, with_pharmacy: bool) -> str:
     if error.get("prescription"):
         location += f", prescription {error['prescription']}"
         if error.get("fill_date"):
-            location += f", filled {error['fill_date']}"
+            location += f", filled {format_stored_date(str(error['fill_date']))}"
     return location
 
 

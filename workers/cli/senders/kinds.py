@@ -40,31 +40,34 @@ from workers.command_support.files import APP_ID, prefix_errors_with_path, read_
 from workers.command_support.terminal import print_notice
 from workers.web import specifications
 
-app = App(name="kinds", help="List the kinds of messages. Show what one must contain, and what is answered.")
+app = App(name="kinds", help="List the message types, and show the format of each message and its reply.")
 
 _FORMATS = {"openapi": specifications.openapi, "asyncapi": specifications.asyncapi}
 
-KindName = Annotated[str, Parameter(help="For example ticket.opened. `pmp kinds list` shows all.")]
+KindName = Annotated[
+    str, Parameter(help="The message type, such as ticket.opened. Run `pmp kinds list` to see all types.")
+]
 
 
 @app.command(name="list")
 def list_(*, json: AsJson = False) -> None:
-    """List every kind of message.
+    """List every message type.
 
-    "waits for" is the field that names something which must exist first. Until then the message waits.
+    The "depends on" column shows the field that refers to a record that must exist first. The message is deferred until
+    that record exists.
     """
     print_list(
-        "Kinds of messages",
+        "Message types",
         [_describe_kind(model) for model in kinds().values()],
-        {"kind": "kind", "waits for": "builds_on", "meaning": "says"},
+        {"type": "kind", "depends on": "builds_on", "description": "says"},
         json=json,
-        next_steps=["`pmp kinds show KIND` shows properties, JSON Schema, a sample and the answer"],
+        next_steps=["Run `pmp kinds show KIND` to see the properties, JSON Schema, sample message and reply"],
     )
 
 
 @app.command
 def show(kind: KindName, /, *, json: AsJson = False) -> None:
-    """Show how to send one kind: AMQP properties, JSON Schema of the body, a sample, and JSON Schema of the answer."""
+    """Show how to send a message type: its AMQP properties, a sample, and the JSON Schemas of the body and the reply."""
     model = find_model(kind)
     schema = build_json_schema(model)
     sample = _build_sample(model)
@@ -87,17 +90,21 @@ def show(kind: KindName, /, *, json: AsJson = False) -> None:
     ]
     print_table("AMQP properties", ["property", "required", "value"], rows)
     print_line(
-        f"Body: {jsonlib.dumps(schema, indent=2) if schema else 'the bytes of an ASAP file. `pmp check` checks one.'}"
+        "Body: "
+        f"{jsonlib.dumps(schema, indent=2) if schema else 'the contents of an ASAP file. Validate it with `pmp check`.'}"
     )
     print_line(f"Sample: {sample if isinstance(sample, str) else jsonlib.dumps(sample, indent=2)}")
-    print_line(f"Answer: {jsonlib.dumps(answer_schema, indent=2)}")
+    print_line(f"Reply: {jsonlib.dumps(answer_schema, indent=2)}")
 
 
 @app.command
 def describe(
-    format_: Annotated[Literal["openapi", "asyncapi"], Parameter(help="openapi: for HTTP. asyncapi: for RabbitMQ.")], /
+    format_: Annotated[
+        Literal["openapi", "asyncapi"], Parameter(help="Use openapi for HTTP, or asyncapi for RabbitMQ.")
+    ],
+    /,
 ) -> None:
-    """Print a description of all kinds for programs, such as generators of clients."""
+    """Print a machine-readable specification of all message types, for example to generate a client."""
     print_json(_FORMATS[format_]())
 
 
@@ -111,8 +118,10 @@ def find_model(kind: str) -> type[Message]:
     if model is None:
         family = kind.partition(".")[0]
         suggestions = get_close_matches(kind, kinds()) or [name for name in kinds() if name.startswith(f"{family}.")]
-        advice = f"Did you mean {' or '.join(suggestions)}?" if suggestions else "`pmp kinds list` shows all."
-        raise WrongUse(f'Unknown kind of message "{kind}". {advice}')
+        advice = (
+            f"Did you mean {' or '.join(suggestions)}?" if suggestions else "Run `pmp kinds list` to see all types."
+        )
+        raise WrongUse(f'Unknown message type "{kind}". {advice}')
     return model
 
 
@@ -122,33 +131,40 @@ def describe_amqp_properties(model: type[Message]) -> list[dict[str, object]]:
     rows = [
         ("exchange", True, INBOUND),
         ("routing key", True, model.kind),
-        ("mandatory", True, "true: then RabbitMQ returns a message that no queue takes"),
+        ("mandatory", True, "true, so that RabbitMQ returns a message that cannot be routed to a queue"),
         ("delivery_mode", True, "2 (persistent)"),
         (
             "message_id",
             True,
-            "your own id, at most 255 bytes. The same id means the same message: it takes effect once",
+            "a unique ID that you choose, up to 255 bytes. Messages with the same ID are processed only once",
         ),
         ("type", True, model.kind),
         ("content_type", True, model.content_type),
         (
             "user_id",
             True,
-            "your broker user. It must be allowed to send this kind (PMP_PUBLISHERS)"
+            "your broker user, which must be allowed to send this message type (PMP_PUBLISHERS)"
             + _describe_required_groups(model),
         ),
+        (
+            "timestamp",
+            False,
+            "the time you sent the message. Always set it: recovery and on-time reporting depend on it",
+        ),
         ("content_encoding", False, "gzip, if the body is compressed"),
-        ("reply_to", False, "the queue for the answer. Its correlation_id is your message_id"),
+        ("reply_to", False, "the queue for the reply. The reply's correlation_id is your message_id"),
     ]
     if is_file:
-        rows.append(("header file_name", False, "the name of the file, for reports"))
+        rows.append(("header file_name", False, "the file name to show in the file status report"))
     return [{"name": name, "required": required, "value": value} for name, required, value in rows]
 
 
 def _describe_required_groups(model: type[Message]) -> str:
     """Name the groups of people on whose behalf the sender must be allowed to act, unless it may act on its own."""
     groups = [group.replace("_", " ") for group in model.acted_by.values() if group != "anyone"]
-    return f" and speak for {' or '.join(groups)} (PMP_SPEAKS_FOR)" if groups and not model.sender_may_act else ""
+    return (
+        f" and act on behalf of {' or '.join(groups)} (PMP_SPEAKS_FOR)" if groups and not model.sender_may_act else ""
+    )
 
 
 def build_json_schema(model: type[Message]) -> Mapping[str, object] | None:
@@ -180,17 +196,17 @@ def _build_sample(model: type[Message]) -> object:
 
 async def publish(
     kind: KindName,
-    file: Annotated[Path, Parameter(help="The file with the body: JSON, or an ASAP file.")],
+    file: Annotated[Path, Parameter(help="The file that contains the message body, in JSON or ASAP format.")],
     /,
     *,
     message_id: MessageId = "",
-    wait: Annotated[bool, Parameter(negative="", help="Wait for the answer.")] = False,
+    wait: Annotated[bool, Parameter(negative="", help="Wait for the reply.")] = False,
     timeout_seconds: TimeoutOption = 60.0,
     json: AsJson = False,
 ) -> int:
-    """Send one message. When this ends, RabbitMQ has stored it.
+    """Publish one message. The command returns after RabbitMQ has stored the message.
 
-    Exit code 1: the answer is not "accepted".
+    Exit code 1: the status of the reply is not "accepted".
     """
     settings = load_site_settings()
     model = find_model(kind)
@@ -218,7 +234,8 @@ async def publish(
                 )
         except (BrokerAway, CancelledError):
             print_notice(
-                f"It may have arrived. Repeat the command with --message-id {message_id}: then it takes effect only once."
+                "The message may have been received. Repeat the command with --message-id "
+                f"{message_id} so that it is processed only once."
             )
             raise
     _print_outcome(kind, message_id, answer, json=json)
@@ -234,4 +251,4 @@ def _print_outcome(kind: str, message_id: str, answer: Answer | None, *, json: b
     elif answer is not None:
         print_reply(message_id, answer)
     else:
-        print_line(f"Sent as {message_id}. `pmp trace {message_id}` shows what happens to it.")
+        print_line(f"Sent as {message_id}. Run `pmp trace {message_id}` to track the message.")

@@ -21,7 +21,7 @@ from messages.dispensation import DispensationListRequested
 from messages.list import PUBLIC_LISTS, LinkedPerson, ListedPatient, ListedStep, ListName, ListPage, ListRequested
 from messages.lists.today import TodayRow
 from workers.cli.app import EXIT_FAILURE, EXIT_OK, AsJson, WrongUse, load_site_settings, require_broker_url
-from workers.cli.output import format_timestamp, print_json, print_list, print_table
+from workers.cli.output import format_table_time, print_json, print_list, print_table
 from workers.cli.program_staff.submissions import print_reply
 from workers.client import Publisher
 from workers.command_support.files import APP_ID
@@ -34,24 +34,26 @@ _TIMEOUT_SECONDS = 30.0
 
 
 async def lists(
-    name: Annotated[ListName | None, Parameter(help="The list. Without it, all lists are named.")] = None,
+    name: Annotated[
+        ListName | None, Parameter(help="The name of the list. Omit it to see all available lists.")
+    ] = None,
     /,
     *,
-    account: Annotated[str, Parameter(name="--as", help="The account that reads.")] = "",
-    applicant: Annotated[str, Parameter(help="The registration whose applicant reads.")] = "",
-    administrator: Annotated[str, Parameter(help="The email address of the administrator who reads.")] = "",
-    staff: Annotated[str, Parameter(help="The email address of the member of support who reads.")] = "",
-    address: Annotated[str, Parameter(help="The email address of someone who reads without an account.")] = "",
-    on_behalf_of: Annotated[str, Parameter(help="The supervisor's account, if a delegate reads.")] = "",
-    only: Annotated[str, Parameter(help="Only the row with this id.")] = "",
-    state: Annotated[str, Parameter(help="Only rows in this state, if the list has states.")] = "",
-    search: Annotated[str, Parameter(help="A name, address or number, if the list can be searched.")] = "",
-    after: Annotated[str, Parameter(help="The next page. The page before says which value to use.")] = "",
+    account: Annotated[str, Parameter(name="--as", help="View the list as this account.")] = "",
+    applicant: Annotated[str, Parameter(help="View the list as the applicant with this registration ID.")] = "",
+    administrator: Annotated[str, Parameter(help="View the list as the administrator with this email address.")] = "",
+    staff: Annotated[str, Parameter(help="View the list as the help desk staff member with this email address.")] = "",
+    address: Annotated[str, Parameter(help="View the list as a person with this email address and no account.")] = "",
+    on_behalf_of: Annotated[str, Parameter(help="The supervisor's account, when viewing the list as a delegate.")] = "",
+    only: Annotated[str, Parameter(help="Show only the row with this ID.")] = "",
+    state: Annotated[str, Parameter(help="Filter by state, if the list has states.")] = "",
+    search: Annotated[str, Parameter(help="A name, address or number to search for, if the list is searchable.")] = "",
+    after: Annotated[str, Parameter(help="Show the next page, using the value printed below the previous page.")] = "",
     json: AsJson = False,
 ) -> int:
-    """Show one page of a list. Without a person, your broker user reads its own list, as a pharmacy does.
+    """Show one page of a list. If no user is specified, your broker user's own list is shown, as for a pharmacy.
 
-    Exit code 1: the reader may not see this list.
+    Exit code 1: the user does not have permission to view this list.
     """
     if name is None:
         _print_available_lists(json=json)
@@ -65,10 +67,10 @@ async def lists(
     }
     named_people = [person for person in people.values() if person]
     if len(named_people) > 1:
-        raise WrongUse("Give one of --as, --applicant, --administrator, --staff and --address.")
+        raise WrongUse("Specify only one of --as, --applicant, --administrator, --staff and --address.")
     is_own_list = not named_people and name not in PUBLIC_LISTS
     if is_own_list and (state or search):
-        raise WrongUse("--state and --search need a person who reads, such as --administrator.")
+        raise WrongUse("--state and --search require an option that specifies a user, such as --administrator.")
     options = people | {"on_behalf_of": on_behalf_of, "only": only, "after": after, "state": state, "search": search}
     request_fields = {field: value or None for field, value in options.items()}
     async with Publisher(require_broker_url(load_site_settings()), app_id=APP_ID) as publisher:
@@ -90,7 +92,7 @@ async def lists(
 async def _request_own_page(publisher: Publisher, name: ListName, *, only: str, after: str) -> ListPage:
     pharmacy_lists = get_args(DispensationListRequested.model_fields["list"].annotation)
     if name not in pharmacy_lists:
-        raise WrongUse("Say who reads this list. `pmp lists` shows which option it needs.")
+        raise WrongUse("Specify the user who is viewing this list. Run `pmp lists` to see which option is required.")
     question = {"list": name, "only": only or None, "after": after or None}
     answer = await publisher.ask(DispensationListRequested.model_validate(question), timeout_seconds=_TIMEOUT_SECONDS)
     if answer.result is None:
@@ -133,7 +135,7 @@ def _show(page: ListPage) -> None:
     rows = [[_format_cell(getattr(item, column)) for column in columns] for item in page.items]
     print_table(page.list.replace("_", " ").capitalize(), [name.replace("_", " ") for name in columns], rows)
     if page.next:
-        print_notice(f"There are more: add --after '{page.next}'.")
+        print_notice(f"To see more, add --after '{page.next}'.")
 
 
 def _format_cell(value: object) -> object:
@@ -147,7 +149,7 @@ def _format_cell(value: object) -> object:
         case Mapping():  # a file status report, or a validation error in one
             cell = value.get("text") or value.get("message")
         case datetime():
-            cell = format_timestamp(value.isoformat())
+            cell = format_table_time(value)
         case tuple():
             item_cells = [_format_cell(item) for item in value]
             cell = "; ".join(str(item_cell) for item_cell in item_cells if item_cell)

@@ -49,11 +49,14 @@ from workers.factory import now
 
 
 def check(
-    file: Annotated[Path, Parameter(help="An ASAP file. It may be zipped or gzipped.")], /, *, json: AsJson = False
+    file: Annotated[Path, Parameter(help="An ASAP file, optionally compressed with ZIP or gzip.")],
+    /,
+    *,
+    json: AsJson = False,
 ) -> int:
-    """Check an ASAP file without sending it. This needs no RabbitMQ and no database.
+    """Validate an ASAP file without submitting it. RabbitMQ and the database are not required.
 
-    Exit code 1: not everything would be accepted.
+    Exit code 1: some or all of the file would be rejected.
     """
     settings = load_site_settings()
     body = pack_file(file, use_gzip=None, bytes_max=settings.file_bytes_max)  # what `pmp submit` would send
@@ -78,25 +81,30 @@ def check(
 
 
 async def submit(
-    *files: Annotated[Path, Parameter(help="ASAP files. They may be zipped or gzipped.")],
+    *files: Annotated[Path, Parameter(help="ASAP files, optionally compressed with ZIP or gzip.")],
     message_id: MessageId = "",
-    gzip: Annotated[bool | None, Parameter(help="Gzip the files. Default: only from 64 KiB on.")] = None,
+    gzip: Annotated[
+        bool | None, Parameter(help="Compress the files with gzip. Default: only files of 64 KiB or more.")
+    ] = None,
     timeout_seconds: TimeoutOption = 120.0,
     watch: Annotated[
-        Path | None, Parameter(help="A folder. Send each new file in it, and write the report beside it.")
+        Path | None,
+        Parameter(
+            help="A folder to watch. Each new file is submitted, and its file status report is saved next to it."
+        ),
     ] = None,
     json: AsJson = False,
 ) -> int:
-    """Send ASAP files one after the other, and show each report.
+    """Submit ASAP files one at a time, and show each file status report.
 
-    Exit code 1: not everything was accepted.
+    Exit code 1: not all files were fully accepted.
     """
     if watch is not None:
         return await _watch_folder(watch, timeout_seconds)
     if not files:
-        raise WrongUse("Name at least one file.")
+        raise WrongUse("Specify at least one file.")
     if message_id and len(files) > 1:
-        raise WrongUse("--message-id needs exactly one file.")
+        raise WrongUse("--message-id can only be used with a single file.")
     check_readable(files)
     settings = load_site_settings()
     exit_code = EXIT_OK
@@ -139,8 +147,8 @@ def _report_unfinished_files(results: Sequence[Report]) -> None:
     """Print which files have no answer, and what to do."""
     for result in results:
         if result["status"] == "unknown":
-            advice = f"Send it again with --message-id {result['message_id']}: then it counts once."
-            print_notice(f"{result['file_name']} may have arrived. {advice}")
+            advice = f"Resend it with --message-id {result['message_id']} so that it is processed only once."
+            print_notice(f"{result['file_name']} may have been received. {advice}")
     if unsent_names := [str(result["file_name"]) for result in results if result["status"] == "not_sent"]:
         print_notice(f"Not sent: {', '.join(unsent_names)}.")
 

@@ -39,13 +39,13 @@ async def send_new_files(
     folder: Path, publisher: Publisher, *, bytes_max: int, timeout_seconds: float, state: str = _STATE
 ) -> None:
     """Send new files until this is cancelled. A file without a report is sent again, and takes effect only once."""
-    print_line(f"Watching {folder}. Each file gets a report beside it. Ctrl-C stops.")
+    print_line(f"Watching {folder}. A file status report will be saved next to each file. Press Ctrl-C to stop.")
     watched = WatchedFolder(folder, state, settled_seconds=SETTLED_SECONDS)
     previous_problems: set[str] = set()  # A problem is printed once, and not again while it lasts.
     while True:
         scan = await asyncio.to_thread(watched.look, time.monotonic())
         problems = [
-            _replace_control_characters(f"{path} is skipped: {reason}.") for path, reason in scan.skipped.items()
+            _replace_control_characters(f"{path} was skipped: {reason}.") for path, reason in scan.skipped.items()
         ]
         for problem in problems:
             if problem not in previous_problems:
@@ -64,9 +64,9 @@ async def _why_not_sent(version: FileVersion, publisher: Publisher, *, bytes_max
     try:
         await _send(version, publisher, bytes_max=bytes_max, timeout_seconds=timeout_seconds)
     except BrokerAway as error:
-        return _replace_control_characters(f"{version.file.name} was not sent: {error} It is tried again.")
+        return _replace_control_characters(f"{version.file.name} was not sent: {error} It will be retried.")
     except OSError as error:
-        return _replace_control_characters(f"{version.file.name} was left out: {error.strerror}. It is tried again.")
+        return _replace_control_characters(f"{version.file.name} was skipped: {error.strerror}. It will be retried.")
     return ""
 
 
@@ -83,7 +83,9 @@ async def _send(version: FileVersion, publisher: Publisher, *, bytes_max: int, t
     except Malformed as error:
         if version.is_current():
             _save_report(
-                version, f"{_replace_control_characters(str(error))}\n", f"{name}: not sent; its report says why"
+                version,
+                f"{_replace_control_characters(str(error))}\n",
+                f"{name}: not sent; see its file status report for the reason",
             )
         return
     if answer.is_final:
@@ -96,7 +98,8 @@ def _save_report(version: FileVersion, text: str, summary: str) -> None:
     except OSError as error:
         version.is_given_up = True  # Without a report, it would be sent after every scan.
         print_notice(
-            f"The report on {_replace_control_characters(version.file.name)} cannot be written: {error.strerror}."
+            f"The file status report for {_replace_control_characters(version.file.name)} "
+            f"cannot be written: {error.strerror}."
         )
         print_line(text.rstrip())
     else:

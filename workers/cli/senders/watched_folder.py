@@ -128,14 +128,14 @@ class WatchedFolder:
 
     def _find_skip_reason(self, entry: os.DirEntry[str]) -> str:
         if entry.is_symlink():
-            return "it is a link, which could lead to any file of this machine"
+            return "it is a symbolic link, which could point to any file on this machine"
         if entry.is_dir():
-            return f"it is a folder, and only the folder {self._state} is read"
+            return f"it is a folder, and only the {self._state} subfolder is watched"
         if is_system_file(entry.name):
             return "it is a hidden file or a system file"
         if is_unfinished(entry.name):
-            return "its name marks an unfinished upload; it is sent when it is renamed"
-        return "" if entry.is_file() else "it is not an ordinary file"
+            return "its name indicates an unfinished upload; it will be sent once it is renamed"
+        return "" if entry.is_file() else "it is not a regular file"
 
 
 def begin_attempt(file: Path) -> str:

@@ -20,12 +20,13 @@ from workers.startup.portal_role import run_portal
 def portal(
     *,
     kinds: Annotated[
-        bool, Parameter(negative="", help="Only print the kinds that its pages send, for PMP_PUBLISHERS.")
+        bool,
+        Parameter(negative="", help="Print the message types that the portal sends, for PMP_PUBLISHERS, and exit."),
     ] = False,
 ) -> None:
-    """Serve the portal on PMP_PORTAL_LISTEN. SIGTERM stops it.
+    """Serve the portal on PMP_PORTAL_LISTEN. Send SIGTERM to stop it.
 
-    It needs a broker user, the public sealing key and a folder for documents, but no database.
+    The portal requires a broker user, the public sealing key and a folder for documents, but no database.
     """
     if kinds:
         print_json(list(sent_kinds(has_ehr=bool(load_environment_settings().portal_ehrs))))

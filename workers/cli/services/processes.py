@@ -19,6 +19,7 @@ from cyclopts import App, Parameter
 
 from handlers.program.dates import format_count
 from handlers.sweeps import ChoreSweep, sweeps
+from messages.values.date_display import format_date
 from store.contract import Store
 from store.engines import age
 from store.reviews import projection_progress
@@ -55,13 +56,16 @@ from workers.startup.bulk_process import BULK_COMMAND
 async def up(
     *,
     no_samples: Annotated[
-        bool, Parameter(negative="", help="Add no sample users, pharmacy or drugs, now or later: for real data.")
+        bool,
+        Parameter(
+            negative="", help="Never add sample users, a sample pharmacy or example drugs. Use this for real data."
+        ),
     ] = False,
 ) -> None:
-    """Start everything on this machine. Ctrl-C stops it.
+    """Start the complete system on this machine. Press Ctrl-C to stop it.
 
-    If PMP_AMQP_URL is not set, a private RabbitMQ is started too.
-    A new local development site makes its keys in the folder .local.
+    If PMP_AMQP_URL is not set, a local RabbitMQ is also started. A new local development site creates its keys in the
+    .local folder.
     """
     from workers.local.up import up as start  # noqa: PLC0415 - only this command needs a private RabbitMQ
     from workers.local.up import with_own_keys  # noqa: PLC0415
@@ -79,32 +83,32 @@ def _print_and_flush(line: str) -> None:
 
 
 def run() -> None:
-    """Run worker, relay, scheduler and web together. SIGTERM stops it after the current work."""
+    """Run the worker, relay, scheduler and web server in one process. SIGTERM stops it after it finishes its current work."""
     _start_roles(*ROLES)
 
 
 def worker() -> None:
-    """Handle the messages from RabbitMQ. SIGTERM stops it after the current work."""
+    """Process messages from RabbitMQ. SIGTERM stops the worker after it finishes its current work."""
     _start_roles("worker")
 
 
 def relay() -> None:
-    """Send emails, events and answers, and retry waiting messages. SIGTERM stops it."""
+    """Send emails, events and replies, and retry deferred messages. Send SIGTERM to stop the relay."""
     _start_roles("relay")
 
 
 def scheduler() -> None:
-    """Start each sweep at its time. It runs once, even with several schedulers. SIGTERM stops it."""
+    """Run the scheduled jobs. Each run happens only once, even with several schedulers. Send SIGTERM to stop the scheduler."""
     _start_roles("scheduler")
 
 
 def web() -> None:
-    """Serve the HTTP API, FHIR, the console, and the metrics of the whole site. SIGTERM stops it."""
+    """Serve the HTTP API, FHIR, the console and site-wide metrics. Send SIGTERM to stop the server."""
     _start_roles("web")
 
 
 async def migrate(*, json: AsJson = False) -> None:
-    """Create or update the tables of the database. You can repeat this safely."""
+    """Create or update the database tables. It is safe to run this command more than once."""
     settings = load_site_settings()
     url = settings.amqp_url.get_secret_value()
     async with open_store(settings) as store:
@@ -136,16 +140,16 @@ def _start_roles(*roles: Role) -> None:
     run_to_end(run_roles(settings, roles, on_ready=on_ready, bulk_command=BULK_COMMAND))
 
 
-rebuild_app = App(name="rebuild", help="Compute patient data again from the records.", help_format="plaintext")
+rebuild_app = App(name="rebuild", help="Recompute patient data from the dispensation records.", help_format="plaintext")
 
 _POLL_SECONDS = 0.5
 
 
 @rebuild_app.command
 async def treatments(*, json: AsJson = False) -> None:
-    """Compute treatments, missed reviews and clinical alerts again from all records.
+    """Recompute treatments, missed reviews and clinical alerts from all dispensation records.
 
-    Workers can run at the same time. The old results stay until the new ones are ready.
+    Workers can keep running. The old results remain available until the new results are ready.
     """
     settings = load_site_settings()
     async with open_existing_store(settings) as store:
@@ -170,7 +174,7 @@ async def _run_projection(projection: TreatmentsProjection, store: Store, bar: P
 
 
 async def sweep(
-    name: Annotated[str, Parameter(help="The name from `pmp status --all`, such as password_expiry.")],
+    name: Annotated[str, Parameter(help="The job name from `pmp status --all`, such as password_expiry.")],
     /,
     *,
     on: Annotated[str, Parameter(help="The local date, such as 2026-01-31. Default: today.")] = "",
@@ -178,19 +182,20 @@ async def sweep(
     why: ReasonOption = "No reason was given.",
     json: AsJson = False,
 ) -> None:
-    """Run one sweep now, for a date that was missed. A sweep runs only once for each date.
+    """Run a scheduled job now, for a date that was missed.
 
-    --dry-run counts the emails that it would send, also for future dates.
+    A job runs only once for each date. --dry-run counts the emails that the job would send, and also accepts future
+    dates.
     """
     settings = load_site_settings()
     job = sweeps().get(name)
     if job is None:
-        raise WrongUse(f"There is no sweep {name}. There are: {', '.join(sweeps())}.")
+        raise WrongUse(f"There is no scheduled job {name}. Choose from: {', '.join(sweeps())}.")
     programme = build_programme(settings)
     today = now().astimezone(programme.policy.zone).date()
     day = parse_date_option(on, option="--on") if on else today
     if day > today and not dry_run:
-        raise WrongUse("Future dates need --dry-run.")
+        raise WrongUse("Future dates require --dry-run.")
     async with store_to_change(settings, dry_run=dry_run) as store:
         job_scheduler = Scheduler(store, programme, now, settings.machine)
         if dry_run:
@@ -202,11 +207,13 @@ async def sweep(
     elif json:
         print_json({"sweep": name, "on": day.isoformat(), "ran": count is not None, "notices": count})
     elif count is None:
-        print_line(f"{name} has already run for {day}. Nothing was done.")
+        print_line(f"{name} has already run for {format_date(day)}. Nothing was changed.")
     elif isinstance(job, ChoreSweep):  # a maintenance job, which counts rows instead of emails
-        print_line(f"{name} ran for {day}: {format_count(count, 'row')} checked.")
+        print_line(f"{name} ran for {format_date(day)}: {format_count(count, 'row')} checked.")
     else:
-        print_line(f"{name} ran for {day}: {format_count(count, 'notice')} written. A relay sends them.")
+        print_line(
+            f"{name} ran for {format_date(day)}: {format_count(count, 'notification')} queued for the relay to send."
+        )
 
 
 def _print_sweep_preview(name: str, day: date, counts_by_notice: Counter[str], *, json: bool) -> None:
@@ -216,6 +223,9 @@ def _print_sweep_preview(name: str, day: date, counts_by_notice: Counter[str], *
             {"sweep": name, "on": day.isoformat(), "ran": False, "notices": total, "by_notice": counts_by_notice}
         )
         return
-    print_wrapped(f"{name} for {day} would write {format_count(total, 'notice')}, including any that were sent before.")
+    print_wrapped(
+        f"{name} for {format_date(day)} would queue {format_count(total, 'notification')}, "
+        "including any that were already sent."
+    )
     for notice, count in sorted(counts_by_notice.items()):
         print_line(f"  {count:>6}  {notice}")

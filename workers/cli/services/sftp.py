@@ -27,12 +27,14 @@ from workers.sftp.spool import list_entries
 
 def sftp(
     *,
-    waiting: Annotated[bool, Parameter(negative="", help="Only list the uploads that are not sent yet.")] = False,
+    waiting: Annotated[
+        bool, Parameter(negative="", help="List the uploads that have not been sent to RabbitMQ yet, and exit.")
+    ] = False,
     json: AsJson = False,
 ) -> None:
-    """Serve SFTP for pharmacy gateways on PMP_SFTP_LISTEN. SIGTERM stops it.
+    """Serve SFTP for pharmacy gateways on PMP_SFTP_LISTEN. Send SIGTERM to stop the server.
 
-    It needs a broker user and a folder for its spool, but no database.
+    The server requires a broker user and a spool folder, but no database.
     """
     settings = load_site_settings(level=logging.INFO)
     if waiting:
@@ -79,4 +81,4 @@ def _print_waiting_uploads(settings: Settings, *, as_json: bool) -> None:
             f"{folder / upload.id}.data  {upload.owner.login}  {state}, waiting for {format_age(upload.stored_at, now)}"
         )
     if not uploads:
-        print_line("No upload waits.")
+        print_line("No uploads are pending.")

@@ -60,7 +60,7 @@ make_folder() { folder=$(mktemp -d "${TMPDIR:-/tmp}/pmp-$1-XXXXXX"); }
 keep_folder() {
     (umask 077 && mkdir -p "$1") && [ -w "$1" ] || fail "The folder $1 cannot be written."
     exec 9>"$1/lock"
-    flock -w 5 9 || fail "Another server uses $1. Stop it, or set PMP_AMQP_URL to its address."
+    flock -w 5 9 || fail "Another server is using $1. Stop it, or set PMP_AMQP_URL to its address."
     folder=$1 kept=yes
     : >"$folder/log"
 }

@@ -35,7 +35,7 @@ from workers.cli.app import (
     WrongUse,
     exit_code,
 )
-from workers.cli.commands import COMMANDS, EXITS
+from workers.cli.commands import COMMANDS, EXITS, GROUPS
 from workers.cli.output import format_timestamp, print_table, print_wrapped
 from workers.command_support.terminal import sanitize_text
 from workers.infrastructure.process import EXIT_CODE
@@ -62,6 +62,29 @@ def test_help_names_every_command_and_loads_nothing() -> None:
     done = subprocess.run([sys.executable, "-c", script], capture_output=True, text=True, check=False)
     assert done.returncode == 0
     assert all(f"  {name} " in done.stdout for name in COMMANDS)
+
+
+def test_help_lists_each_command_under_one_heading(pmp: Pmp) -> None:
+    """A new command that is missing from the groups would be missing from the help."""
+    sections = pmp("--help")[1].split("\n\n")
+    listed = {section.partition(":\n")[0]: re.findall(r"^  (\S+)", section, re.MULTILINE) for section in sections}
+    assert sorted(name for heading in GROUPS for name in listed[heading]) == sorted(COMMANDS)
+    assert "dead-letters" in listed["Repair and recover"]
+
+
+def test_help_explains_how_the_checks_differ(pmp: Pmp) -> None:
+    """Each of the five similar commands has its own question."""
+    section = pmp("--help")[1].partition("Which check to run:\n")[2].partition("\n\n")[0]
+    questions = dict(re.findall(r"^  (\S+) +(.+\?)", section, re.MULTILINE))
+    assert list(questions) == ["status", "health", "doctor", "reconcile", "prove"]
+    assert len(set(questions.values())) == len(questions)
+
+
+def test_make_help_says_that_up_starts_a_whole_site() -> None:
+    """It starts more than the workers."""
+    makefile = (Path(__file__).parents[4] / "Makefile").read_text()
+    (description,) = re.findall(r"^up:.*## (.*)", makefile, re.MULTILINE)
+    assert all(component in description for component in ("RabbitMQ", "workers", "portal", "console"))
 
 
 def test_help_names_every_exit_code(pmp: Pmp) -> None:
@@ -309,9 +332,9 @@ def test_ages_are_words(length: timedelta, words: str) -> None:
 
 def test_moments_and_numbers_are_words() -> None:
     """To the second, always with its zone; a date stays a date; one of a thing is not several."""
-    assert format_timestamp("2026-11-24T15:59:42.706484Z") == "2026-11-24 15:59:42 UTC"
-    assert format_timestamp("2026-11-24T15:55") == "2026-11-24 15:55 UTC"
-    assert format_timestamp("2026-11-24") == "2026-11-24"
+    assert format_timestamp("2026-11-24T15:59:42.706484Z") == "Nov 24, 2026, 3:59:42 PM UTC"
+    assert format_timestamp("2026-11-24T15:55") == "Nov 24, 2026, 3:55 PM UTC"
+    assert format_timestamp("2026-11-24") == "Nov 24, 2026"
     assert (format_count(1, "attempt"), format_count(3, "attempt")) == ("1 attempt", "3 attempts")
 
 

@@ -68,7 +68,7 @@ def test_retry_ends_the_pause_between_attempts(store: Path, pmp: Pmp) -> None:
         store,
         "UPDATE outbox SET state = 'due', reply = '451 Later', due_at = '2999-01-01T00:00:00.000000Z' WHERE no = 1",
     )
-    assert pmp("outbox", "retry", "--why", "it works again")[:2] == (0, "1 email will be tried now.\n")
+    assert pmp("outbox", "retry", "--why", "it works again")[:2] == (0, "1 email will be retried now.\n")
     assert json.loads(pmp("outbox", "retry", "--why", "once more", "--json")[1]) == {"due_now": 0}
     assert rows(store, "SELECT act, why FROM operator_acts ORDER BY no")[-1] == ("outbox hurried", "it works again")
 
@@ -202,7 +202,7 @@ def test_a_person_is_told_how_to_follow_a_replay(store: Path, pmp: Pmp) -> None:
     call = ["dead-letters", "replay", "1", "--why", "mended"]
     assert b"pmp trace" not in at_a_terminal([*call, "--dry-run"])[1]
     out, shown = at_a_terminal(call)
-    assert (out, b"`pmp trace broken` shows what happens to it" in shown) == (b"Replayed: 1.\n", True)
+    assert (out, b"`pmp trace broken` to track the message" in shown) == (b"Replayed: 1.\n", True)
     change(store, "UPDATE dead_letters SET state = 'open' WHERE no = 1")
     change(store, "DELETE FROM deferred WHERE code = 'replayed'")
     code, _, err = pmp(*call)

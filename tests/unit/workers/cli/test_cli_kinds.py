@@ -43,9 +43,18 @@ def test_for_people_the_schema_can_be_copied(pmp: Pmp) -> None:
     """It stands whole between what comes before and behind it."""
     code, out, err = pmp("kinds", "show", "ticket.opened")
     written = out.partition("Body: ")[2].partition("Sample: ")[0]
-    assert json.loads(out.partition("Answer: ")[2])["properties"].keys() >= {"status", "code", "text", "result"}
+    assert json.loads(out.partition("Reply: ")[2])["properties"].keys() >= {"status", "code", "text", "result"}
     assert (code, err, json.loads(written)) == (0, "", build_json_schema(find_model("ticket.opened")))
     assert "user_id" in out
+
+
+def test_timestamp_is_among_the_properties(pmp: Pmp) -> None:
+    """The workers accept a message without it, but senders should always set it."""
+    properties = {
+        one["name"]: one for one in json.loads(pmp("kinds", "show", "ticket.opened", "--json")[1])["properties"]
+    }
+    assert (properties["timestamp"]["required"], "Always set it" in properties["timestamp"]["value"]) == (False, True)
+    assert "\ntimestamp " in pmp("kinds", "show", "ticket.opened")[1]
 
 
 def test_a_kind_that_is_none_is_2(pmp: Pmp) -> None:

@@ -74,7 +74,7 @@ def test_a_second_add_brings_more_dispensers_and_keeps_the_password(broker, pmp)
 def test_one_dispenser_can_be_taken_from_a_login(broker, pmp):
     add(pmp, "chain", "AB1234563", "AS1234563")
     code, said, *_ = pmp("publishers", "remove", "chain", "--dispenser", "ab1234563", "--why", "Sold")
-    assert (code, said) == (0, "chain may report for AS1234563.\n")
+    assert (code, said) == (0, "chain can report for AS1234563.\n")
     for wrong in (["BB1234563"], []):
         assert pmp("publishers", "remove", "chain", "--why", "Sold", "--dispenser", *wrong)[0] != 0
     assert "users/chain" in broker

@@ -81,7 +81,7 @@ def test_one_at_an_interval_runs_whenever_it_is_asked_to(store: Path, pmp: Pmp) 
 
 def test_a_chore_prints_how_many_rows_it_checked(pmp: Pmp, capsys: pytest.CaptureFixture[str]) -> None:
     """It runs once for a date. Messages that it deleted still count as received."""
-    assert "would write 0 notices" in pmp("sweep", "retention", "--dry-run")
+    assert "would queue 0 notifications" in pmp("sweep", "retention", "--dry-run")
     assert "3 rows checked" in pmp("sweep", "retention")
     assert "has already run" in pmp("sweep", "retention")
     capsys.readouterr()
@@ -95,6 +95,6 @@ def test_a_date_to_come_is_only_looked_at(store: Path, pmp: Pmp) -> None:
     """Its run would write what is not yet true: refused as wrong use, and the day's own run is still to come."""
     ahead = (datetime.now(UTC) + timedelta(days=9)).date().isoformat()
     assert main(["sweep", "credential_expiry", "--on", ahead]) == 2
-    assert "would write 0 notices" in pmp("sweep", "credential_expiry", "--on", ahead, "--dry-run")
+    assert "would queue 0 notifications" in pmp("sweep", "credential_expiry", "--on", ahead, "--dry-run")
     with closing(sqlite3.connect(store)) as connection:
         assert connection.execute("SELECT count(*) FROM sweep_runs").fetchall() == [(0,)]

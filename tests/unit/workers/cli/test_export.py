@@ -101,7 +101,7 @@ async def test_an_export_imports_to_the_same(fresh_postgres_url, tmp_path, monke
     assert {what: len(rows) for what, rows in first.items()} == {
         "dispensers": 3, "licenses": 1, "accounts": 3, "delegates": 1, "fills": 4, "reviews": 2, "merges": 0, "lookups": 1,
     }  # fmt: skip
-    assert "Left out: 1 review" in capsys.readouterr().err
+    assert "Skipped: 1 review" in capsys.readouterr().err
     doctor, held, _ = first["accounts"]
     assert (doctor["last_name"], doctor["employer_name"], doctor["photo_id.size_bytes"]) == ("Married", "'@Home", "812")
     assert (held["state"], held["suspended_until"]) == ("suspended", "2031-01-01")

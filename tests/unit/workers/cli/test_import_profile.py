@@ -134,7 +134,7 @@ async def test_the_text_fits_a_narrow_ascii_terminal_and_has_no_patient(site, mo
         await runs(site, [row | {"Größe": "1"} for row in rows], dry_run=True, json=False)
     text = screen.buffer.getvalue().decode()
     assert f"2024-01 3 {'#' * 20}\n2024-02 to 2024-03 no fills\n2024-04 1 {'#' * 7}\n" in text
-    assert "4 read = 3 without a fault + 1 with warnings + 0 refused" in text
+    assert "4 read = 3 valid + 1 with warnings + 0 rejected" in text
     assert "Empty in every row: patient.species, partial_fill\n" in text
     assert '"patient.animal_name" = "Animal Name"' in text
     assert "Unknown drugs: not checked" in text
@@ -172,7 +172,7 @@ async def test_one_flag_accepts_one_column_by_either_name(site):
     assert (code, "--accept-column patient.gender" in said, "--accept-column payment_type" in said) == (1, True, False)
     code, told = await runs(site, rows, columns=columns, accept_column=("payment_type", "patient.gender"))
     assert (code, told["stored"], cells(told)["payment_type"]) == (0, 3, (0, 0, 3))
-    with pytest.raises(WrongUse, match="paymnet is no column"):
+    with pytest.raises(WrongUse, match="paymnet is not a column"):
         await runs(site, rows, accept_column=("paymnet",))
 
 

@@ -51,7 +51,7 @@ def test_each_skipped_entry_has_its_reason(tmp_path):
         put(tmp_path / name, "x")
     (tmp_path / "link.dat").symlink_to(tmp_path / "NY/c.dat")
     os.mkfifo(tmp_path / "pipe")
-    reasons |= {"NY": "folder", "ct/CT": "folder", "link.dat": "link", "pipe": "not an ordinary"}
+    reasons |= {"NY": "folder", "ct/CT": "folder", "link.dat": "link", "pipe": "not a regular"}
     look = settled(tmp_path)
     assert [one.file for one in look.new] == [tmp_path / "ct/a.dat"]
     assert look.skipped.keys() == {tmp_path / name for name in reasons}
@@ -82,7 +82,7 @@ async def test_trouble_is_said_once_and_no_old_report_stands_for_new_content(tmp
     with suppress(asyncio.CancelledError):
         await watching
     said = capsys.readouterr().err
-    assert (said.count("x.UP is skipped"), said.count("was not sent"), len(set(ids))) == (1, 1, 1)
+    assert (said.count("x.UP was skipped"), said.count("was not sent"), len(set(ids))) == (1, 1, 1)
     assert report.read_text().startswith("daily.dat: refused")
 
 

@@ -81,7 +81,7 @@ async def test_a_damaged_key_is_not_replaced():
 async def test_a_damaged_sealing_key_is_to_be_restored():
     await with_own_keys(load_settings())
     Path(".local/sealing-key").write_text("cut")
-    with pytest.raises(Misconfigured, match=r"sealing-key has no valid key\. Restore it"):
+    with pytest.raises(Misconfigured, match=r"sealing-key does not contain a valid key\. Restore it"):
         with_running_site_settings(load_settings())
 
 
@@ -92,7 +92,7 @@ async def test_a_sealing_key_is_made_anew_only_if_nothing_stored_needs_it_and_ne
         assert said == []
         await add_test_account(store, factory.now())
         await refuse_lost_key_files(store, site, Path(".local"), said.append)
-        assert "a new key is made" in said[0]
+        assert "a new key will be created" in said[0]
         await add_factor(store, "ADA", Vault({"local": b"1" * 32}))
         with pytest.raises(Misconfigured, match=r"sealing-key is missing\. It is needed by second factors: 1"):
             await refuse_lost_key_files(store, site, Path(".local"), said.append)

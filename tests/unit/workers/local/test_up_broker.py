@@ -19,7 +19,11 @@ from workers.settings import Settings
 @pytest.mark.parametrize(
     ("keeps", "depths", "said"),
     [
-        (False, (Depth("pmp.ticket", 2, 0), Depth("pmp.files", 1, 0), Depth("pmp.dead", None, None)), ["3 messages"]),
+        (
+            False,
+            (Depth("pmp.ticket", 2, 0), Depth("pmp.files", 1, 0), Depth("pmp.dead", None, None)),
+            ["3 queued messages"],
+        ),
         (False, (Depth("pmp.ticket", 0, 0),), []),
         (True, (Depth("pmp.ticket", 2, 0),), []),
         (False, BrokerAway("It does not answer."), []),
