@@ -73,12 +73,12 @@ async def test_a_doctor_sees_the_history_on_a_terminal_and_as_a_page(site: Site,
 
     similar = [word if word != "Robin" else "Robbin" for word in ROBIN]
     code, listed = await run(site, *PMP, "history", *similar, said="\n")
-    assert (code, "Which patient is it?" in listed, "Oxycodone" in listed) == (1, True, False), listed
+    assert (code, "Select the patient" in listed, "Oxycodone" in listed) == (1, True, False), listed
     code, chosen = await run(site, *PMP, "history", *similar, said="1\n")
     assert (code, "Oxycodone 10 mg" in chosen) == (0, True), chosen
 
     code, nobody = await run(site, *PMP, "history", "--last", "Zweig", "--first", "Olga", *ROBIN[4:])
-    assert (code, "Nobody found for Olga Zweig" in nobody) == (1, True), nobody
+    assert (code, "No matching patient was found for Olga Zweig" in nobody) == (1, True), nobody
 
 
 async def test_a_program_gets_json_for_each_outcome_and_chooses_by_flags(site):
@@ -98,12 +98,12 @@ async def test_a_program_gets_json_for_each_outcome_and_chooses_by_flags(site):
 async def test_a_doctor_lists_own_fills_and_a_patient_gets_a_copy(site: Site, tmp_path: Path) -> None:
     """The copy says who looked, on the terminal and on the page."""
     code, shown = await run(site, *PMP, "history", "fills", "--as", "ADA")
-    assert (code, "2 fills of prescriber AS1234563" in shown, "Robyn Example" in shown) == (0, True, True), shown
+    assert (code, "2 fills for prescriber AS1234563" in shown, "Robyn Example" in shown) == (0, True, True), shown
     passport, page = tmp_path / "passport.jpg", tmp_path / "copy.html"
     passport.write_bytes(b"scan")
     proof = ("--document", str(passport), "--document-kind", "passport", "--html", str(page))
     code, shown = await run(site, *PMP, "history", "copy", *ROBIN[:-1], "JO", *proof)
-    assert (code, "Who looked" in shown, "Sam Prescriber  Physician" in shown) == (0, True, True), shown
+    assert (code, "Who accessed these records" in shown, "Sam Prescriber  Physician" in shown) == (0, True, True), shown
     assert "<h2>Who looked</h2>" in page.read_text()
     code, shown = await run(site, *PMP, "lists", "tickets", "--as", "ADA")
     assert (code, shown.splitlines()[-1]) == (0, "Tickets: none")

@@ -105,7 +105,7 @@ def test_a_named_server_is_taken_as_it_is(monkeypatch: pytest.MonkeyPatch) -> No
     said: list[str] = []
     with private_rabbitmq(said.append) as broker:
         assert broker.amqp_url == "amqp://broker.example.org/"
-        assert said == ["RabbitMQ: the one in PMP_AMQP_URL"]
+        assert said == ["RabbitMQ: using the server in PMP_AMQP_URL"]
         with pytest.raises(Misconfigured, match="cannot stop it"):
             broker.stop()
 
@@ -116,7 +116,7 @@ def test_without_its_script_a_private_server_is_refused_in_a_sentence(
     """The installation is damaged."""
     monkeypatch.setattr(private, "SCRIPTS", tmp_path)
     with (
-        pytest.raises(Misconfigured, match="Run from a checkout"),
+        pytest.raises(Misconfigured, match="Run from a source checkout"),
         private.run_private_server("private-rabbitmq", print),
     ):
         pass

@@ -113,7 +113,7 @@ async def reads_each_dead_letter(system: RunningSystem) -> None:
     assert second.document["sender"] == LABORATORY
     assert second.document["body_shapes"]["category"] == "'AAAAAAAA' (8 long)"
     assert (curious.code, curious.out) == (2, "")
-    assert "needs a reason: --why" in curious.err
+    assert "a reason is required. Add --why" in curious.err
 
 
 async def follows_one_message(system: RunningSystem) -> None:
@@ -122,13 +122,13 @@ async def follows_one_message(system: RunningSystem) -> None:
     assert known.code == 0
     assert steps(known) == ["received", "dead", "answered"]
     assert (unknown.code, unknown.out) == (1, "")
-    assert "Nothing with this id" in unknown.err
+    assert "No message with this ID" in unknown.err
 
 
 def steps(trace: Printed) -> list[str]:
     """Return what happened to a message, in order."""
     events = trace.out.partition("Attempts:\n")[0]
-    return [line.split()[3] for line in events.splitlines() if " UTC  " in line]
+    return [line.partition(" UTC  ")[2].split()[0] for line in events.splitlines() if " UTC  " in line]
 
 
 async def replays_one_message(system: RunningSystem) -> None:

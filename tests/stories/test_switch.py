@@ -58,7 +58,7 @@ async def test_a_state_switches(settle_anywhere, tmp_path):
 
     assert await system.portal.is_refused(AccountLoginAttempted, address=LEE, password=PASSWORD) == "wrong"
     assert await system.site.pmp("import", "invite", "--per-day", "1") == (
-        0, "Invited now: 1. Waiting: 1, of whom 1 follow each morning.\n",
+        0, "Invitations sent: 1. Remaining: 1, of which 1 will be sent each morning.\n",
     )  # fmt: skip
     await system.day_comes(FIRST_DAY)
     for address in (KIM, LEE):

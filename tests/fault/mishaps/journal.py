@@ -45,7 +45,7 @@ async def _delete_and_prove(stage):
     await stage.stop()
     await _delete(stage)
     code, out, _ = await stage.pmp("prove")
-    assert (code, "NOT PROVED" in out, "journal was deleted" in out) == (1, True, True), out
+    assert (code, "Integrity check FAILED" in out, "journal was deleted" in out) == (1, True, True), out
     await stage.start("run")
 
 

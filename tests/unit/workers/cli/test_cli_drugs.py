@@ -186,7 +186,7 @@ def test_an_update_loads_the_directory_and_a_failed_one_leaves_the_table(pmp, se
     pmp("drugs", "load", "--example")
     before = pmp("drugs", "list")
     for status, body, missing, exit_code, cause in (
-        (503, b"", 0, 69, "answers 503"),
+        (503, b"", 0, 69, "returned HTTP 503"),
         (302, b"", 0, 69, "bot filter"),
         (200, directory[:-40], 40, 69, "ended after"),
         (200, directory[:-40], 0, 1, "incomplete"),

@@ -65,7 +65,7 @@ def test_a_file_that_the_workers_would_refuse_is_not_sent(tmp_path: Path) -> Non
     file = tmp_path / "file"
     file.write_bytes(b"x" * 5000)
     assert pack_file(file, use_gzip=True, bytes_max=1000).content_encoding == "gzip"
-    with pytest.raises(Malformed, match="At most 1000 are allowed"):
+    with pytest.raises(Malformed, match="the limit is 1000"):
         pack_file(file, use_gzip=False, bytes_max=1000)
 
 
@@ -92,7 +92,7 @@ def test_a_file_that_unpacks_without_end_is_refused(tmp_path: Path) -> None:
 def test_a_file_without_end_is_refused(site: Path, pmp: Pmp) -> None:
     """A device is read up to the limit, and not until memory ends."""
     code, _, err = pmp("check", "/dev/zero")
-    assert (code, "/dev/zero has more than" in err) == (1, True)
+    assert (code, "/dev/zero is larger than" in err) == (1, True)
 
 
 def test_submit_names_a_missing_file_before_it_sends_one(site: Path, pmp: Pmp, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -147,7 +147,7 @@ def test_reports_received_before_the_broker_went_away_are_told(
     ] * answered
     assert [one["file_name"] for one in output[answered:]] == [file.name for file in files[answered:]]
     assert (
-        f"{files[answered].name} may have arrived. Send it again with --message-id {output[answered]['message_id']}"
+        f"{files[answered].name} may have been received. Resend it with --message-id {output[answered]['message_id']}"
         in err
     )
     assert ("Not sent: d.dat." in err) == (answered == 2)
@@ -176,7 +176,7 @@ def test_ctrl_c_tells_under_which_id_it_can_be_repeated(
     with pytest.raises(SystemExit) as ended:
         main(argv)
     err = capsys.readouterr().err
-    assert (ended.value.code, "may have arrived. " in err) == (130, True)
+    assert (ended.value.code, "may have been received. " in err) == (130, True)
     assert ("Not sent: b." in err) == (argv[0] == "submit")
 
 
@@ -265,4 +265,4 @@ def test_a_late_answer_is_announced(site, pmp, monkeypatch, command, silent_seco
         monkeypatch.setattr(f"workers.cli.{module}.Publisher", EndsAfter)
     code, out, err = pmp(*command, str(SAMPLE), "--json")
     assert (code, "worker" in out) == (0, False)
-    assert ("whether a worker runs" in err) == (silent_seconds == 0)
+    assert ("whether a worker is running" in err) == (silent_seconds == 0)

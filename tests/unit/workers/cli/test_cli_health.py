@@ -32,7 +32,7 @@ def test_the_exit_code_tells_how_urgent_it_is(site: Path, pmp: Pmp) -> None:
         "UNKNOWN: The database does not exist. Check PMP_STORE, restore a backup, or create it with `pmp migrate`.\n",
     )
     in_store(site, lambda tx: runs_well(tx, datetime.now(UTC)))
-    assert pmp("health")[:2] == (0, "OK: Nothing needs a person\n")
+    assert pmp("health")[:2] == (0, "OK: No active alerts\n")
     in_store(site, fill)
     change(site, "DELETE FROM deferred")
     change(site, "UPDATE outbox SET state = 'sent'")

@@ -87,20 +87,22 @@ def test_status_begins_with_one_sentence(site: Path, pmp: Pmp, monkeypatch: pyte
     monkeypatch.setattr("workers.broker.queue_depths.depths", shown)
     in_store(site, lambda tx: runs_well(tx, datetime.now(UTC)))
     out = pmp("status")[1]
-    assert out.startswith("Everything runs, and nothing needs you.\n")
+    assert out.startswith("The system is running, with no active alerts.\n")
     assert ("pmp.ticket" in out, "retention" in out) == (False, False)
     out = pmp("status", "--all")[1]
     assert ("pmp.ticket" in out, "retention" in out, "app1:1" in out) == (True, True, True)
     change(site, 'UPDATE processes SET queues = \'{"pmp.ticket": "2026-01-01T00:00:00.000000Z"}\'')
     out = pmp("status")[1]
-    assert out.startswith("Not everything runs, and 1 thing needs you:\n- No worker reads any queue for")
+    assert out.startswith(
+        "The system is not fully operational, and 1 alert needs attention:\n- No worker reads any queue for"
+    )
 
 
 def test_status_shows_how_far_a_rebuild_is(store: Path, pmp: Pmp) -> None:
     """In percent of the messages that must be read again."""
     assert json.loads(pmp("status", "--json")[1])["rebuild_percent"] is None
     change(store, "UPDATE projections SET passed_seq = 21, rebuild_to = 50")
-    assert "Patient data is being rebuilt: 42 %" in pmp("status")[1]
+    assert "Patient data is being rebuilt: 42%" in pmp("status")[1]
     assert json.loads(pmp("status", "--json")[1])["rebuild_percent"] == 42
 
 
@@ -126,7 +128,10 @@ def test_missing_queues_are_told_with_one_cure(store: Path, pmp: Pmp, monkeypatc
     monkeypatch.setenv("PMP_AMQP_URL", "amqp://127.0.0.1:1/")
     monkeypatch.setattr("workers.broker.queue_depths.depths", shown)
     out = pmp("status")[1]
-    assert "Queues are missing: pmp.ticket, pmp.mail. Nobody can send these messages. → `pmp topology declare`" in out
+    assert (
+        "Queues are missing: pmp.ticket, pmp.mail. Messages cannot be sent to these queues. → `pmp topology declare`"
+        in out
+    )
     del queues[:2]
     assert "pmp topology declare" not in pmp("status")[1]
 
@@ -204,4 +209,4 @@ def test_reconcile_names_what_is_wrong(store: Path, pmp: Pmp, damage: str, rule:
     assert (code, found["clean"]) == (1, False)
     offence = next(one for one in found["offences"] if one["rule"] == rule)
     assert offence["count"] == len(offence["places"]) >= 1
-    assert f"WRONG: {offence['places'][0]} {offence['text']}." in pmp("reconcile")[1]
+    assert f"FAILED: {offence['places'][0]} {offence['text']}." in pmp("reconcile")[1]

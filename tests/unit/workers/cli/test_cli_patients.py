@@ -33,7 +33,7 @@ def test_the_list_has_no_details(proposed: Path, pmp: Pmp) -> None:
     """Neither a name nor the number of a prescription."""
     code, out, _ = pmp("patients", "list")
     assert (code, "one prescription, same street" in out.casefold(), "4711" in out) == (0, True, False)
-    assert "Does one report show two persons?" in out
+    assert "Possible patient mix-up" in out
 
 
 def test_persons_are_shown_for_a_reason_that_is_stored(proposed: Path, pmp: Pmp) -> None:

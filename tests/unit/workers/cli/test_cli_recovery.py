@@ -22,7 +22,7 @@ def test_a_proof_finds_faults_and_a_trail_that_was_cut_off(site: Path, pmp: Pmp)
     assert pmp("migrate")[0] == 0
     assert pmp("pause", "mail", "--why", "A test.")[0] == 0
     code, out, _ = pmp("prove")
-    assert (code, out.splitlines()[-1]) == (0, "Proved: nothing is wrong.")
+    assert (code, out.splitlines()[-1]) == (0, "Integrity check passed: no problems found.")
     change(site, "DELETE FROM audit")
     change(site, "UPDATE audit_heads SET place = 0, hash = ''")
     assert pmp("audit", "verify")[0] == 0

@@ -74,9 +74,9 @@ def test_rule_47_one_is_shown_with_its_counts_and_its_report(pmp: Pmp) -> None:
 
 
 def test_f14_the_counts_of_a_test_file_add_up(pmp: Pmp) -> None:
-    """What would have been stored is told as checked, not stored."""
+    """What would have been stored is told as validated, not saved."""
     text = pmp("submissions", "show", "3")[1]
-    assert "checked, not stored" in " ".join(text.split())
+    assert "validated, not saved" in " ".join(text.split())
     assert "AB1234563" in text
     (counts,) = json.loads(pmp("submissions", "show", "3", "--json")[1])["pharmacies"]
     assert (counts["total"], counts["valid"], counts["with_errors"], counts["stored"]) == (2, 1, 1, 0)

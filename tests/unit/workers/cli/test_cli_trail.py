@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 
 from tests.unit.workers.cli.filled_store import Pmp, change, rows
+from workers.cli.output import format_timestamp
 
 
 def test_rule_60_the_trail_fits_and_shows_who_did_what(store: Path, pmp: Pmp) -> None:
@@ -27,7 +28,7 @@ def test_rule_60_the_newest_are_shown_and_fields_by_table(store: Path, pmp: Pmp)
     first, *fields = out.splitlines()
     assert (code, len(fields) <= 1, "--most" in err) == (0, True, True)
     assert everything[-1]["act"] in first
-    assert first.startswith(f"{everything[-1]['acted_at'][:10]} ")
+    assert first.startswith(format_timestamp(everything[-1]["acted_at"]))
     assert " UTC  " in first
     changes = json.dumps(
         [["dead_letters.discard", {"state": "a", "decided_at": "b"}], ["outbox.stage", {"state": "c"}]]
@@ -35,7 +36,7 @@ def test_rule_60_the_newest_are_shown_and_fields_by_table(store: Path, pmp: Pmp)
     change(store, f"UPDATE audit SET changes = '{changes}'")
     discarded = pmp("audit", "show", "--record", "dead letter 2")[1].splitlines()
     assert discarded[-1] == "    dead_letters: state, decided_at; outbox: state"
-    assert pmp("audit", "show", "--record", "nothing")[1] == "Nothing was found.\n"
+    assert pmp("audit", "show", "--record", "nothing")[1] == "No entries were found.\n"
 
 
 def test_rule_60_a_change_is_found_and_told_where(store: Path, pmp: Pmp) -> None:
@@ -102,5 +103,5 @@ def test_rule_63_a_test_message_tries_the_settings_of_the_mail_server(
     assert rows(store, staged) == []
     monkeypatch.delenv("PMP_SMTP_CA_FILE")
     code, _, err = pmp("mail", "test", "ops@example.org")
-    assert (code, "the mail server cannot be reached. The relay tries" in err) == (0, True)
+    assert (code, "the mail server cannot be reached. The relay will keep retrying" in err) == (0, True)
     assert rows(store, staged) == [("ops@example.org",)]
