@@ -102,7 +102,10 @@ async def failing(context: DigestContext) -> list[DigestEntry]:
 
 def _describe_failure(failure: Failure, context: DigestContext) -> DigestEntry:
     since = format_date(context.policy.local_date(failure.since_at))
-    text = f"{describe_component(failure.part)}: {failure.error.removesuffix('.')}, {format_times(failure.failures)} since {since}"
+    text = (
+        f"{describe_component(failure.part)}: {failure.error.removesuffix('.')}, "
+        f"{format_times(failure.failures)} since {since}"
+    )
     return DigestEntry(text, task=failure.part, newest=format_db_timestamp(failure.since_at))
 
 
