@@ -1,41 +1,156 @@
-"""The commands of docs/quickstart.md work as they are written, and print what the page shows."""
+"""On a new `make up` site, the quickstart, the registration example and the sample messages work as they are written."""
 
 from __future__ import annotations
 
+import ast
+import base64
+import json
 import re
 import signal
 import subprocess
 import sys
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
 from pathlib import Path
 
 import pytest
 
+from handlers.secrets import SealingKey
+from messages.envelope import JSON
+from notifier.folder import read_folder
 from tests.helpers.servers import wait_until
 from tests.integration.test_up import END_SECONDS, ROOT, environment, running
+from workers.client import Publisher
+from workers.factory import now
+
+EXAMPLE = ROOT / "examples/register_and_approve.py"
+REGISTRATION_PAGE = ROOT / "docs/publishing/registration.md"
+STORY = (
+    "registration.submitted",
+    "registration.email_verified",
+    "registration.document_received",
+    "approval.document_judged",
+    "approval.administrator_decided",
+    "account.login_attempted",
+)
+
+
+@dataclass(frozen=True, slots=True)
+class LocalSite:
+    folder: Path
+    variables: Mapping[str, str]
+
+    def wait_for_mail(self, template: str, address: str) -> str:
+        """Return the text of an email, once it is in the mail folder."""
+
+        def find_texts() -> list[str]:
+            mails = read_folder(self.folder / ".local/mail")
+            return [mail.text for mail in mails if (mail.notice, mail.to) == (template, address)]
+
+        wait_until(lambda: bool(find_texts()), f"{template} is sent to {address}")
+        return find_texts()[0]
+
+
+@pytest.fixture(scope="module")
+def local_site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[LocalSite]:
+    folder = tmp_path_factory.mktemp("quickstart")
+    for name, target in {".venv": sys.prefix, "messages": ROOT / "messages", "examples": ROOT / "examples"}.items():
+        (folder / name).symlink_to(target)
+    with running(folder, DOCKER_HOST=f"unix://{folder}/none") as (process, variables):  # Docker would leave a volume
+        yield LocalSite(folder, variables)
+        process.send_signal(signal.SIGINT)
+        process.wait(END_SECONDS)
+
+
+def find_blocks(page: Path, language: str) -> list[str]:
+    return re.findall(rf"^```{language}\n(.*?)^```", page.read_text("utf-8"), re.DOTALL | re.MULTILINE)
+
+
+def run_page(page: Path, site: LocalSite) -> None:
+    """Run all ``sh`` blocks in one shell, and find each line of the ``text`` blocks in the output. … stands for anything."""
+    done = subprocess.run(
+        ["sh", "-ec", "".join(find_blocks(page, "sh"))],
+        capture_output=True,
+        text=True,
+        check=False,
+        cwd=site.folder,
+        env=environment(site.folder),
+    )
+    assert done.returncode == 0, done.stdout + done.stderr
+    shown_lines = "".join(find_blocks(page, "text")).splitlines()
+    assert shown_lines
+    for line in shown_lines:
+        assert re.search(".*".join(map(re.escape, line.split("…"))), done.stdout), (line, done.stdout)
+
+
+def read_sample(message_type: str) -> dict[str, object]:
+    return json.loads((ROOT / f"messages/samples/{message_type}.json").read_text("utf-8"))
 
 
 @pytest.mark.timeout(600)
 @pytest.mark.server
-def test_the_quickstart_runs(tmp_path: Path) -> None:
-    """All ``sh`` blocks run in one shell beside ``pmp up``. In a ``text`` block, … stands for anything."""
-    page = (ROOT / "docs/quickstart.md").read_text("utf-8")
-    commands, shown = (re.findall(rf"^```{kind}\n(.*?)^```", page, re.DOTALL | re.MULTILINE) for kind in ("sh", "text"))
-    for name, target in {".venv": sys.prefix, "messages": ROOT / "messages", "examples": ROOT / "examples"}.items():
-        (tmp_path / name).symlink_to(target)
-    with running(tmp_path) as (process, _):
-        done = subprocess.run(
-            ["sh", "-ec", "".join(commands)],
-            capture_output=True,
-            text=True,
-            check=False,
-            cwd=tmp_path,
-            env=environment(tmp_path),
-        )
-        assert done.returncode == 0, done.stdout + done.stderr
-        mails = tmp_path / ".local" / "mail"
-        wait_until(lambda: any(b"pharmacy@" in one.read_bytes() for one in mails.rglob("*.eml")), "the report is sent")
-        process.send_signal(signal.SIGINT)
-        process.wait(END_SECONDS)
-    assert shown
-    for line in "".join(shown).splitlines():
-        assert re.search(".*".join(map(re.escape, line.split("…"))), done.stdout), done.stdout
+def test_the_quickstart_runs(local_site: LocalSite) -> None:
+    run_page(ROOT / "docs/quickstart.md", local_site)
+    local_site.wait_for_mail("submission.status_report", "pharmacy@example.org")
+
+
+@pytest.mark.timeout(600)
+@pytest.mark.server
+def test_the_registration_example_runs_twice(local_site: LocalSite) -> None:
+    run_page(REGISTRATION_PAGE, local_site)
+    run_page(REGISTRATION_PAGE, local_site)
+
+
+@pytest.mark.timeout(600)
+@pytest.mark.server
+async def test_the_samples_register_and_approve_a_pharmacist(local_site: LocalSite) -> None:
+    """Only the sealed values are replaced. The two samples about a document are repeated for the second document."""
+    variables = local_site.variables
+    key = SealingKey(variables["SEALING_KEY_ID"], base64.b64decode(variables["SEALING_PUBLIC_KEY"]))
+    password = {"password": "Plain-Secret-99!"}
+    sent_types: list[str] = []
+
+    async with Publisher(variables["PMP_AMQP_URL"], app_id="portal") as publisher:
+
+        async def send(message_type: str, secrets: Mapping[str, str] | None = None, **changes: str) -> None:
+            message_id = f"sample-{len(sent_types)}"
+            body = read_sample(message_type) | changes
+            for name, secret in (secrets or {}).items():
+                body[name] = key.seal(
+                    secret, sender=publisher.user, kind=message_type, message_id=message_id, sealed_at=now()
+                )
+            encoded = json.dumps(body).encode()
+            reply = await publisher.ask_body(message_type, encoded, content_type=JSON, message_id=message_id)
+            assert reply.status == "accepted", reply
+            sent_types.append(message_type)
+
+        await send("registration.submitted", password)
+        mail_text = local_site.wait_for_mail("registration.received", "robin@example.org")
+        (token,) = set(re.findall(r"/verify/REG-2026-000123#([\w-]+)", mail_text))
+        await send("registration.email_verified", {"token": token})
+        await send("registration.document_received")
+        await send("registration.document_received", document_id="DOC-2", document="identity_form")
+        await send("approval.document_judged")
+        await send("approval.document_judged", document_id="DOC-2")
+        await send("approval.administrator_decided")
+        await send("account.login_attempted", password)
+
+    local_site.wait_for_mail("registration.approved", "robin@example.org")
+
+
+def test_the_registration_page_shows_the_samples() -> None:
+    """The page abbreviates sealed values as "SEALED"."""
+    samples = [read_sample(message_type) for message_type in STORY]
+    abbreviated = [sample | dict.fromkeys(sample.keys() & {"password", "token"}, "SEALED") for sample in samples]
+    assert [json.loads(block) for block in find_blocks(REGISTRATION_PAGE, "json")] == abbreviated
+
+
+def test_the_registration_example_needs_only_libraries_that_make_up_installs() -> None:
+    modules = set()
+    for node in ast.walk(ast.parse(EXAMPLE.read_text("utf-8"))):
+        if isinstance(node, ast.Import):
+            modules.update(alias.name for alias in node.names)
+        elif isinstance(node, ast.ImportFrom):
+            modules.add(node.module)
+    packages = {module.partition(".")[0] for module in modules}
+    assert packages - sys.stdlib_module_names == {"aio_pika", "nacl"}
