@@ -9,7 +9,7 @@ from workers.cli.output import print_line
 
 
 async def demo() -> int:
-    """Play one day of a small state with real worker processes, and show that nothing was lost or happened twice."""
+    """Simulate a day of registrations, dispensations and tickets with real workers, and then send the reminder emails."""
     return await run_demo(print_line, load_environment_settings())
 
 

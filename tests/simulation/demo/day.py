@@ -15,6 +15,8 @@ from tests.simulation.story.joining import Steps
 from tests.simulation.story.script import CHIEF, Script, on
 
 FILES_AT = "18:40"
+DOCTORS_TICKET = "T-0"
+"""The first ticket belongs to the first person, who is the doctor of the story."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -29,7 +31,16 @@ class Day:
     seed: int = 20_080_701
 
 
-def tell_day(size: Day, today: int) -> Script:
+@dataclass(frozen=True, slots=True)
+class Story:
+    """The day's messages, and the two physicians whom the demo's output follows."""
+
+    script: Script
+    doctor: Person
+    colleague: Person
+
+
+def tell_day(size: Day, today: int) -> Story:
     """Return what is published. ``today`` is a day of the story's calendar; people register on the day before."""
     chance = random.Random(size.seed)
     script, cast = Script(chance, today + 1), Cast(chance)
@@ -37,7 +48,8 @@ def tell_day(size: Day, today: int) -> Script:
     people = _register(Steps(script), cast, size.people, today)
     _ask_for_help(script, cast, people, today)
     _report(script, cast, people, size, today)
-    return script
+    doctor, colleague, *_ = (person for person in people if person.role == PHYSICIAN)
+    return Story(script, doctor, colleague)
 
 
 def _mistakes(script: Script, day: int) -> None:

@@ -1,4 +1,4 @@
-"""A doctor asks for a patient of the day, and gets the prescription history (rules 80 to 93)."""
+"""Pharmacies report one patient's prescriptions, and a doctor requests the patient report (rules 80 to 93)."""
 
 from __future__ import annotations
 
@@ -15,7 +15,8 @@ from messages.errors import Misconfigured
 from messages.history import Criteria
 from tests.helpers.every_row import Tables
 from tests.helpers.records import record
-from tests.simulation.story.cast import PHYSICIAN
+from tests.simulation.demo.day import Story
+from tests.simulation.story.cast import Person
 from workers.client import Publisher
 from workers.history_client import HistoryClient
 from workers.patient_report.page import report_page, report_summary
@@ -33,50 +34,68 @@ class AskedHistory:
 
 ROBIN = Criteria(last_name="Example", first_name="Robin", date_of_birth=date(1980, 1, 31))
 OXYCODONE, LORAZEPAM, OXYMORPHONE = "00406051201", "00228207810", "63481062301"
+PRESCRIPTION_PREFIX = "ROBIN"
+TREATMENT_DAYS = 80
+"""How many days ago the doctor's first prescription for Robin Example was filled."""
+
+
+@dataclass(frozen=True, slots=True)
+class _Fill:
+    """A 30-day supply for Robin Example."""
+
+    days_ago: int
+    drug: str
+    quantity: str
+    is_from_doctor: bool = True
+    """Otherwise, the prescriber has no account."""
+
+
 FILLS = (
-    # days ago, drug, quantity, prescriber
-    (89, OXYCODONE, "90", ("AS1234563", "ADA", "SAMPLE")),
-    (59, OXYCODONE, "90", ("AS1234563", "ADA", "SAMPLE")),
-    (29, OXYCODONE, "120", ("AS1234563", "ADA", "SAMPLE")),
-    (12, LORAZEPAM, "30", ("BT1234563", "KIM", "EXAMPLE")),
-    (3, OXYMORPHONE, "60", ("BT1234563", "KIM", "EXAMPLE")),
+    _Fill(TREATMENT_DAYS, OXYCODONE, "90"),
+    _Fill(50, OXYCODONE, "90"),
+    _Fill(18, OXYCODONE, "120"),  # It lasts beyond the 90th day of the treatment, on which the review is due.
+    _Fill(12, LORAZEPAM, "30", is_from_doctor=False),
+    _Fill(3, OXYMORPHONE, "60", is_from_doctor=False),
 )
-"""What pharmacies report about Robin Example: each supply is for 30 days."""
+_OTHER_PRESCRIBER = {"dea": "BT1234563", "first_name": "KIM", "last_name": "EXAMPLE"}
 
 
 async def ask_for_history(
-    publishers: Mapping[Any, Publisher], tables: Tables, folder: Path, today: date
+    publishers: Mapping[Any, Publisher], story: Story, tables: Tables, folder: Path, today: date
 ) -> AskedHistory:
-    """Report the prescriptions of a patient, ask for this patient as a doctor, and write the page.
+    """Report the prescriptions of a patient, request the patient report, and write its page.
+
+    The doctor's colleague makes the request. The doctor's own request would be a review, and postpone the next one.
 
     Raises:
         Misconfigured: a prescription was not stored, or there is no report.
     """
-    for number, (days_ago, drug, quantity, prescriber) in enumerate(FILLS):
-        await _report(
-            publishers["gateway"], tables, number, today - timedelta(days=days_ago), drug, quantity, prescriber
+    for number, fill in enumerate(FILLS):
+        pharmacy = tables["dispensers"][number % 2]["dispenser"]
+        body = _build_record(f"{PRESCRIPTION_PREFIX}{number}", fill, story.doctor, pharmacy, today)
+        answer = await publishers["gateway"].ask_body(
+            "dispensation.record_submitted", json.dumps(body).encode(), content_type=JSON, message_id=f"robin-{number}"
         )
-    doctor = next(row for row in tables["accounts"] if row["role"] == PHYSICIAN and row["state"] == "active")
-    answer = await HistoryClient(publishers["portal"], doctor["account_id"]).request(ROBIN)
-    if answer.report is None:
-        raise Misconfigured(f"The doctor got no report, but the answer {answer.outcome}.")
+        if answer.status != "accepted":
+            raise Misconfigured(f"A prescription was not stored: {answer.text}")
+    reply = await HistoryClient(publishers["portal"], story.colleague.registration_id).request(ROBIN)
+    if reply.report is None:
+        raise Misconfigured(f"The doctor got no patient report. The outcome was {reply.outcome}.")
     page = folder / PAGE
-    await asyncio.to_thread(page.write_text, report_page(answer.report), encoding="utf-8")
-    return AskedHistory(report_summary(answer.report), page)
+    await asyncio.to_thread(page.write_text, report_page(reply.report), encoding="utf-8")
+    return AskedHistory(report_summary(reply.report), page)
 
 
-async def _report(
-    gateway: Publisher, tables: Tables, number: int, day: date, drug: str, quantity: str, prescriber: tuple[str, ...]
-) -> None:
-    dea, first_name, last_name = prescriber
-    pharmacy = tables["dispensers"][number % 2]["dispenser"]
-    body = record(
-        f"rule {number}", filled_on=day, product_id=drug, quantity=quantity, dispenser={"dea": pharmacy},
+def _build_record(number: str, fill: _Fill, doctor: Person, pharmacy: str, today: date) -> dict[str, Any]:
+    prescriber = _OTHER_PRESCRIBER
+    if fill.is_from_doctor:
+        prescriber = {"dea": doctor.dea, "first_name": doctor.first_name, "last_name": doctor.last_name}
+    return record(
+        number,
+        filled_on=today - timedelta(days=fill.days_ago),
+        product_id=fill.drug,
+        quantity=fill.quantity,
+        dispenser={"dea": pharmacy},
         patient={"date_of_birth": ROBIN.date_of_birth.isoformat()},
-        prescriber={"dea": dea, "first_name": first_name, "last_name": last_name},
-    )  # fmt: skip
-    answer = await gateway.ask_body(
-        "dispensation.record_submitted", json.dumps(body).encode(), content_type=JSON, message_id=f"robin-{number}"
+        prescriber=prescriber,
     )
-    if answer.status != "accepted":
-        raise Misconfigured(f"A prescription was not stored: {answer.text}")

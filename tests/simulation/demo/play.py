@@ -1,4 +1,4 @@
-"""Play the demo: publish the day's messages, kill a worker in the middle, and compare the result with the model."""
+"""Play the demo: publish the day's messages, kill a worker in the middle, advance the clock, and check the result."""
 
 from __future__ import annotations
 
@@ -9,13 +9,16 @@ from contextlib import AsyncExitStack
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
+from messages.ticket import TicketAnswered
 from notifier.folder import read_folder
 from store.contract import Store, Transaction
 from tests.helpers.every_row import every_row
 from tests.simulation.checks import Check
-from tests.simulation.demo.day import FILES_AT, Day, tell_day
+from tests.simulation.demo.day import DOCTORS_TICKET, FILES_AT, Day, tell_day
 from tests.simulation.demo.history import ask_for_history
+from tests.simulation.demo.main_job import MainJob
 from tests.simulation.demo.processes import WorkerProcesses, worker_processes
+from tests.simulation.demo.reminders import plan_reminder_days, send_reminders
 from tests.simulation.demo.show import Result, show
 from tests.simulation.judge import judge, mails_of
 from tests.simulation.place import emptied, month_settings, own_vhost
@@ -23,6 +26,8 @@ from tests.simulation.play import Played
 from tests.simulation.run import conservation, load_drugs
 from tests.simulation.senders import Senders, senders_of
 from tests.simulation.sent import SentMessage
+from tests.simulation.story.cast import Person
+from tests.simulation.story.desk import STAFF
 from tests.simulation.story.script import FIRST_DAY, Script, moment
 from workers import factory
 from workers.local.private import Say
@@ -36,11 +41,11 @@ LOOK_SECONDS = 0.1
 OPEN = frozenset({"due", "claimed", "handed_over", "unknown"})
 """States of outgoing messages that are still on their way."""
 NOT_PLAYED = "rule 51"
-"""Missed reviews are counted by the scheduler, which the demo does not run."""
+"""Missed reviews are counted when the treatments are updated, which happens after the comparison with the model."""
 
 
 async def run_demo(say: Say, settings: Settings, *, size: Day | None = None, folder: Path = FOLDER) -> int:
-    """Play the day, and say what happens. Return 0 if every message had its effect exactly once, else 1.
+    """Play the day, and say what happens. Return 0 if all checks pass, else 1.
 
     Args:
         say: gets each line for people.
@@ -50,7 +55,9 @@ async def run_demo(say: Say, settings: Settings, *, size: Day | None = None, fol
     """
     size = size or Day()
     await asyncio.to_thread(emptied, folder)
-    say("This demo plays one day of a small state. All people and patients are made up.")
+    say("This demo simulates one day in a state's prescription monitoring program, which tracks the")
+    say("controlled drugs that pharmacies dispense. RabbitMQ carries messages to worker processes, which")
+    say("update a database and send emails. All people are made up, and the emails only go to a folder.")
     say("")
     async with AsyncExitStack() as stack:
         placed = await stack.enter_async_context(with_broker(settings, say))
@@ -62,20 +69,47 @@ async def run_demo(say: Say, settings: Settings, *, size: Day | None = None, fol
         store = await stack.enter_async_context(factory.open_store(site))
         senders = await stack.enter_async_context(senders_of(site, {}))
         processes = await stack.enter_async_context(worker_processes(site, folder))
-        today = (factory.now().astimezone(site.programme.zone).date() - FIRST_DAY).days - 1  # no time is in the future
+        today = site.programme.local_date(factory.now())
+        story_day = (today - FIRST_DAY).days - 1  # no time is in the future
+        story = tell_day(size, story_day)
         demo = _Demo(store, senders, processes, say)
-        await demo.play(tell_day(size, today), files_at=(today, FILES_AT))
+        await demo.play(story.script, files_at=(story_day, FILES_AT))
         result = await _result(site, store, demo)
+
         await load_drugs(store, factory.now())  # the model of this day knows no drugs
         await factory.use_patient_secret(store)
-        projection = TreatmentsProjection(store, factory.build_programme(site), factory.now, "demo")
-        while not await projection.is_done():  # the scheduler does this; the demo has none
-            await projection.run_once()
-        history = await ask_for_history(senders.publishers, result.tables, folder, factory.now().date())
+        await _update_treatments(site, store)
+        await _answer_ticket(senders)
+        history = await ask_for_history(senders.publishers, story, result.tables, folder, today)
         ended = Check("–", "worker processes that ended well", 2, () if await processes.stop() else ("one did not",))
-    result = replace(result, checks=[*result.checks, ended])
-    show(say, result, history, folder)
+
+        say("- The demo advances its clock, and runs the scheduled jobs that send reminders.")
+        days = plan_reminder_days(site.programme)
+        await _update_treatments(site, store)
+        await send_reminders(site, store, today, days)
+        job = await _load_main_job(site, story.doctor)
+    result = replace(result, checks=[*result.checks, ended, *job.check()])
+    show(say, result, job, history, days, folder)
     return 0 if result.is_clean else 1
+
+
+async def _answer_ticket(senders: Senders) -> None:
+    """Answer the doctor's ticket. This is not in the day's script, because its email leaves up to ten minutes later."""
+    message = TicketAnswered(ticket_id=DOCTORS_TICKET, actor=STAFF, answer="The page works again.")
+    await senders.publishers["portal"].ask(message)
+
+
+async def _update_treatments(site: Settings, store: Store) -> None:
+    """Group the new records into treatments, as the scheduler process of a running site does all the time."""
+    projection = TreatmentsProjection(store, factory.build_programme(site), factory.now, "demo")
+    while not await projection.is_done():
+        await projection.run_once()
+
+
+async def _load_main_job(site: Settings, doctor: Person) -> MainJob:
+    tables = await every_row(site.store.get_secret_value())
+    mails = await asyncio.to_thread(read_folder, site.mail_folder)
+    return MainJob(doctor, tables, mails)
 
 
 @dataclass(slots=True)
@@ -89,17 +123,17 @@ class _Demo:
     async def play(self, script: Script, *, files_at: tuple[int, str]) -> None:
         """Publish everything, moment by moment."""
         await asyncio.gather(self.processes.start("one"), self.processes.start("two"))
-        self.say("1. Two worker processes started. They take messages from RabbitMQ.")
-        self.say("2. People register, confirm their address and send documents. Administrators decide.")
+        self.say("- Two worker processes are running and reading messages from RabbitMQ.")
+        self.say("- Users register, an administrator approves or rejects them, and some users open tickets.")
         for at, all_sent in script.in_order():
             if at != moment(*files_at):
                 await self._say(all_sent)
                 continue
-            self.say("3. Pharmacies hand in files with the prescriptions that they dispensed.")
+            self.say("- Pharmacies submit files that list the prescriptions they have dispensed.")
             async with asyncio.TaskGroup() as tasks:
                 tasks.create_task(self._say(all_sent))
                 tasks.create_task(self._accident(self.senders.published + len(all_sent) // 5))
-        self.say("5. All messages are handled, and all emails are sent.")
+        self.say("- The workers have processed the day's messages and sent the emails.")
 
     async def _say(self, all_sent: Sequence[SentMessage]) -> None:
         """Publish messages and wait until they are handled. The model hears them too."""
@@ -115,7 +149,7 @@ class _Demo:
         """Kill a worker when so many messages are taken, and start it again."""
         await self._until(taken)
         await self.processes.kill("one")
-        self.say("4. One worker was killed in the middle of its work, and started again.")
+        self.say("- To test crash recovery, the demo kills one worker in the middle of its work and restarts it.")
         await self.processes.start("one")
 
     async def _until(self, taken: int, waiting: int | None = None) -> None:

@@ -1,7 +1,8 @@
-"""Tell a newcomer what happened in the demo. It must fit on one screen: 60 lines of 100 columns."""
+"""Tell a newcomer what happened in the demo, in at most 90 lines of 100 columns."""
 
 from __future__ import annotations
 
+import textwrap
 from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -10,24 +11,27 @@ from pathlib import Path
 from notifier.folder import StoredMail
 from tests.helpers.every_row import Tables
 from tests.simulation.checks import Check
-from tests.simulation.demo.history import AskedHistory
+from tests.simulation.demo.history import FILLS, ROBIN, TREATMENT_DAYS, AskedHistory
+from tests.simulation.demo.main_job import APPROVED, PASSWORD_EXPIRING, REVIEW_DUE, TICKET_ANSWERED, MainJob
+from tests.simulation.demo.reminders import PASSWORD_DAYS_LEFT, ReminderDays
 from tests.simulation.play import Played
 from workers.local.private import Say
 
 OUTCOMES = (
-    ("done", "The message had its effect."),
-    ("refused", "It broke a rule, or was unreadable. The sender was told why."),
-    ("waiting", "What it needs does not exist yet. It is tried again."),
-    ("dead", "Its sender is unknown. An operator decides what to do."),
+    ("done", "accepted", "The workers applied the message to the database."),
+    ("refused", "rejected", "The message was unreadable or broke a rule."),
+    ("waiting", "waiting", "It refers to a registration that does not exist yet, and will be retried."),
+    ("dead", "set aside", "Its sender is unknown, so it is kept as a dead letter for an operator."),
 )
-SHOWN_MAIL = "registration.approved"
-SHOWN_LINES, HISTORY_LINES = 5, 9
+"""The state of a message in the database, its label, and its meaning."""
+COLUMNS = 100
+HISTORY_LINES = 6
 SHOWN_DIFFERENCES = 10
 
 
 @dataclass(frozen=True, slots=True)
 class Result:
-    """What was published, what is left of it, and the comparison with the model."""
+    """What was published during the day, what is left of it, and the checks."""
 
     played: Played
     tables: Tables
@@ -40,64 +44,108 @@ class Result:
         return all(check.holds for check in self.checks)
 
 
-def show(say: Say, result: Result, history: AskedHistory, folder: Path) -> None:
+def show(say: Say, result: Result, job: MainJob, history: AskedHistory, days: ReminderDays, folder: Path) -> None:
     """Say what happened, whether it is right, and what to try next."""
-    _messages(say, result)
-    _records(say, result)
-    _mails(say, result)
-    _history(say, history)
-    _checks(say, result)
+    _show_day(say, job, history)
+    _show_reminders(say, job, days)
+    _show_totals(say, result)
+    _show_checks(say, result)
     say("")
     say("What to try next")
-    say("  make simulate       a whole month, compared with the rules day by day")
-    say("  make up             the system itself: it runs until you press Ctrl-C")
-    say(f"  {f'ls {folder}':<19} the emails, the logs and the database of this demo")
-    say("  .venv/bin/pmp console   opens the operators' page while `make up` runs; see also `pmp --help`")
+    say("  make up             Run the system yourself, and follow docs/quickstart.md.")
+    say("  make simulate       Simulate a whole month, and check it against the rules.")
+    say(f"  {f'ls {folder}':<19} See this demo's emails, logs and database.")
 
 
-def _messages(say: Say, result: Result) -> None:
+def _show_day(say: Say, job: MainJob, history: AskedHistory) -> None:
+    doctor = f"Dr. {job.doctor.last_name}"
+    patient = f"{ROBIN.first_name} {ROBIN.last_name}"
+    _say_paragraph(
+        say,
+        f"1. Registration. Dr. {job.doctor.first_name} {job.doctor.last_name} registered, verified the email address "
+        "and sent two identity documents. An administrator approved the registration, and the system sent this email:",
+    )
+    _quote_mail(say, job, APPROVED)
+    _say_paragraph(
+        say,
+        f"2. Dispensation. Pharmacies reported {len(FILLS)} prescriptions that they filled for {patient}, a patient "
+        f"of {doctor}. Another doctor looked up the patient, and got a report that begins like this:",
+    )
+    _quote(say, [line for line in history.summary.splitlines() if line][:HISTORY_LINES])
+    say("   MME (morphine milligram equivalents) is a common scale for opioid doses.")
+    say(f"   The full report is in {history.page}")
+    _say_paragraph(say, f"3. Ticket. {doctor} opened a help desk ticket, and the support staff answered it:")
+    _quote_mail(say, job, TICKET_ANSWERED)
+
+
+def _show_reminders(say: Say, job: MainJob, days: ReminderDays) -> None:
+    doctor = f"Dr. {job.doctor.last_name}"
+    _say_paragraph(
+        say,
+        f"4. Review due. The clock advanced to {days.review_due} days from today. By then, {doctor} has been "
+        f"prescribing an opioid to the patient for {TREATMENT_DAYS + days.review_due} days, and must review the "
+        "patient's prescription history. The scheduler sent a reminder:",
+    )
+    _quote_mail(say, job, REVIEW_DUE)
+    warning_count = sum(mail.notice == PASSWORD_EXPIRING for mail in job.mails)
+    _say_paragraph(
+        say,
+        f"5. Password expiry. The clock advanced to {days.password_expiry} days from today, which is "
+        f"{PASSWORD_DAYS_LEFT} days before the users' passwords expire. The scheduler warned {warning_count} users, "
+        f"including {doctor}:",
+    )
+    _quote_mail(say, job, PASSWORD_EXPIRING)
+
+
+def _say_paragraph(say: Say, text: str) -> None:
+    say("")
+    for line in textwrap.wrap(text, COLUMNS, subsequent_indent="   "):
+        say(line)
+
+
+def _quote(say: Say, lines: Sequence[str]) -> None:
+    for line in lines:
+        quoted = f"   | {line}"
+        say(quoted if len(quoted) <= COLUMNS else quoted[: COLUMNS - 1] + "…")
+
+
+def _quote_mail(say: Say, job: MainJob, template: str) -> None:
+    """Show the recipient, the subject and the first paragraph after the greeting."""
+    mails = job.find_mails(template)
+    if not mails:
+        say("   THIS EMAIL IS MISSING.")
+        return
+    mail = mails[0]
+    paragraphs = [" ".join(paragraph.split()) for paragraph in mail.text.strip().split("\n\n")]
+    opening = next(paragraph for paragraph in paragraphs if not paragraph.endswith(","))
+    opening_lines = textwrap.wrap(opening, COLUMNS - len("   | "), max_lines=2, placeholder=" …")
+    _quote(say, [f"To: {mail.to}", f"Subject: {mail.subject}", *opening_lines])
+
+
+def _show_totals(say: Say, result: Result) -> None:
     states = Counter(row["state"] for row in result.tables["inbox"])
     say("")
-    say(f"What became of the {len(result.played.sent)} messages")
-    for state, meaning in OUTCOMES:
-        say(f"  {state:<8} {states[state]:>6,}   {meaning}")
+    say(f"During the simulated day, {len(result.played.sent)} messages caused {len(result.mails)} emails.")
+    for state, label, meaning in OUTCOMES:
+        say(f"  {label:<9} {states[state]:>6,}   {meaning}")
 
-
-def _records(say: Say, result: Result) -> None:
-    lines = [line for sent in result.played.sent if sent.handed is not None for line in sent.handed.lines]
-    good = sum(line.is_good for line in lines)
-    stored = len(result.tables["dispensations"])
+    records = [line for sent in result.played.sent if sent.handed is not None for line in sent.handed.lines]
+    valid_count = sum(record.is_good for record in records)
+    stored_count = len(result.tables["dispensations"])
     say("")
-    say(f"What became of the {len(lines):,} prescriptions in the files")
-    say(f"  stored   {stored:>6,}")
-    say(f"  repeated {good - stored:>6,}   They were stored already, and are not stored twice.")
-    say(f"  refused  {len(lines) - good:>6,}   They have errors. A report tells the pharmacy which ones.")
+    say(f"The pharmacies' files contained {len(records):,} dispensation records.")
+    say(f"  accepted  {stored_count:>6,}   They are stored in the database.")
+    say(f"  duplicate {valid_count - stored_count:>6,}   They were sent twice, and are stored only once.")
+    say(f"  rejected  {len(records) - valid_count:>6,}   They have errors, which are reported to the pharmacy.")
 
 
-def _mails(say: Say, result: Result) -> None:
-    say("")
-    say(f"{len(result.mails)} emails were sent. One of them begins like this:")
-    mail = next((one for one in result.mails if one.notice == SHOWN_MAIL), None)
-    if mail is not None:
-        text = [line for line in mail.text[max(mail.text.find("Dear"), 0) :].splitlines() if line.strip()][:SHOWN_LINES]
-        for line in (f"To: {mail.to}", f"Subject: {mail.subject}", *text):
-            say(f"  | {line[:95]}")
-
-
-def _history(say: Say, history: AskedHistory) -> None:
-    say("")
-    say("A doctor asked for one of the patients. Only the doctor's own program can open the answer:")
-    for line in [line for line in history.summary.splitlines() if line][:HISTORY_LINES]:
-        say(f"  | {line[:95]}")
-    say(f"  The page with the timeline is {history.page}")
-
-
-def _checks(say: Say, result: Result) -> None:
+def _show_checks(say: Say, result: Result) -> None:
     say("")
     if result.is_clean:
-        say(f"Result: nothing was lost, and nothing happened twice. All {len(result.checks)} checks agree.")
+        say(f"Result: all {len(result.checks)} checks passed. They cover the five steps above, and confirm that")
+        say("nothing was lost or processed twice, even though a worker was killed.")
         return
-    say("Result: THIS IS WRONG. These checks failed:")
+    say("Result: FAILED. These checks did not pass:")
     for check in result.checks:
         if not check.holds:
             say(f"  {check.what}: {len(check.against)} differences")
