@@ -76,8 +76,8 @@ class CardListLoaded(Message):
             "Check it. If it is right, send it with is_confirmed.",
         ),
     )
-    sample = """{"administrator": "a@example.org", "as_of": "2026-11-24T14:00:00Z", "source": "cards.csv", "total": 1,
-        "cards": [{"number": "MM-204118", "date_of_birth": "1980-01-31", "valid_until": "2027-06-30"}]}"""
+    sample = """{"administrator": "administrators@example.org", "as_of": "2026-11-24T14:00:00Z", "source": "cards.csv",
+        "total": 1, "cards": [{"number": "MM-204118", "date_of_birth": "1980-01-31", "valid_until": "2027-06-30"}]}"""
 
     administrator: Email
     as_of: Moment
@@ -100,7 +100,7 @@ class CardUnlistedEnded(Message):
         "not_an_administrator",
         not_the_whole_list=("This is not the newest list, or a part of it is missing.", "Load the list again."),
     )
-    sample = '{"administrator": "a@example.org", "as_of": "2026-11-24T14:00:00Z"}'
+    sample = '{"administrator": "administrators@example.org", "as_of": "2026-11-24T14:00:00Z"}'
 
     administrator: Email
     as_of: Moment
