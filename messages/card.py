@@ -79,8 +79,8 @@ class CardListLoaded(Message):
             "Check the list. If it is correct, resend it with is_confirmed.",
         ),
     )
-    sample = """{"administrator": "a@example.org", "as_of": "2026-11-24T14:00:00Z", "source": "cards.csv", "total": 1,
-        "cards": [{"number": "MM-204118", "date_of_birth": "1980-01-31", "valid_until": "2027-06-30"}]}"""
+    sample = """{"administrator": "administrators@example.org", "as_of": "2026-11-24T14:00:00Z", "source": "cards.csv",
+        "total": 1, "cards": [{"number": "MM-204118", "date_of_birth": "1980-01-31", "valid_until": "2027-06-30"}]}"""
 
     administrator: Email
     as_of: Moment
@@ -106,7 +106,7 @@ class CardUnlistedEnded(Message):
             "Upload the list again.",
         ),
     )
-    sample = '{"administrator": "a@example.org", "as_of": "2026-11-24T14:00:00Z"}'
+    sample = '{"administrator": "administrators@example.org", "as_of": "2026-11-24T14:00:00Z"}'
 
     administrator: Email
     as_of: Moment
