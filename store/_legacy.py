@@ -24,7 +24,7 @@ from store.help_desk.ticket_targets import TargetNotice, iter_due_notifications,
 from store.history.fills import find_unprojected_scope
 from store.history.requests import Request, request_from_row
 from store.operations.audit import Operator, record_operator_action
-from store.paging import paged
+from store.paging import SortColumn, paged
 from store.patients.blocking_keys import load_span_records
 from store.patients.proposals import load_shared_prescriptions
 from store.patients.rekeying import _record
@@ -44,12 +44,14 @@ async def find_by_number(tx: Transaction, number: str) -> str | None:
     if await numbers.find_competing_accounts(tx, number):
         return None
     holders = await numbers.find_holders(tx, number)
-    return next((one.registration_id for one in holders if one.state == "active" and not one.is_replaced), None)
+    return next(
+        (holder.registration_id for holder in holders if holder.state == "active" and not holder.is_replaced), None
+    )
 
 
 async def roster(tx: Transaction, supervisor_id: str, *, page: int = 500) -> AsyncIterator[Sequence[RosterEntry]]:
     """Yield the delegates who may act for a supervisor (rule 23)."""
-    after = {"after_id": ("account_id", "")}
+    after = {"after_id": SortColumn("account_id", starts_after="")}
     async for rows in paged(tx, "delegates.roster", page=page, after=after, supervisor_id=supervisor_id):
         yield [RosterEntry(row["account_id"], row["email"], full_name(row)) for row in rows]
 
@@ -135,6 +137,7 @@ class Precedence:
                 yield
             finally:
                 ended = time.monotonic()
+                # ``now`` is when the write began. The next one may wait for the unused credit plus this write's duration.
                 self._credit_seconds = min(max(until - now, 0) + ended - now, _CREDIT_SECONDS_MAX)
                 if ended - now > _LONG_SECONDS:
                     self._quiet_at = ended + min(max((ended - now) * _PAUSE_SHARE, QUIET_SECONDS), _PAUSE_SECONDS_MAX)
@@ -165,7 +168,7 @@ async def take_due_notices(tx: Transaction, now: datetime, *, page: int = 500) -
     If a target is missed before its warning was sent, there is only the notice that it is missed.
     """
     async for due in iter_due_notifications(tx, now, page=page):
-        if notices := [one for one, next_notice_at in due if await mark_notified(tx, one, next_notice_at, now)]:
+        if notices := [notice for notice, scheduled_at in due if await mark_notified(tx, notice, scheduled_at, now)]:
             yield notices
 
 
@@ -312,6 +315,7 @@ def give_way() -> None:
         _sleep_while(lambda: bool(_foreground.locking), time.monotonic() + _BACKGROUND_PAUSE_SECONDS_MAX)
     if not is_busy():
         return
+    # The thread earns credit for pausing in proportion to the CPU time that it has used since its last pause.
     worked = time.thread_time() - _thread.counted_at  # A thread that waits for its next job earns no pause.
     until = time.monotonic() + min(_thread.credit_seconds + worked * _PAUSE_FACTOR, _BACKGROUND_PAUSE_SECONDS_MAX)
     _sleep_while(is_busy, until)
@@ -347,15 +351,19 @@ async def put_all(tx: Transaction, drugs: Sequence[Drug], *, now: datetime) -> i
 async def listed(tx: Transaction, *, schedule: str = "", page: int = 1000) -> AsyncIterator[Sequence[Drug]]:
     """Yield all drugs by number, page by page."""
     seen: dict[str, DrugEntry] = {}  # a product sorts before its packages
-    found: list[Drug] = []
-    async for rows in paged(tx, "drugs.listed", page=page, after={"after": ("ndc", "")}, schedule=""):
+    pending: list[Drug] = []
+    async for rows in paged(
+        tx, "drugs.listed", page=page, after={"after": SortColumn("ndc", starts_after="")}, schedule=""
+    ):
         seen |= _by_number(rows)
-        found += [drug for row in rows if (drug := resolve_drug(seen, row["ndc"])) and schedule in ("", drug.schedule)]
-        if len(found) >= page:
-            yield found[:page]
-            del found[:page]
-    if found:
-        yield found
+        pending += [
+            drug for row in rows if (drug := resolve_drug(seen, row["ndc"])) and schedule in ("", drug.schedule)
+        ]
+        if len(pending) >= page:
+            yield pending[:page]
+            del pending[:page]
+    if pending:
+        yield pending
 
 
 async def is_complete(tx: Transaction) -> bool:
@@ -375,7 +383,7 @@ async def page_end(tx: Transaction, *, after: int, upto: int, most: int) -> int:
 
 
 async def rekeying_records(tx: Transaction, *, after: int, upto: int) -> Sequence[Row]:
-    """Return the rekeying_records that some messages brought or replaced."""
+    """Return the records that some messages brought or replaced."""
     return await rekeying_records_in(tx, whole_messages(after, upto))
 
 

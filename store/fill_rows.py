@@ -11,6 +11,9 @@ Business rules read a fill by name, never by position:
   below, and unpacks it into named variables.
 
 The named tuples compare and hash like plain tuples with the same values, so both can be used in one dictionary.
+
+An NPI is a National Provider Identifier, and an NCPDP number is a pharmacy's ID from the National Council for Prescription
+Drug Programs. An NDC is a National Drug Code.
 """
 
 from __future__ import annotations

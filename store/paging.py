@@ -3,13 +3,23 @@
 from __future__ import annotations
 
 from collections.abc import AsyncIterator, Mapping, Sequence
+from typing import NamedTuple
 
 from store.contract import Row, Transaction, Value
+
+
+class SortColumn(NamedTuple):
+    """A column by which a paged query sorts, and the value after which the first page starts."""
+
+    name: str
+    starts_after: Value
+
 
 PageKey = Mapping[str, tuple[str, Value]]
 """The sort key of a paged query. It maps each parameter to a column, and to the parameter's value for the first page.
 
-For example, ``{"after": ("no", 0)}`` passes ``after=0`` first, and then the column ``no`` of each page's last row.
+For example, ``{"after": SortColumn("no", starts_after=0)}`` passes ``after=0`` first, and then the column ``no`` of each
+page's last row.
 """
 
 

@@ -18,7 +18,7 @@ from messages.values.sentences import format_full_name
 from store.accounts import credentials, prescriber_numbers, terms
 from store.contract import Conflict, Transaction
 from store.fields import full_name, read, read_one, run_from_fields
-from store.paging import paged
+from store.paging import SortColumn, paged
 from store.registration.registrations import Registration
 
 State = Literal["active", "suspended", "revoked", "deactivated"]
@@ -77,6 +77,7 @@ async def open_account(
     )
     await credentials.set_numbers(tx, registration.registration_id, form)
     await terms.accept_at_registration(tx, registration.registration_id)
+    # This links the DEA numbers and National Provider Identifiers (NPIs) in dispensation records to the new account.
     await prescriber_numbers.rematch_account(tx, registration.registration_id)
 
 
@@ -165,7 +166,10 @@ async def passwords_expiring(
         tx,
         "accounts.passwords_expiring",
         page=page,
-        after={"after_date": ("password_expires_on", ""), "after_no": ("no", 0)},
+        after={
+            "after_date": SortColumn("password_expires_on", starts_after=""),
+            "after_no": SortColumn("no", starts_after=0),
+        },
         expires_from=expires_from.isoformat(),
         expires_to=expires_to.isoformat(),
     )

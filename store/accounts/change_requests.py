@@ -15,7 +15,7 @@ from messages.registration import Applicant
 from store.accounts.suspensions import AccountChange
 from store.contract import Row, Transaction, format_db_timestamp
 from store.fields import read, run_from_fields
-from store.paging import paged
+from store.paging import SortColumn, paged
 
 Ended = Literal["approved", "rejected", "withdrawn", "replaced"]
 _PAST_ALL_ROWS: Final = 1 << 62
@@ -41,6 +41,7 @@ class ChangeRequest:
     started_by: str | None = None
     """The administrator who started the change, if the user did not."""
     reason: str | None = None
+    """The explanation that was given with the request, if any."""
     secret_hash: str | None = None
     """For a new address, the hash of the secret in the confirmation link that was sent to it."""
     expires_at: datetime | None = None
@@ -81,7 +82,10 @@ async def list_open(tx: Transaction, account_id: str) -> list[ChangeRequest]:
 
 async def iter_open(tx: Transaction, *, page: int = 500) -> AsyncIterator[Sequence[ChangeRequest]]:
     """Yield all open requests, newest first, page by page."""
-    async for rows in paged(tx, "change_requests.open", page=page, after={"after": ("mark", _PAST_ALL_ROWS)}):
+    # The column ``mark`` is the request's row number.
+    async for rows in paged(
+        tx, "change_requests.open", page=page, after={"after": SortColumn("mark", starts_after=_PAST_ALL_ROWS)}
+    ):
         yield [from_row(row) for row in rows]
 
 

@@ -20,10 +20,12 @@ from messages.values.typed import normalize_identifier
 from store.accounts.suspensions import Suspension
 from store.contract import Row, Transaction, Value, format_db_timestamp
 from store.fields import full_name, read
-from store.paging import PageKey, paged
+from store.paging import PageKey, SortColumn, paged
 
 Kind = Literal["csp", "dea", "license"]
-_BY_CREDENTIAL: PageKey = MappingProxyType({"after_no": ("no", 0), "after_account": ("account_id", "")})
+_BY_CREDENTIAL: PageKey = MappingProxyType(
+    {"after_no": SortColumn("no", starts_after=0), "after_account": SortColumn("account_id", starts_after="")}
+)
 """The keyset for paging: each parameter with the column that fills it and its first value."""
 
 
@@ -107,6 +109,7 @@ async def store_all(tx: Transaction, statuses: Sequence[CredentialStatus], seq: 
     """
     latest = {(status.kind, match_key(status.kind, status.number)): status for status in statuses}
     match_keys = [key for _kind, key in latest]
+    # The column ``credential`` is the ``Kind``, and ``number_key`` is the normalized number.
     for row in await tx.rows("credentials.stored_forms", match_keys=json.dumps(match_keys)):
         kind_and_key = (row["credential"], row["match_key"])
         if kind_and_key in latest:
@@ -153,7 +156,7 @@ async def lapsed_without_suspension(
 
     The caller decides whether the account's role requires them.
     """
-    after = {"after_date": ("lapses_on", ""), **_BY_CREDENTIAL}
+    after = {"after_date": SortColumn("lapses_on", starts_after=""), **_BY_CREDENTIAL}
     async for rows in paged(tx, "credentials.lapsed_unnoticed", page=page, after=after, today=today.isoformat()):
         yield [_read_held_credential(row["account_id"], row) for row in rows]
 
@@ -176,7 +179,7 @@ async def unregistered_holders(
     tx: Transaction, today: date, *, page: int = 500
 ) -> AsyncIterator[Sequence[UnregisteredHolder]]:
     """Yield holders of a valid CSP registration who have no account and no open registration (rule 5)."""
-    after = {"after_number": ("number_key", "")}
+    after = {"after_number": SortColumn("number_key", starts_after="")}
     async for rows in paged(tx, "credentials.unregistered", page=page, after=after, today=today.isoformat()):
         yield [
             read(UnregisteredHolder, row, number=row["number_key"], name=row["holder_name"], email=row["holder_email"])
@@ -194,7 +197,7 @@ async def iter_recent_suspensions(
     tx: Transaction, since: datetime, *, page: int = 500
 ) -> AsyncIterator[Sequence[Suspension]]:
     """Yield accounts that were suspended since the given time because of a credential, and still are."""
-    after = {"after_no": ("no", 0)}
+    after = {"after_no": SortColumn("no", starts_after=0)}
     async for rows in paged(
         tx, "credentials.suspended_since", page=page, after=after, moment=format_db_timestamp(since)
     ):

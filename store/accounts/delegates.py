@@ -14,7 +14,7 @@ from typing import Literal
 
 from store.contract import Transaction, format_db_timestamp, parse_timestamp
 from store.fields import full_name, read
-from store.paging import paged
+from store.paging import SortColumn, paged
 
 
 @dataclass(frozen=True, slots=True)
@@ -131,7 +131,7 @@ async def active_delegates(
     tx: Transaction, supervisor_id: str, *, page: int = 500
 ) -> AsyncIterator[Sequence[RosterEntry]]:
     """Yield the active delegates with an approved link to a supervisor, even if the supervisor is suspended (rule 23)."""
-    after = {"after_no": ("no", 0)}
+    after = {"after_no": SortColumn("no", starts_after=0)}
     async for rows in paged(tx, "standing.linked_delegates", page=page, after=after, supervisor_id=supervisor_id):
         yield [RosterEntry(row["account_id"], row["email"], full_name(row)) for row in rows]
 
@@ -143,7 +143,7 @@ async def confirm(tx: Transaction, supervisor_id: str, *, now: datetime) -> None
 
 async def rosters_unconfirmed(tx: Transaction, *, before: datetime, page: int = 500) -> AsyncIterator[Sequence[Roster]]:
     """Yield the lists of active supervisors that nobody confirmed since the given time (rule 23)."""
-    after = {"after_id": ("account_id", "")}
+    after = {"after_id": SortColumn("account_id", starts_after="")}
     async for rows in paged(
         tx, "delegates.rosters_unconfirmed", page=page, after=after, before=format_db_timestamp(before)
     ):

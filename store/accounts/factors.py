@@ -12,7 +12,7 @@ from datetime import datetime
 
 from store.contract import Row, Transaction
 from store.fields import read, run_from_fields
-from store.paging import paged
+from store.paging import SortColumn, paged
 
 
 @dataclass(frozen=True, slots=True)
@@ -67,7 +67,9 @@ async def count_by_key(tx: Transaction) -> dict[str, int]:
 
 async def iter_by_key(tx: Transaction, key_id: str, *, page: int = 500) -> AsyncIterator[Sequence[Factor]]:
     """Yield the factors whose seed this key encrypts, page by page."""
-    async for rows in paged(tx, "factors.with_key", page=page, after={"after": ("account_id", "")}, key_id=key_id):
+    async for rows in paged(
+        tx, "factors.with_key", page=page, after={"after": SortColumn("account_id", starts_after="")}, key_id=key_id
+    ):
         yield [_read_factor(row) for row in rows]
 
 

@@ -81,7 +81,7 @@ async def find_holders(tx: Transaction, number: str) -> list[NumberHolder]:
     normalized = normalize_identifier(number)
     dea = normalized[:DEA_LENGTH]
     suffix = normalized[DEA_LENGTH:]
-    # The query also looks for the number as an institution's DEA number with a suffix.
+    # The query also looks for the number as a form spells it with a suffix (``written``), and as an institution's DEA number.
     candidates = await tx.rows(
         "numbers.holders", number=normalized, written=f"{dea}-{suffix}", institution=dea if suffix else ""
     )
@@ -89,8 +89,8 @@ async def find_holders(tx: Transaction, number: str) -> list[NumberHolder]:
     for row in candidates:
         form = Applicant.model_validate_json(row["applicant"])
         matching_fields = {field for field, value in list_personal_numbers(form).items() if value == normalized}
-        current_dea = row["held_dea"]
-        additional_dea = row["further_dea"]
+        current_dea = row["held_dea"]  # The account's main DEA number, or None.
+        additional_dea = row["further_dea"]  # The requested number if it is one of the account's additional ones.
         is_on_account = normalized in (current_dea, additional_dea)
         if is_on_account or matching_fields:
             is_replaced = matching_fields == {"dea_number"} and current_dea is not None and not is_on_account
@@ -99,7 +99,10 @@ async def find_holders(tx: Transaction, number: str) -> list[NumberHolder]:
 
 
 async def find_license_holders(tx: Transaction, number: str) -> list[NumberHolder]:
-    """Return the accounts in any state whose state license or CSP registration has this number, oldest first."""
+    """Return the accounts in any state whose state license or CSP registration has this number, oldest first.
+
+    A CSP registration is the state's license for a controlled substance practitioner.
+    """
     rows = await tx.rows("numbers.licensed", number=normalize_identifier(number), csp=match_key("csp", number))
     return [_read_holder(row, Applicant.model_validate_json(row["applicant"])) for row in rows]
 

@@ -118,7 +118,7 @@ async def match_accounts(tx: Transaction, pairs: Collection[NumberPair]) -> list
     matches = []
     for dea, npi in pairs:
         if dea in dea_holders:
-            matches.append(AccountMatch(dea, npi, dea_holders[dea]))
+            matches.append(AccountMatch(dea, npi, account_id=dea_holders[dea]))
         elif holder := npi_holders.get(npi):
             match = AccountMatch(
                 dea=dea,
@@ -153,6 +153,7 @@ async def _find_main_number(tx: Transaction, account_id: str) -> str:
     own_numbers = await reviews.load_prescriber_numbers(tx, account_id)
     current_dea = await credentials.get_number(tx, account_id, "dea")
     held_number = additional_dea_numbers.format_reported_number(current_dea or "")
+    # ``own_numbers.dea`` is from the registration form, and ``others`` has the account's remaining DEA numbers.
     candidates = (held_number, own_numbers.dea, *own_numbers.others, own_numbers.npi)
     number = next(candidate for candidate in candidates if candidate in own_numbers)
     main_numbers = await additional_dea_numbers.load_main_numbers(tx, [number])

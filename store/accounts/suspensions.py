@@ -14,7 +14,7 @@ from typing import Literal
 
 from store.contract import Transaction, format_db_timestamp, parse_timestamp
 from store.fields import run_from_fields
-from store.paging import PageKey, paged
+from store.paging import PageKey, SortColumn, paged
 
 Cause = Literal["administrator", "credential:csp", "credential:dea", "credential:license"]
 
@@ -69,7 +69,7 @@ async def list_causes(tx: Transaction, account_id: str) -> list[Cause]:
 
 async def expired(tx: Transaction, today: date, *, page: int = 500) -> AsyncIterator[Sequence[Suspension]]:
     """Yield the temporary suspensions whose end date has come, page by page."""
-    after: PageKey = {"after_on": ("until_on", ""), "after_no": ("no", 0)}
+    after: PageKey = {"after_on": SortColumn("until_on", starts_after=""), "after_no": SortColumn("no", starts_after=0)}
     async for rows in paged(tx, "standing.over", page=page, after=after, today=today.isoformat()):
         yield [Suspension(row["account_id"], row["cause"]) for row in rows]
 
@@ -90,6 +90,7 @@ async def reported_changes(tx: Transaction, since: datetime, until: datetime) ->
     for row in await tx.rows(
         "standing.reported_changes", since=format_db_timestamp(since), until=format_db_timestamp(until)
     ):
+        # The rows have the columns of ``AccountChange``. An entry without field names is listed by what happened.
         field_names = row["reason"] or row["what"]
         changed.setdefault(row["account_id"], set()).update(field_names.split(", "))
     return {account_id: sorted(fields) for account_id, fields in changed.items()}
@@ -116,5 +117,7 @@ async def decide_eligibility(
 
 async def open_eligibility_reports(tx: Transaction, *, page: int = 500) -> AsyncIterator[Sequence[EligibilityReport]]:
     """Yield the changes that administrators must check, oldest first (rule 22)."""
-    async for rows in paged(tx, "standing.eligibility_to_look_at", page=page, after={"after_no": ("no", 0)}):
+    async for rows in paged(
+        tx, "standing.eligibility_to_look_at", page=page, after={"after_no": SortColumn("no", starts_after=0)}
+    ):
         yield [EligibilityReport(row["account_id"], row["why"], parse_timestamp(row["reported_at"])) for row in rows]

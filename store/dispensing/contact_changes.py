@@ -2,6 +2,9 @@
 
 A dispenser is usually a pharmacy. Its contacts are the email addresses that get its emails and may report for it. Its key
 is the DEA, NPI or NCPDP number under which it was first registered.
+
+An NPI is a National Provider Identifier, and an NCPDP number is a pharmacy's ID from the National Council for Prescription
+Drug Programs.
 """
 
 from __future__ import annotations

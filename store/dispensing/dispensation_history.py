@@ -40,7 +40,7 @@ class Version:
 
     @property
     def order(self) -> tuple[str, int, int]:
-        """Return the sort key: the time of the transaction (ASAP fields TH05 and TH06), the message, and the row number."""
+        """Return the sort key: the time of the transaction (from the file's header), the message, and the row number."""
         return self.said_at, self.seq, self.no
 
     @property
@@ -105,7 +105,7 @@ async def insert_in_order(
     by_seq: int,
     only_if_active: bool = False,
 ) -> bool:
-    """Sort a version into a record's history like ``place``. Return whether the record was active just before it."""
+    """Sort a version into a record's history like ``place_version``. Return whether the record was active just before it."""
     return (await place_version(tx, identity, late, now=now, by_seq=by_seq, only_if_active=only_if_active)).was_active
 
 
@@ -126,15 +126,18 @@ async def place_version(
     rows = await tx.rows("dispensations.said", **identity)  # The current version comes first, and then the history.
     stored_versions = [_read_version(row, late_version.content) for row in rows]
     current = stored_versions[0]
+    # A record is confirmed when a later message repeats it as new. The time is empty if none has.
     confirmed_at = rows[0]["confirmed_at"]
     confirmed_seq = rows[0]["confirmed_seq"]
     # A repetition is not in the history yet. It needs its own version now, because the late one may fall before it.
-    new_versions = [Version("new", confirmed_at, confirmed_seq, current.content)] if confirmed_at else []
+    new_versions = (
+        [Version("new", said_at=confirmed_at, seq=confirmed_seq, content=current.content)] if confirmed_at else []
+    )
     new_versions.append(late_version)
 
     versions = [*stored_versions, *new_versions]
-    order = await MessageOrder.among(tx, {version.seq for version in versions})
-    was_active, state = _replay(_sort_versions(versions, order), late_version)
+    message_order = await MessageOrder.among(tx, {version.seq for version in versions})  # Loads when each was received.
+    was_active, state = _replay(_sort_versions(versions, message_order), late_version)
     assert state.version is not None
     if only_if_active and not was_active:
         return VersionResult(was_active=False, is_outdated=state.is_active and state.version is not late_version)
@@ -159,6 +162,7 @@ async def update_record(tx: Transaction, identity: Mapping[str, Value], state: R
     if version.status == "void":
         await tx.run("dispensations.void", **identity, said_at=version.said_at, seq=version.seq)
         return
+    # The record keeps the day on which it was first received. ``basis`` stores whether it was sent as new or as a revision.
     content = {name: value for name, value in version.content.items() if name not in identity and name != "received_on"}
     confirmed_at, confirmed_seq = state.confirmed
     await tx.run(

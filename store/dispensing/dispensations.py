@@ -9,6 +9,9 @@ again, the stored one is "confirmed": it keeps the time and the message of the r
 affects it.
 
 An extract is a file of fills exported from the state's previous system. Anything that a pharmacy sends overrides it.
+
+An NPI is a National Provider Identifier, and an NCPDP number is a pharmacy's ID from the National Council for Prescription
+Drug Programs. An NDC is a National Drug Code.
 """
 
 from __future__ import annotations
@@ -82,7 +85,7 @@ class Content(NamedTuple):
 
 
 def copy_with_flags(content: Content, flags: str, warnings: str) -> Content:
-    """Return a copy of the record with these flags (``flags``) and warnings.
+    """Return a copy of the record with these flags (the field ``marks``) and warnings.
 
     This is faster than ``_replace``, which matters because every record of a late file needs it.
     """
@@ -173,7 +176,9 @@ async def _store_existing(tx: Transaction, contents: Sequence[Content], *, now: 
             stored_by_key |= await _load_stored(tx, [content], seq)
         elif not stored.is_active or stored.is_imported:
             await _replace(tx, content, "new", now=now, seq=seq)
-            stored_by_key[key] = _StoredRecord(True, seq, MessageStamp(content.said_at, seq), content.original)
+            stored_by_key[key] = _StoredRecord(
+                is_active=True, seq=seq, last_message=MessageStamp(content.said_at, seq), original=content.original
+            )
             stored_count += 1
         elif not is_from_this_message:  # A duplicate. Its text goes into the history only if it differs.
             if stored.original != content.original:
@@ -207,6 +212,7 @@ async def store_imported(
     ``may_replace`` decides whether a row replaces an active imported fill that has different content. It receives the index
     of the row, and the last message that contained the fill.
     """
+    # The insert skips keys that exist already.
     changed_count = await tx.insert_all("dispensations.insert", [(*content, seq) for content in contents])
     if changed_count == len(contents):
         return changed_count
@@ -215,9 +221,8 @@ async def store_imported(
     confirmed_times: dict[RecordKey, str] = {}
     for index, content in enumerate(contents):
         key = content.identity
-        if (
-            key in just_inserted
-        ):  # The insert took the first row with this key. Further rows with it are compared below.
+        # The insert took the first row with this key. Further rows with it are compared below.
+        if key in just_inserted:
             just_inserted.remove(key)
             continue
         stored = stored_by_key[key]
@@ -227,7 +232,9 @@ async def store_imported(
             continue
         if effect == "confirms":  # Store its time, so that an extract dated between the two changes nothing.
             confirmed_times[key] = content.said_at
-            stored_by_key[key] = _StoredRecord(True, stored.seq, this_message, stored.original)
+            stored_by_key[key] = _StoredRecord(
+                is_active=True, seq=stored.seq, last_message=this_message, original=stored.original
+            )
             continue
         if effect == "replaces" and may_replace and not await may_replace(index, stored.last_message):
             continue
@@ -273,6 +280,7 @@ async def _load_stored(tx: Transaction, contents: Sequence[Content], seq: int) -
     for row in rows:
         key = read_fill_key(row)
         last_message = _read_last_message(row)
+        # This is true if the new message certainly takes effect after the record's last one.
         is_older = surely_follows(MessageStamp(times_by_key[key], seq), last_message)
         stored_by_key[key] = _StoredRecord(
             row["state"] == "active", row["seq"], last_message, row["original"], is_older
@@ -367,7 +375,7 @@ async def void(tx: Transaction, content: Content, *, now: datetime, seq: int, co
 
 
 async def find_possible_repeats(tx: Transaction, seqs: Collection[int]) -> dict[RecordKey, int]:
-    """Find the new records of these messages that may report a stored fill a second time (check R32).
+    """Find the new records of these messages that may report a stored fill a second time (validation check R32).
 
     The result maps the key of each such record to the sequence number of its message.
     """
@@ -412,7 +420,7 @@ async def withdraw_message(
 ) -> list[VersionResult]:
     """Void the active records that came with one message, except those of the dispensers in ``except_dispensers``.
 
-    ``by`` is the message that voids the whole transaction (rule 49; ASAP field TH03 = 04). Return the result for each record.
+    ``by`` is the message that voids the whole transaction (rule 49). Return the result for each record.
     """
     all_rows = await tx.rows("dispensations.brought_by", seq=brought_by_seq)
     rows = [row for row in all_rows if row["dispenser"] not in except_dispensers]

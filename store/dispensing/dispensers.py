@@ -4,6 +4,9 @@ A dispenser is a pharmacy, a practitioner or a veterinarian. It can have three n
 one under which it was first registered as its key. A parameter named ``dispenser`` is that key, while ``number`` can be any
 of the three. A submitter, or sender, is a broker user that may report for the dispenser. A zero report says that nothing
 was dispensed in a period. ``seq`` is the sequence number of the message that causes a change.
+
+An NPI is a National Provider Identifier, and an NCPDP number is a pharmacy's ID from the National Council for Prescription
+Drug Programs.
 """
 
 from __future__ import annotations
@@ -18,7 +21,7 @@ from typing import Final, Literal, NamedTuple
 from messages.message import normalize_address
 from store.contract import Row, Transaction
 from store.fields import read, read_count, run_from_fields
-from store.paging import paged
+from store.paging import SortColumn, paged
 
 Kind = Literal["pharmacy", "practitioner", "veterinarian"]
 Period = tuple[date, date]
@@ -153,6 +156,7 @@ async def is_key(tx: Transaction, number: str) -> bool:
 
 async def load_by_number(tx: Transaction, numbers: Collection[str]) -> Mapping[str, Dispenser] | None:
     """Return the registered dispenser for each of these numbers, or None if the whole register is empty."""
+    # There is one row for each registered number. Its column ``gaps`` counts the periods that the dispenser has skipped.
     rows = await tx.rows("dispensers.among", numbers=json.dumps(sorted(numbers)))
     if not rows:
         is_register_empty = await tx.row("dispensers.any") is None
@@ -279,7 +283,7 @@ async def page_overdue(
 
     A dispenser that reported up to its closing is left out.
     """
-    after = {"after_day": ("covered_to", ""), "after": ("dispenser", "")}
+    after = {"after_day": SortColumn("covered_to", starts_after=""), "after": SortColumn("dispenser", starts_after="")}
     day = covered_to.isoformat()
     async for rows in paged(tx, "dispensers.behind", page=page, after=after, kind=kind, covered_to=day):
         yield await read_with_periods(tx, rows)

@@ -24,7 +24,7 @@ from typing import Literal, NamedTuple, cast, get_args
 from messages.values.identifiers import NDC_DIGITS, is_digits
 from store.contract import Row, Transaction, Value, format_db_timestamp, parse_timestamp
 from store.fields import read
-from store.paging import paged
+from store.paging import SortColumn, paged
 from store.reviews.treatments import request_recount
 
 Monitoring = Literal["over_48_hours", "any_supply"]
@@ -179,6 +179,7 @@ async def load_by_ndc(tx: Transaction, ndcs: Collection[str]) -> Mapping[str, Dr
 
 async def _find_devices(tx: Transaction, ndcs: Collection[str]) -> dict[str, Drug]:
     """Return the devices among these NDCs of device labelers. A product that the FDA lists is a drug, and so not a device."""
+    # The source ``example`` means the sample drugs.
     loaded_sources = (await last_loads(tx)).keys()
     if loaded_sources <= {"example"}:
         return {}  # Without real data, it is unknown whether a labeler also sells monitored drugs.
@@ -260,7 +261,7 @@ def _as_package(product: Drug, ndc: str) -> Drug:
 
 async def load_contents(tx: Transaction) -> DrugTableContents:
     """Return the whole table."""
-    pages = paged(tx, "drugs.listed", page=10_000, after={"after": ("ndc", "")}, schedule="")
+    pages = paged(tx, "drugs.listed", page=10_000, after={"after": SortColumn("ndc", starts_after="")}, schedule="")
     entries = _by_number([row async for rows in pages for row in rows])
     last_change = await tx.row("drugs.last_change")
     others = {row["ndc"]: OtherProduct(row["name"], row["kind"]) for row in await tx.rows("drugs.others")}
@@ -295,6 +296,7 @@ async def write_changes(tx: Transaction, changes: Changes, *, now: datetime) -> 
         return False
     for statement, rows in changes.rows.items():
         await tx.insert_all(statement, rows)
+    # The recount is a background job that recalculates what is derived from each patient's fills.
     if changes.has_other_drugs:
         await request_recount(tx)
     return True

@@ -34,7 +34,7 @@ class FailedFile:
     contact: str
     """The person who uploaded it through a portal, if any."""
     transaction_control: str
-    """The sender's number for the transaction (ASAP field TH02), or an empty text if it could not be read."""
+    """The sender's number for the transaction (from the file's header), or an empty text if it could not be read."""
     number: str
     """The pharmacy's number. It is empty if the file names no pharmacy for which the sender may report."""
     reported_on: date

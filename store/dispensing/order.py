@@ -86,7 +86,10 @@ class MessageOrder:
     def sort_by_effect(
         self, messages: Collection[MessageStamp], changes: Collection[MessageStamp] = ()
     ) -> list[MessageStamp]:
-        """Return the messages in the order in which they take effect. ``changes`` are those that only revise or void."""
+        """Return the messages in the order in which they take effect. ``changes`` are those that only revise or void.
+
+        Messages without a receipt come first, in the order of their times.
+        """
         without_receipt = {said for said in messages if not self._has_receipt(said)}
         ordered: list[_Message] = []
         latest_arrival: datetime | None = None

@@ -5,6 +5,11 @@ a different one than the pharmacy does. The same record under another of the pha
 twin. Nearly always, nothing is stored under the other numbers, which a single query shows.
 
 A ``MessageStamp`` identifies a message by ``at``, the time of its transaction, and ``seq``, its sequence number.
+
+An NPI is a National Provider Identifier, and an NCPDP number is a pharmacy's ID from the National Council for Prescription
+Drug Programs. ``Content`` is one record, and its ``identity`` is its key. A ``LastVersion`` says whether a stored record is
+active, and has the stamp (``said``) of the last message that contained it. ``is_imported`` recognizes the time of an
+extract.
 """
 
 from __future__ import annotations
@@ -38,9 +43,8 @@ async def move_imported_twins(
         for key, twins in twins_by_key.items():
             for twin_key, twin in twins.items():
                 if twin.is_active and is_imported(twin.said.at):
-                    await tx.run(
-                        "other_numbers.copy", **name_key_columns(twin_key), number=read_fill_key(key).dispenser
-                    )
+                    number_in_use = read_fill_key(key).dispenser
+                    await tx.run("other_numbers.copy", **name_key_columns(twin_key), number=number_in_use)
                     await _void_twin(tx, twin_key, MessageStamp(twin.said.at, seq), now)
 
 
@@ -84,6 +88,7 @@ async def _load_twins(
     key_by_twin_key: dict[RecordKey, RecordKey] = {}
     for content in contents:
         for number in other_numbers.get(content.dispenser, ()):
+            # This is the record's key with the other number in place of its dispenser.
             twin_key = (
                 number,
                 content.prescription_number,

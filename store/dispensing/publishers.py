@@ -11,7 +11,7 @@ from collections.abc import Collection, Mapping, Sequence
 from typing import Final, Literal
 
 from store.contract import Transaction
-from store.paging import paged
+from store.paging import SortColumn, paged
 
 State = Literal["unknown", "active", "removed"]
 """``removed``: the permission has ended, but RabbitMQ may still have the user."""
@@ -33,7 +33,7 @@ async def select_active(tx: Transaction, names: Collection[str]) -> set[str]:
 
 async def load_active(tx: Transaction) -> Mapping[str, Sequence[str]]:
     """Return the name of each active publisher, with the keys of its dispensers."""
-    pages = paged(tx, "publishers.page", page=_PAGE, after={"after": ("name", "")})
+    pages = paged(tx, "publishers.page", page=_PAGE, after={"after": SortColumn("name", starts_after="")})
     return {row["name"]: await load_dispensers(tx, row["name"]) async for rows in pages for row in rows}
 
 

@@ -5,6 +5,9 @@ system has a time that sorts before all others.
 
 Only pharmacies have such a table, because a file gives their details once. A patient report reads the details of prescribers and
 patients from the records as they were sent, so storing a record costs nothing extra.
+
+An NPI is a National Provider Identifier, and an NCPDP number is a pharmacy's ID from the National Council for Prescription
+Drug Programs. ASAP is the file format in which pharmacies report.
 """
 
 from __future__ import annotations
@@ -55,6 +58,7 @@ async def update_registrants(tx: Transaction, versions: Collection[tuple[Registr
 
     Most files repeat the details of the previous one, and then nothing is written.
     """
+    # Details without a name and a phone number are ignored. If a number occurs several times, its last version counts.
     reported = {
         registrant.number: (registrant, said_at, seq)
         for registrant, said_at, seq in versions

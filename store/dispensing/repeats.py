@@ -3,6 +3,8 @@
 A record describes one fill. Its key, also called its identity, is the pharmacy, prescription number, date filled, fill
 number, quantity and partial fill. A transaction is one submitted file, and ``seq`` is the sequence number of a received
 message.
+
+An NDC is a National Drug Code.
 """
 
 from __future__ import annotations
@@ -51,7 +53,7 @@ class RecordVersion(NamedTuple):
 
     Args:
         said_at: The time of the transaction (rule 49).
-        is_revision: Whether it was sent as a revision (ASAP field DSP01 = 01).
+        is_revision: Whether it was sent as a revision, and not as a new record.
         is_first: Whether its key had no earlier version.
     """
 

@@ -22,7 +22,7 @@ from store.dispensing.dispensations import Content
 from store.dispensing.order import MessageStamp
 from store.fields import read, read_count
 from store.fill_rows import RecordKey, read_fill_key
-from store.paging import paged
+from store.paging import SortColumn, paged
 
 _SLICE_ROWS: Final = 5000
 
@@ -43,7 +43,7 @@ class EarlierSubmission:
 
     @property
     def is_used(self) -> bool:
-        """Return whether any of it took effect. Then no other transaction can have its number (check F11)."""
+        """Return whether any of it took effect. Then no other transaction can have its number (validation check F11)."""
         return self.verdict != "refused"
 
     def is_same(self, content_digest: str, created_at: str, body_bytes: int) -> bool:
@@ -188,9 +188,12 @@ async def insert(
 ) -> None:
     """Store a submission and its file status report.
 
-    ``verdict`` is the result, such as ``accepted``, and ``version`` is the version of the ASAP format. If the sender has
-    sent the same transaction again, to store the records that the register rejected before, ``completes_seq`` is the first
-    message.
+    ``status`` and ``verdict`` are copies of the report's fields with these names, which give the result for the file.
+    ``version`` is the version of ASAP, the file format in which pharmacies report. ``created_at`` is the time at which the
+    sender created the transaction, and ``content_digest`` is a hash by which a resent file is recognized.
+
+    If the sender has sent the same transaction again, to store the records that the register rejected before,
+    ``completes_seq`` is the first message.
     """
     statement = "submissions.insert"
     optional_columns: dict[str, str | int] = {}
@@ -334,7 +337,7 @@ async def page_uncorrected(
         tx,
         "submissions.uncorrected",
         page=page,
-        after={"after_day": ("reported_on", ""), "after_seq": ("seq", 0)},
+        after={"after_day": SortColumn("reported_on", starts_after=""), "after_seq": SortColumn("seq", starts_after=0)},
         reported_from=reported_from.isoformat(),
         reported_to=reported_to.isoformat(),
         also_foreign=int(also_foreign),
@@ -349,7 +352,7 @@ async def load_unreported(tx: Transaction, *, reported_from: date, reported_to: 
         tx,
         "submissions.unreported",
         page=_SLICE_ROWS,
-        after={"after": ("no", 0)},
+        after={"after": SortColumn("no", starts_after=0)},
         reported_from=reported_from.isoformat(),
         reported_to=reported_to.isoformat(),
     )
@@ -368,6 +371,7 @@ async def load_open_validation_errors(
     uncorrected_records = {(row["seq"], row["prescription_number"], row["filled_on"]) for row in open_rows}
     errors = []
     for row in await tx.rows("submissions.reports_of", seqs=seqs):
+        # A report's ``faults`` are its validation errors and warnings.
         for finding in json.loads(row["report"])["faults"]:
             record = (row["seq"], finding["prescription"] or "", finding["fill_date"] or "")
             if finding["severity"] == "error" and record in uncorrected_records:

@@ -229,8 +229,10 @@ class PostgresStore:
                 async with connection.transaction(isolation=isolation, readonly=readonly):
                     tx = PostgresTransaction(cast("asyncpg.Connection[Any]", connection), may_stage=self._may_stage)
                     result = await self._translate_timeout(unit(tx))
+                    # The commit follows when this block ends. If it hangs, the timer closes the connection.
                     commit_timer = asyncio.get_running_loop().call_later(_COMMIT_SECONDS, connection.terminate)
             except asyncpg.LockNotAvailableError:
+                # The session with the oldest open change probably holds the lock.
                 writer = await connection.fetchrow(_LONGEST_WRITER)
                 raise StoreAway(f"{self._server} works, but {_describe_lock(writer)}") from None
             except (asyncpg.PostgresConnectionError, asyncpg.ReadOnlySQLTransactionError):
@@ -263,6 +265,7 @@ class PostgresStore:
         try:
             async with self._pool.acquire() as connection, connection.transaction():
                 await connection.execute("SELECT pg_advisory_xact_lock($1)", _MIGRATION_LOCK)
+                # These raise Misconfigured if the user cannot write, or if the schema requires a later release.
                 await refuse_unwritable(cast("asyncpg.Connection[Any]", connection), self._server)
                 await refuse_newer_store(PostgresTransaction(cast("asyncpg.Connection[Any]", connection)))
                 await connection.execute("CREATE TABLE IF NOT EXISTS migrations (name TEXT PRIMARY KEY)")
@@ -289,6 +292,7 @@ async def open_postgres(url: str, *, connections: int = 10, tls: ssl.SSLContext 
     """Connect to an existing database. ``migrate`` then creates the tables. ``tls`` verifies the server (rule 63)."""
     try:
         server = _server_name(url)
+        # This splits a libpq address into a URL and the keyword arguments that asyncpg needs.
         address = driver_address(url)
         options = {
             "ssl": tls,
@@ -296,6 +300,7 @@ async def open_postgres(url: str, *, connections: int = 10, tls: ssl.SSLContext 
             "server_settings": _session_settings(url),
             **address.options,
         }
+        # The result says whether the user may create the temporary tables for bulk inserts.
         may_stage = await _check_server(address.url, options, server)
         pool = await asyncpg.create_pool(
             address.url,
@@ -329,7 +334,7 @@ async def _check_server(url: str, options: Mapping[str, Any], server: str) -> bo
     try:
         connection = await _connect(url, statement_cache_size=0, **options)
     except asyncpg.PostgresError as error:
-        refuse_rejected_settings(error, server)
+        refuse_rejected_settings(error, server)  # Raises Misconfigured if a connection parameter was the cause.
         raise
     try:
         return await check_postgres(connection, server)

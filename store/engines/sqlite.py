@@ -152,6 +152,7 @@ class SqliteStore:
 
     async def read(self, unit: Callable[[Transaction], Awaitable[T]]) -> T:
         """Implement ``Store.read``."""
+        # A task can declare that its reads are long. They then use their own connection, so that others do not wait.
         reader = self._long_reader if is_long_reader() else self._reader
         return await _in_thread(reader, lambda connection: _read(connection, unit))
 
@@ -179,7 +180,7 @@ class SqliteStore:
 
 async def open_sqlite(path: Path) -> SqliteStore:
     """Open the file, or create it."""
-    refuse_old_sqlite()
+    refuse_old_sqlite()  # Raises Misconfigured if the SQLite library is too old.
     try:
         with suppress(FileExistsError):
             _make_private(path)
@@ -274,7 +275,7 @@ def _prepare_writer(connection: sqlite3.Connection) -> None:
     connection.execute("PRAGMA synchronous=FULL")
     connection.execute("PRAGMA foreign_keys=ON")
     connection.execute(f"PRAGMA cache_size=-{_CACHE_KIB}")
-    take_over_checkpoints(connection)
+    take_over_checkpoints(connection)  # Turns off automatic WAL checkpoints, because ``_transaction`` runs them.
 
 
 def _execute_when_free(connection: sqlite3.Connection, sql: str) -> None:
@@ -342,7 +343,7 @@ def _read(connection: sqlite3.Connection, unit: Callable[[Transaction], Awaitabl
 
 def _migrate(connection: sqlite3.Connection) -> Sequence[str]:
     with _transaction(connection):
-        _run_unit(refuse_newer_store, connection)
+        _run_unit(refuse_newer_store, connection)  # Raises Misconfigured if the schema requires a later release.
         connection.execute("CREATE TABLE IF NOT EXISTS migrations (name TEXT PRIMARY KEY)")
         already_applied = {row["name"] for row in connection.execute("SELECT name FROM migrations")}
         pending = [(name, script) for name, script in migrations("sqlite") if name not in already_applied]

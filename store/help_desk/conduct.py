@@ -14,7 +14,7 @@ from typing import Literal
 from messages.conduct import Finding, What
 from store.contract import Conflict, Transaction, format_db_timestamp
 from store.fields import collect_parameters, read, read_one, run_from_fields
-from store.paging import PageKey, paged
+from store.paging import PageKey, SortColumn, paged
 
 State = Literal["open", "referred", "closed"]
 Act = Literal["referred", "noted", "outcome_recorded"]
@@ -69,7 +69,8 @@ class CaseStep:
 
 
 async def insert(tx: Transaction, report: Complaint, *, year: int, now: datetime, seq: int) -> Case | None:
-    """Open a case. Return None if this case, or one with the same occasion, exists already."""
+    """Open a case, with ``year`` in its reference. Return None if this case, or one with the same occasion, exists already."""
+    # The statement's other parameters are the complaint's attributes of the same names.
     row = await tx.row("conduct.insert", **collect_parameters("conduct.insert", report, reported_at=now, seq=seq))
     if row is None:
         return None
@@ -125,7 +126,10 @@ async def store_step(tx: Transaction, after: Case, step: CaseStep, *, outcome: F
 
 async def open_cases(tx: Transaction, *, page: int = 500) -> AsyncIterator[Sequence[Case]]:
     """Yield the cases without an outcome, oldest first, page by page."""
-    after: PageKey = {"after_at": ("reported_at", ""), "after_no": ("no", 0)}
+    after: PageKey = {
+        "after_at": SortColumn("reported_at", starts_after=""),
+        "after_no": SortColumn("no", starts_after=0),
+    }
     async for rows in paged(tx, "conduct.unclosed", page=page, after=after):
         yield [read(Case, row) for row in rows]
 

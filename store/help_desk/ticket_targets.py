@@ -16,7 +16,7 @@ from messages.ticket import Category
 from store.contract import Transaction, format_db_timestamp, parse_timestamp
 from store.fields import collect_parameters, read
 from store.help_desk.tickets import Act, Ticket
-from store.paging import PageKey, paged
+from store.paging import PageKey, SortColumn, paged
 
 TargetName = Literal["response", "resolution"]
 
@@ -73,7 +73,10 @@ async def iter_due_notifications(
     tx: Transaction, now: datetime, *, page: int = 500
 ) -> AsyncIterator[Sequence[tuple[TargetNotice, datetime]]]:
     """Yield the notifications that are due, each with the time when it became due, page by page."""
-    after: PageKey = {"after_at": ("speaks_at", ""), "after_no": ("no", 0)}
+    after: PageKey = {
+        "after_at": SortColumn("speaks_at", starts_after=""),
+        "after_no": SortColumn("no", starts_after=0),
+    }
     async for rows in paged(tx, "ticket_targets.speaking", page=page, after=after, now=format_db_timestamp(now)):
         yield [(read(TargetNotice, row), parse_timestamp(row["speaks_at"])) for row in rows]
 
@@ -85,17 +88,15 @@ async def mark_notified(tx: Transaction, notice: TargetNotice, scheduled_at: dat
     read, or if its target has ended.
     """
     next_at = None if notice.due_at <= now else format_db_timestamp(notice.due_at)
-    return (
-        await tx.run(
-            "ticket_targets.spoken", no=notice.no, speaks_at=format_db_timestamp(scheduled_at), next_at=next_at
-        )
-        == 1
+    changed_count = await tx.run(
+        "ticket_targets.spoken", no=notice.no, speaks_at=format_db_timestamp(scheduled_at), next_at=next_at
     )
+    return changed_count == 1
 
 
 async def iter_missed(tx: Transaction, now: datetime, *, page: int = 500) -> AsyncIterator[Sequence[MissedTarget]]:
     """Yield the open targets that were missed, oldest first, page by page."""
-    after: PageKey = {"after_due": ("due_at", ""), "after_no": ("no", 0)}
+    after: PageKey = {"after_due": SortColumn("due_at", starts_after=""), "after_no": SortColumn("no", starts_after=0)}
     async for rows in paged(tx, "ticket_targets.past", page=page, after=after, now=format_db_timestamp(now)):
         yield [
             MissedTarget(row["number"], row["category"], row["what"], parse_timestamp(row["due_at"])) for row in rows

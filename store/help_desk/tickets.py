@@ -61,6 +61,7 @@ async def insert(tx: Transaction, message: TicketOpened, *, year: int, now: date
 
     Its number contains the number of its row, so it is unique (rule 70).
     """
+    # The statement's other parameters are the message's fields of the same names.
     row = await tx.row("tickets.insert", **collect_parameters("tickets.insert", message, opened_at=now, seq=seq))
     if row is None:
         return None

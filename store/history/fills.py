@@ -8,6 +8,8 @@ are called unread, and must be searched in other ways:
 * All other unread messages are scanned by ranges of sequence numbers, called spans.
 
 A late message is one that stored its records after the projection had passed its number. It counts as unread too.
+
+An NPI is a National Provider Identifier. A month is a number such as 202612.
 """
 
 from __future__ import annotations
@@ -95,14 +97,15 @@ async def load_by_prescriber(
     last_month = to_month_number(period["to_on"])
     possible_numbers = by_npi.dea_numbers if by_npi else ()
     searched_numbers = json.dumps(sorted({*numbers, *possible_numbers}))
-    unprojected = await load_unprojected(tx, (), from_on=from_on, to_on=to_on)
+    unprojected = await load_unprojected(tx, born_on=(), from_on=from_on, to_on=to_on)
     rows_by_key = await _select_prescribed(unprojected.rows, numbers, by_npi)
-    for month in reversed(await months(tx)):
+    indexed_months = await months(tx)  # The months that have records, oldest first.
+    for month in reversed(indexed_months):
         if first_month <= month <= last_month and len(rows_by_key) < limit:
             rows = await tx.rows("fills.of_prescriber", month=month, numbers=searched_numbers, **period)
             rows_by_key |= await _select_prescribed(rows, numbers, by_npi)
     newest_first = sorted(rows_by_key.values(), key=lambda row: str(row["filled_on"]), reverse=True)
-    return FillSearchResult(newest_first, unprojected.complete_to)
+    return FillSearchResult(newest_first, complete_to=unprojected.complete_to)
 
 
 async def _select_prescribed(
@@ -132,7 +135,9 @@ async def load_by_dispenser(
 ) -> FillSearchResult:
     """Return the newest active records of a pharmacy that were filled between two days."""
     period = {"from_on": from_on.isoformat(), "to_on": to_on.isoformat()}
-    return FillSearchResult(await tx.rows("fills.of_dispenser", dispenser=dispenser, **period, most=limit), None)
+    return FillSearchResult(
+        await tx.rows("fills.of_dispenser", dispenser=dispenser, **period, most=limit), complete_to=None
+    )
 
 
 async def load_unprojected(
@@ -236,12 +241,12 @@ async def find_unprojected_scope(tx: Transaction, *, attempts: int = 3) -> Unpro
     spans = _exclude_messages(indexed_seqs, spans)
     spans = await _split_at_gaps(tx, spans, progress)
     if len(indexed_seqs) <= SEARCHED_MAX and not await _has_more_records(tx, json.dumps(spans), limit=SEARCHED_MAX):
-        return UnprojectedScope(indexed_seqs, spans, missing=progress["unkeyed_seq"], first=first_seq)
+        return UnprojectedScope(seqs=indexed_seqs, spans=spans, missing=progress["unkeyed_seq"], first=first_seq)
     # On PostgreSQL, a file may have been stored or projected between these statements. Its records then counted as single ones.
     if attempts > 1 and await _has_changed(tx, progress, indexed_seqs):
         return await find_unprojected_scope(tx, attempts=attempts - 1)
     after_seq, last_seq, first_omitted_seq = await _find_oldest_unread_range(tx, progress)
-    return UnprojectedScope((), [(after_seq + 1, last_seq)], missing=first_omitted_seq, first=first_seq)
+    return UnprojectedScope(seqs=(), spans=[(after_seq + 1, last_seq)], missing=first_omitted_seq, first=first_seq)
 
 
 async def _has_changed(tx: Transaction, progress: Row, indexed_seqs: list[int]) -> bool:

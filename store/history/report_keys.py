@@ -11,7 +11,7 @@ from datetime import datetime
 from store.contract import Transaction, format_db_timestamp
 from store.fields import read
 from store.history.requests import ReportCopy
-from store.paging import paged
+from store.paging import SortColumn, paged
 
 _PAGE = 100
 
@@ -33,7 +33,7 @@ async def oldest_reports(tx: Transaction, key_id: str, *, limit: int) -> list[Re
 
 async def every_report(tx: Transaction, *, kept_since: datetime) -> AsyncIterator[ReportCopy]:
     """Yield the stored reports. Erased ones are left out if they are older than ``kept_since``."""
-    sort_key = {"after": ("no", 0)}
+    sort_key = {"after": SortColumn("no", starts_after=0)}
     async for page in paged(
         tx, "key_uses.every_report", page=_PAGE, after=sort_key, kept_since=format_db_timestamp(kept_since)
     ):

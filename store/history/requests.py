@@ -16,7 +16,7 @@ from typing import NamedTuple
 from messages.history import Period
 from store.contract import Row, Transaction, format_db_timestamp
 from store.fields import read, read_count, read_one, run_from_fields
-from store.paging import PageKey, paged
+from store.paging import PageKey, SortColumn, paged
 
 
 class PatientAccess(NamedTuple):
@@ -51,6 +51,7 @@ class Request:
     to_on: date
     case_number: str = ""
     reason: str = ""
+    """The reason that was given with the request. An administrator's reason for a decision replaces it."""
     persons: str = "[]"
     """The candidates that were offered as a choice, as JSON."""
     patient_ids: tuple[str, ...] = ()
@@ -146,9 +147,22 @@ async def decide(
     collect_until: date,
     now: datetime,
 ) -> None:
-    """Store an administrator's decision on an investigator's request, and the period of the report."""
-    columns = {"state": state, "decided_by": by, "decided_at": now, "reason": reason, "collect_until": collect_until}
-    await run_from_fields(tx, "history.decide", period, request_id=request_id, **columns)
+    """Store an administrator's decision on an investigator's request, and the period of the report.
+
+    ``state`` is ``approved`` or ``denied``, and ``by`` is the administrator. ``reason`` overwrites the request's stored
+    reason, so the caller passes that one again if the administrator gave none.
+    """
+    await tx.run(
+        "history.decide",
+        request_id=request_id,
+        state=state,
+        decided_by=by,
+        decided_at=format_db_timestamp(now),
+        from_on=period.from_on.isoformat(),
+        to_on=period.to_on.isoformat(),
+        collect_until=collect_until.isoformat(),
+        reason=reason,
+    )
 
 
 async def load_page(tx: Transaction, account_id: str, *, before: int, limit: int) -> Sequence[Request]:
@@ -163,7 +177,7 @@ async def load_page(tx: Transaction, account_id: str, *, before: int, limit: int
 
 async def page_pending(tx: Transaction, *, page: int = 1000) -> AsyncIterator[Sequence[Request]]:
     """Yield the requests that wait for an administrator, oldest first, page by page."""
-    async for rows in paged(tx, "history.waiting", page=page, after={"after": ("no", 0)}):
+    async for rows in paged(tx, "history.waiting", page=page, after={"after": SortColumn("no", starts_after=0)}):
         yield [request_from_row(row) for row in rows]
 
 
@@ -174,7 +188,9 @@ async def page_accesses(
     first_request = await tx.row("history.first_since", since=format_db_timestamp(since))
     if first_request is None:
         return
-    async for rows in paged(tx, "history.looks", page=page, after={"after": ("no", first_request["no"] - 1)}):
+    async for rows in paged(
+        tx, "history.looks", page=page, after={"after": SortColumn("no", starts_after=first_request["no"] - 1)}
+    ):
         yield [
             PatientAccess(row["requester_id"], row["on_behalf_of"] or row["requester_id"], patient_id)
             for row in rows
@@ -184,7 +200,9 @@ async def page_accesses(
 
 async def uncollected(tx: Transaction, *, today: date, page: int = 1000) -> AsyncIterator[Sequence[int]]:
     """Yield the row numbers of the approved requests that were not collected in time, page by page."""
-    async for rows in paged(tx, "history.uncollected", page=page, after={"after": ("no", 0)}, today=today.isoformat()):
+    async for rows in paged(
+        tx, "history.uncollected", page=page, after={"after": SortColumn("no", starts_after=0)}, today=today.isoformat()
+    ):
         yield [row["no"] for row in rows]
 
 
@@ -197,7 +215,10 @@ async def page_requests(
     tx: Transaction, from_at: datetime, to_at: datetime, *, page: int = 500
 ) -> AsyncIterator[Sequence[Request]]:
     """Yield the requests that were made in a period, oldest first, page by page."""
-    after: PageKey = {"from_at": ("asked_at", format_db_timestamp(from_at)), "after": ("no", 0)}
+    after: PageKey = {
+        "from_at": SortColumn("asked_at", starts_after=format_db_timestamp(from_at)),
+        "after": SortColumn("no", starts_after=0),
+    }
     async for rows in paged(tx, "history.page_between", page=page, after=after, to_at=format_db_timestamp(to_at)):
         yield [request_from_row(row) for row in rows]
 

@@ -115,7 +115,10 @@ async def log_audit(
     now: datetime,
     seq: int,
 ) -> None:
-    """Log that a user audited the searches of a user (``subject``) or about a patient, and why."""
+    """Log that a user audited the searches of a user (``subject``) or about a patient, and why.
+
+    ``requester_id`` is the auditor's account, and ``patient`` has the details by which the auditor searched for the patient.
+    """
     await run_from_fields(
         tx,
         "searches.note_audit",

@@ -2,6 +2,8 @@
 
 A patient key is a hexadecimal hash of the name, birth date and sex. The projection is the background job that lists records
 by month and patient key. Each page can be read in a transaction of its own.
+
+An NPI is a National Provider Identifier.
 """
 
 from __future__ import annotations
@@ -92,6 +94,7 @@ async def accounts(tx: Transaction, *, after: int, limit: int) -> list[Account]:
     """Return the next open accounts after the row number ``after``."""
     page = []
     for row in await tx.rows("measures.accounts", after=after, limit=limit):
+        # Iterating over the result gives the account's distinct DEA numbers and its NPI.
         numbers = await reviews.load_prescriber_numbers(tx, row["account_id"])
         page.append(
             Account(

@@ -3,6 +3,9 @@
 A worker leases a turn, which is a batch of one sender's oldest messages. Meanwhile nobody takes that sender's later
 ones. A message gets its inbox number only when it is processed, because readers of the inbox never go back to lower
 numbers. Bodies are stored in compressed chunks (the column ``part``).
+
+An ``Envelope`` is a message's raw body with its AMQP properties. Its ``key`` is the sender and the message ID, and its
+``digest`` is a hash of its content.
 """
 
 from __future__ import annotations
@@ -102,6 +105,7 @@ async def put_all(
             continue
         reached_broker_at = (arrived_at or {}).get(envelope.key, received_at)
         taken_at = now or received_at
+        # This records the message's position in the order of receipt, which decides between versions of a record.
         await tx.run(
             "receipts.place",
             no=row["no"],
@@ -149,7 +153,7 @@ async def lease(
 ) -> SenderBatch | None:
     """Lease the sender's oldest messages. Return None if there are none, or if another process has leased them.
 
-    ``to_local_date`` converts a time to the program's local date.
+    A turn has at most ``limit`` messages. ``to_local_date`` converts a time to the program's local date.
     """
     await tx.run("backlog.serve", queue=queue, sender=sender)  # Moves the sender to the end of the rotation.
     waiting_rows = await tx.rows("backlog.line", queue=queue, sender=sender, most=limit)
@@ -165,6 +169,7 @@ async def lease(
     messages = [_read_leased(row, bodies[row["no"]]) for row in rows if row["no"] in bodies]
     if not messages:  # The process whose lease had expired has just finished them.
         return None
+    # A log entry that is never ended shows that the attempt was lost with its process.
     for message in messages:
         await attempt_log.begin(tx, message.envelope.key, now)
     return SenderBatch(

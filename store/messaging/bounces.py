@@ -141,6 +141,7 @@ async def restore_for_operator(
     if row is None or not await restore(tx, row["address"], now):
         return False
     await record(tx, Bounce(row["address"], "restored", now, seq=0, actor=f"operator:{operator.name}", text=reason))
+    # The arguments after ``tx`` are the action and its object, as the audit trail shows them.
     await record_operator_action(
         tx, "address restored", f"stopped address {row_number}", operator=operator, reason=reason, now=now
     )

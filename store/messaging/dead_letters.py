@@ -69,6 +69,7 @@ async def put(
     A message in the state ``open`` waits for an operator. One in the state ``refused`` is kept for a while, to help its
     sender.
     """
+    # The statement's other parameters are the attributes of the envelope and of the reason that have the same names.
     values = collect_parameters(
         "dead_letters.put",
         envelope,
@@ -130,11 +131,11 @@ async def replay(
     ``gives_up_at``.
     """
     row = await get(tx, row_number)
-    if row is None or not await _resolve(tx, row_number, "replayed", operator=operator, why=reason, now=now):
+    if row is None or not await _resolve(tx, row_number, "replayed", operator=operator, reason=reason, now=now):
         return False
     envelope = read_envelope(row)
-    await inbox.settle(tx, row["seq"], "waiting", None, now)
-    await put_deferred(
+    await inbox.settle(tx, row["seq"], state="waiting", answer=None, now=now)
+    await put_deferred(  # ``code`` and ``text`` tell operators why the message waits.
         tx,
         seq=row["seq"],
         envelope=envelope,
@@ -151,7 +152,7 @@ async def replay(
 async def discard(tx: Transaction, row_number: int, *, operator: Operator, reason: str, now: datetime) -> bool:
     """Close an open dead letter with the operator's reason. Return False if it is not open anymore."""
     row = await get(tx, row_number)
-    if row is None or not await _resolve(tx, row_number, "discarded", operator=operator, why=reason, now=now):
+    if row is None or not await _resolve(tx, row_number, "discarded", operator=operator, reason=reason, now=now):
         return False
     inbox_entry = await inbox.find_message(tx, row["sender"], row["message_id"])
     # A duplicate gets the same answer.
@@ -159,14 +160,14 @@ async def discard(tx: Transaction, row_number: int, *, operator: Operator, reaso
     return True
 
 
-async def _resolve(tx: Transaction, no: int, state: str, *, operator: Operator, why: str, now: datetime) -> bool:
+async def _resolve(tx: Transaction, no: int, state: str, *, operator: Operator, reason: str, now: datetime) -> bool:
     """Close an open dead letter, and record the operator's action. Return False if it was not open."""
     resolved = await run_from_fields(
-        tx, "dead_letters.resolve", no=no, state=state, resolved_at=now, resolved_by=operator.name, resolved_why=why
+        tx, "dead_letters.resolve", no=no, state=state, resolved_at=now, resolved_by=operator.name, resolved_why=reason
     )
     if resolved:
         await record_operator_action(
-            tx, f"dead letter {state}", f"dead letter {no}", operator=operator, reason=why, now=now
+            tx, f"dead letter {state}", f"dead letter {no}", operator=operator, reason=reason, now=now
         )
     return resolved == 1
 

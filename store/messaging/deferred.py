@@ -74,8 +74,9 @@ async def put(
     """Store the message until it is due. After ``gives_up_at`` it becomes a dead letter.
 
     ``waits_for`` names the prerequisite. With ``is_ordered``, earlier messages that wait for the same prerequisite run first.
-    ``code_location`` is the line of our code that failed.
+    ``code`` and ``text`` say why the message waits, and ``code_location`` is the line of our code that failed.
     """
+    # The statement's other parameters are the envelope's attributes of the same names.
     values = collect_parameters(
         "deferred.put",
         envelope,
@@ -102,8 +103,10 @@ async def lease(tx: Transaction, *, now: datetime, leased_until: datetime, limit
     rows = await tx.rows(
         "deferred.lease", now=format_db_timestamp(now), leased_until=format_db_timestamp(leased_until), most=limit
     )
+    # A log entry that is never ended shows that the attempt was lost with its process.
     for row in rows:
-        await attempt_log.begin(tx, (row["sender"], row["message_id"]), now)
+        await attempt_log.begin(tx, key=(row["sender"], row["message_id"]), now=now)
+    # The fields that are not passed here come from the columns of the same names.
     return [
         read(
             Deferred,

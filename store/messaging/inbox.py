@@ -1,4 +1,4 @@
-"""Store the inbox: one row forevery received message, with its outcome. It makes processing idempotent.
+"""Store the inbox: one row for every received message, with its outcome. It makes processing idempotent.
 
 A message is identified by its ``Key``: sender and message ID. To claim a message is to insert its row, which gives it a
 sequence number (``seq``). To settle it is to store its outcome. The answer is the reply to the sender, as JSON. A

@@ -79,7 +79,7 @@ class SearchPage:
     is_cut_short: bool
     """Whether some groups were not searched. Then messages may be missing, also from an empty page."""
     in_backlog: int = 0
-    """How manymore messages match that wait in the backlog. The state ``received`` lists them."""
+    """How many more messages match that wait in the backlog. The state ``received`` lists them."""
 
 
 async def find(tx: Transaction, search: Search, *, before: int | None = None, limit: int) -> SearchPage:
@@ -106,7 +106,7 @@ async def _search_backlog(tx: Transaction, search: Search, *, before: int | None
     """Return the newest matches in the backlog. The column ``number`` of each row is the count of all matches."""
     if search.kind == UNKNOWN_KIND:
         kind = ""
-        excluded_kinds = list(kinds())
+        excluded_kinds = list(kinds())  # The names of all message types that we define.
     else:
         kind = search.kind
         excluded_kinds = []
@@ -129,7 +129,7 @@ async def _search_inbox(tx: Transaction, search: Search, *, before: int | None, 
     # The page ends before this time of receipt and sequence number.
     end = (format_db_timestamp(search.until) if search.until else _END_OF_TIME, 0)
     if before is not None:
-        last_shown = await message_history.get(tx, before)
+        last_shown = await message_history.get(tx, seq=before)  # The inbox row that ended the previous page.
         if last_shown is None:
             raise WrongFilter("before", "There is no message with this number. Start again from the first page.")
         end = min(end, (last_shown["received_at"], before))

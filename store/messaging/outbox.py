@@ -159,7 +159,7 @@ async def lease(
 ) -> list[LeasedMessage]:
     """Lease the due messages of a channel to this relay, oldest first.
 
-    The destinations in ``skipped_destinations`` are skipped.
+    ``leased_by`` names the relay. Messages to the destinations in ``skipped_destinations`` stay due.
     """
     rows = await tx.rows(
         "outbox.lease",

@@ -5,6 +5,9 @@ than the limit. Emails over the limit are sent later, in order. Urgent notificat
 others.
 
 An email's ``name`` is its type of notification, and ``no`` is its row number in the outbox.
+
+To lease an email is to reserve it for a relay, the process that sends it, which ``leased_by`` names. A ``SendingOutcome``
+is the new state of a leased email.
 """
 
 from __future__ import annotations
@@ -64,13 +67,14 @@ async def lease_mails(
         room = limit - len(leased)
         if room:
             leased += await outbox.lease(
-                tx, "mail", now=now, leased_until=leased_until, leased_by=leased_by, limit=room
+                tx, channel="mail", now=now, leased_until=leased_until, leased_by=leased_by, limit=room
             )
         outcomes = await _withhold_by_recipient(tx, rules, leased, now)
+        # An email about an operator alert is discarded if it is out of date, or delayed behind the previous one.
         outcomes += await withhold_outdated_alerts(tx, leased, now)
-        withheld = {
-            outcome.no: outcome for outcome in outcomes
-        }  # If both withhold an email, the second outcome counts.
+        # If both withhold an email, the second outcome counts.
+        withheld = {outcome.no: outcome for outcome in outcomes}
+        # Stores their states and ends their leases.
         await outbox.settle_all(tx, list(withheld.values()), leased_by, now)
         sendable = [mail for mail in leased if mail.no not in withheld]
         if sendable or not leased:
@@ -95,7 +99,7 @@ async def _withhold_by_recipient(
     for recipient, mail in non_urgent:
         if recipient in suppressed:
             reason = "not sent: earlier emails to this address came back"
-            outcomes.append(SendingOutcome(mail.no, "refused", mail.attempts, now, reason))
+            outcomes.append(SendingOutcome(mail.no, state="refused", attempts=mail.attempts, due_at=now, reply=reason))
             continue
         key = recipient, mail.name
         delay_hours = counts[key] // rules.per_hour
@@ -103,7 +107,7 @@ async def _withhold_by_recipient(
         if delay_hours:
             reason = f"delayed: {rules.per_hour} emails of one notice an hour to one recipient"
             due_at = recent[key].oldest_at + delay_hours * _HOUR
-            outcomes.append(SendingOutcome(mail.no, "due", mail.attempts, due_at, reason))
+            outcomes.append(SendingOutcome(mail.no, state="due", attempts=mail.attempts, due_at=due_at, reply=reason))
     return outcomes
 
 

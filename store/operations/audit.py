@@ -25,7 +25,7 @@ from typing import Final, NamedTuple
 
 from messages.errors import AuditKeyMissing, StoreAway
 from store.contract import Row, Transaction, Value, format_db_timestamp
-from store.paging import paged
+from store.paging import SortColumn, paged
 
 _PAGE = 2000
 _CHAINS = range(16)
@@ -171,7 +171,10 @@ async def _extend_chain(
     place = head["place"]
     last_hash = head["hash"]
     if key_id and (key_id != head["key_id"] or not place):  # This is the key's first row in this chain.
-        entries = [AuditEntry("pmp", _KEY_BEGINS, "done", record=_format_key_record(key_id)), *entries]
+        entries = [
+            AuditEntry(actor="pmp", act=_KEY_BEGINS, outcome="done", record=_format_key_record(key_id)),
+            *entries,
+        ]
     rows: list[tuple[Value, ...]] = []
     acted_at = format_db_timestamp(now)
     for entry in entries:
@@ -191,8 +194,8 @@ def _build_hasher(key: bytes) -> hashlib.blake2b:
 
 
 def _chain_hash(last_hash: str, chain: int, place: int, fields: Sequence[str], hasher: hashlib.blake2b) -> str:
-    # Each field has its length in front, so different rows never give the same text. No loop, because every message needs this.
-    # Each field has its length in front, so different rows never give the same text. No loop, because every message needs this.
+    # Each field has its length in front, so different rows never give the same text.
+    # The loop is unrolled, because this runs for every message.
     chain_text = str(chain)
     place_text = str(place)
     acted_at, actor, on_behalf, act, outcome, message_id, record, changes = fields
@@ -270,7 +273,9 @@ async def verify(tx: Transaction, *, keys: AuditKeys, expected: Sequence[ChainHe
     for number in sorted({*_CHAINS, *stored_heads, *chains_with_rows, *(head.chain for head in expected)}):
         expected_hashes = {head.place: head.hash for head in expected if head.chain == number}
         verifier = _ChainVerifier(number, keys, expected_hashes, result.breaks)
-        async for page in paged(tx, "audit.page", page=_PAGE, after={"after": ("place", 0)}, chain=number):
+        async for page in paged(
+            tx, "audit.page", page=_PAGE, after={"after": SortColumn("place", starts_after=0)}, chain=number
+        ):
             for row in page:
                 verifier.check(row)
             result.rows += len(page)

@@ -24,7 +24,7 @@ from pydantic_core import from_json
 
 from store.contract import Row, Transaction
 from store.operations.audit import ADDED, AuditKeys, KeyStart, key_starts, keyed_hash
-from store.paging import paged
+from store.paging import SortColumn, paged
 from store.statements import INSERT, Statement, migrations, split_script, statements
 
 _PAGE = 2000
@@ -82,13 +82,14 @@ class _ExpectedRows:
 
 async def find_missing_rows(tx: Transaction, keys: AuditKeys) -> AsyncIterator[Missing | UnknownWrite]:
     """Yield the statements whose rows cannot be checked, and the missing rows of each table."""
+    # ``keys.lost`` has the IDs of the audit keys that the site no longer has, and ``keys.by_id`` has all other keys.
     expected = await _read_expected_rows(tx, keys.lost)
     for name, count in expected.unknown.items():
         yield UnknownWrite(name, count)
     for table, count in expected.numbers.items():
         (actual,) = await tx.rows(f"count.{table}")
         if actual["number"] < count:
-            yield Missing(table, count - actual["number"], None)
+            yield Missing(table, number=count - actual["number"], entry=None)
     for (table, columns), signatures in expected.rows.items():
         # Cross off each row that exists. It may have been hashed with any of the audit keys.
         for key in keys.by_id.values():
@@ -99,14 +100,15 @@ async def find_missing_rows(tx: Transaction, keys: AuditKeys) -> AsyncIterator[M
                     signature = _signature(keyed_hash(row[column], key) for column in columns)
                     signatures.pop(signature, None)
         for entry_number in signatures.values():
-            yield Missing(table, 1, await tx.row("audit.entry", no=entry_number))
+            yield Missing(table, number=1, entry=await tx.row("audit.entry", no=entry_number))
 
 
 async def _read_expected_rows(tx: Transaction, lost_keys: Collection[str]) -> _ExpectedRows:
     expected = _ExpectedRows()
     own_statements = statements("sqlite")
+    # These are the entries at which each audit key came into use, oldest first.
     starts = await key_starts(tx) if lost_keys else []
-    async for page in paged(tx, "audit.changes", page=_PAGE, after={"after": ("no", 0)}):
+    async for page in paged(tx, "audit.changes", page=_PAGE, after={"after": SortColumn("no", starts_after=0)}):
         for entry in page:
             is_key_lost = bool(lost_keys) and _find_key_id(starts, entry["no"]) in lost_keys
             for statement, hashes in from_json(entry["changes"]):
@@ -147,7 +149,7 @@ def _signature(hashes: Iterable[str | None]) -> int:
 async def _read_table(tx: Transaction, table: str) -> AsyncIterator[Sequence[Row]]:
     name = f"every.{table}"
     if statements("sqlite")[name].parameters:
-        async for page in paged(tx, name, page=_PAGE, after={"after": ("no", 0)}):
+        async for page in paged(tx, name, page=_PAGE, after={"after": SortColumn("no", starts_after=0)}):
             yield page
     else:
         yield await tx.rows(name)
@@ -160,6 +162,7 @@ def list_permanent_inserts() -> Mapping[str, Insert]:
     updated_columns, tables_with_deletes = _find_updates_and_deletes(writing.values())
     inserts = {}
     for name, statement in writing.items():
+        # The pattern matches ``INSERT INTO table (columns) VALUES (values)``.
         match = INSERT.search(statement.sql)
         if match is None:
             continue

@@ -11,7 +11,7 @@ from typing import Literal
 
 from store.contract import Row, Transaction
 from store.operations import audit
-from store.paging import paged
+from store.paging import SortColumn, paged
 
 MessageTable = Literal["dead_letters", "waiting_messages"]
 """The two tables that hold sealed message bodies: dead letters and deferred messages."""
@@ -28,7 +28,7 @@ async def iter_messages(
 ) -> AsyncIterator[tuple[str, str, bytes]]:
     """Yield the kind, sealing key ID and body of each message. The body is empty unless ``wants_body`` accepts the kind."""
     list_statement, body_statement = _QUERIES[table]
-    async for page in paged(tx, list_statement, page=_PAGE, after={"after": ("no", 0)}):
+    async for page in paged(tx, list_statement, page=_PAGE, after={"after": SortColumn("no", starts_after=0)}):
         for row in page:
             body_row = await tx.row(body_statement, no=row["no"]) if wants_body(row["kind"]) else None
             yield row["kind"], _read_key_id(row), body_row["body"] if body_row else b""
@@ -38,7 +38,7 @@ async def sealed_bodies(tx: Transaction, table: MessageTable, key_id: str, *, li
     """Return the oldest bodies that a key seals."""
     list_statement, body_statement = _QUERIES[table]
     bodies: list[bytes] = []
-    async for page in paged(tx, list_statement, page=_PAGE, after={"after": ("no", 0)}):
+    async for page in paged(tx, list_statement, page=_PAGE, after={"after": SortColumn("no", starts_after=0)}):
         for row in page:
             if _read_key_id(row) == key_id:
                 bodies += [
@@ -58,6 +58,7 @@ async def list_sealed_link_secrets(tx: Transaction) -> list[str]:
     secrets = []
     for row in await tx.rows("key_uses.links"):
         template_variables = json.loads(row["facts"])
+        # An encrypted variable is stored as an object with the key ``sealed``.
         secrets += [
             str(value["sealed"])
             for value in template_variables.values()

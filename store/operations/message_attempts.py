@@ -74,10 +74,11 @@ async def list_attempts(tx: Transaction, message: Row, *, last_cause: str) -> tu
         attempts.append(PastAttempt(settled_at, message["state"], last_cause))
     _mark_lost_attempts(attempts, is_waiting=message["state"] == "waiting")
 
+    # The query returns a row if the message arrived after the attempt log was introduced, and retention has not deleted it.
     is_older_than_log = await tx.row("attempt_log.covers", seq=message["seq"]) is None
     is_missing_from_log = not log_rows and not _was_never_deferred(message, dead_letters)
     if is_older_than_log or is_missing_from_log:
-        return (PastAttempt(None, "not_recorded", _CAUSES["not_recorded"]), *attempts)
+        return (PastAttempt(at=None, outcome="not_recorded", cause=_CAUSES["not_recorded"]), *attempts)
     return tuple(_number_attempts(attempts))
 
 
@@ -109,6 +110,7 @@ def _read_logged_attempt(row: Row) -> PastAttempt:
 
 
 def _read_dead_letter(dead_letter: Row) -> Iterator[PastAttempt]:
+    # The handler did not run if the broker gave up on the message, or if we did because each attempt ended the process.
     has_run = dead_letter["origin"] == "process" and dead_letter["code"] != "ends_the_process"
     cause = f"{_format_cause(dead_letter)} It became dead letter {dead_letter['no']}."
     yield PastAttempt(parse_timestamp(dead_letter["died_at"]), "failed" if has_run else "given_up", cause)

@@ -102,6 +102,8 @@ async def build_history(tx: Transaction, message: Row) -> MessageHistory:
         events += await _load_operator_actions(tx, f"dead letter {row['no']}")
     # A replayed message is deferred at the same time. The sort is stable, so the replay stays first.
     events += [_describe_deferral(row) for row in await tx.rows("deferred.of_message", seq=seq)]
+    # The column ``answer`` is the stored reply to the sender, and ``settled_at`` is NULL if the outcome was stored on
+    # receipt.
     explanation = _explain_outcome(message["answer"])
     if message["state"] in ("done", "refused"):
         settled_at = parse_timestamp(message["settled_at"] or message["received_at"])
@@ -109,6 +111,7 @@ async def build_history(tx: Transaction, message: Row) -> MessageHistory:
     for row in await tx.rows("outbox.of_message", seq=seq):
         events.append(_describe_outgoing(row))
         events += await _load_operator_actions(tx, f"outbox {row['no']}")
+    # The fields that are not passed here come from the columns of the inbox row.
     return read(
         MessageHistory,
         message,

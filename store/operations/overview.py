@@ -314,7 +314,9 @@ async def reconcile(tx: Transaction, keys: AuditKeys | None = None, *, places_ma
     (deferred,) = await tx.rows("deferred.count")
     inbox = {row["state"]: int(row["number"]) for row in await tx.rows("inbox.counts")}
     dead_letters = {row["state"]: int(row["number"]) for row in await tx.rows("dead_letters.counts")}
-    deleted_by_state = await retention.count_deleted(tx)
+    deleted_by_state = await retention.count_deleted(tx)  # The messages that were deleted because of their age.
+    # The first query finds messages whose state contradicts their other rows, and the second compares the inbox with the
+    # audit trail.
     misplaced_rows = await tx.rows("overview.offending", most=places_max)
     differing_rows = await tx.rows("overview.unlike_trail", most=places_max)
     violations = (

@@ -1,6 +1,6 @@
 """Delete old data of the message system, and erase old stored reports (rules 50, 60, 62 and 112).
 
-All other tables keep their rows. ``tests/house/test_nothing_kept_is_deleted.py`` checks this forevery statement.
+All other tables keep their rows. ``tests/house/test_nothing_kept_is_deleted.py`` checks this for every statement.
 
 Each function handles at most ``page`` rows from before the time ``before``. Call it until it returns 0.
 """
@@ -34,12 +34,13 @@ async def delete_messages(tx: Transaction, before: datetime, *, page: int) -> in
     If a sender repeats such a message later, we do not recognize it. The table ``origins`` keeps who sent a message that took
     effect (rule 50). A daily tally counts all deleted messages. Messages without an outcome or with a dead letter stay.
     """
-    span = await _next_span(tx, "inbox", "retention.inbox_page", before, page)
+    span = await _next_span(tx, cursor_name="inbox", statement="retention.inbox_page", before=before, page=page)
     if span is None:
         return 0
     deleted_rows = await tx.rows("retention.forget_messages", after=span.after, upto=span.upto)
     origins = [_ORIGIN_COLUMNS(row) for row in deleted_rows if row["state"] == "done"]
     await tx.insert_all("retention.keep_origin", origins)
+    # The log of a message's processing attempts is deleted together with the message.
     await attempt_log.delete(tx, [(row["sender"], row["message_id"]) for row in deleted_rows])
     tally = Counter((row["received_at"][:_DATE_LENGTH], row["kind"], row["state"]) for row in deleted_rows)
     for (day, kind, state), number in sorted(tally.items()):
@@ -52,7 +53,7 @@ async def delete_sent(tx: Transaction, before: datetime, *, page: int) -> int:
 
     This affects only what was sent. Of an email, recipient and time stay, and the key that prevents a second one.
     """
-    span = await _next_span(tx, "outbox", "retention.outbox_page", before, page)
+    span = await _next_span(tx, cursor_name="outbox", statement="retention.outbox_page", before=before, page=page)
     if span is None:
         return 0
     await tx.run("retention.empty_mails", after=span.after, upto=span.upto)

@@ -42,12 +42,10 @@ async def claim(tx: Transaction, sweep: str, on: date, *, by: str, now: datetime
 async def acquire_lease(tx: Transaction, sweep: str, on: date, *, by: str, now: datetime, duration: timedelta) -> bool:
     """Reserve the run of a date for a machine. Return False if it was reserved or renewed within ``duration``."""
     expired_at = now - duration
-    return (
-        await run_from_fields(
-            tx, "sweeps.lease", sweep=sweep, for_date=on, ran_at=now, ran_by=by, expired_at=expired_at
-        )
-        > 0
+    changed_count = await run_from_fields(
+        tx, "sweeps.lease", sweep=sweep, for_date=on, ran_at=now, ran_by=by, expired_at=expired_at
     )
+    return changed_count > 0
 
 
 async def renew_lease(tx: Transaction, sweep: str, on: date, *, by: str, now: datetime) -> None:

@@ -154,7 +154,7 @@ def _is_email_due(notice: NotificationState, window_days: int, today: date) -> b
 def _decide_unannounced(risk: Risk, notice: NotificationState | None, today: date) -> NotificationState:
     """Return the state of an alert that the prescriber does not know of. It is emailed if a new fill counts toward it."""
     new_notice = NotificationState(
-        today.isoformat(), notified_mme_tenths=risk.mme_tenths, was_certain=int(risk.is_certain)
+        noticed_on=today.isoformat(), notified_mme_tenths=risk.mme_tenths, was_certain=int(risk.is_certain)
     )
     if risk.new_fill_on is None:
         return notice or new_notice._replace(is_quiet=1)
@@ -176,6 +176,7 @@ def _complete_legacy_alert(alert: StoredAlert, risks: Mapping[date, Risk]) -> St
     for day, risk in risks.items():
         if not _is_same_period(raised_on, raised_on, risk):
             continue
+        # The old email also counts for the dose at the start of the period, and for all doses up to its own day.
         if risk.predates_upgrade or day <= max(raised_on, risk.first_on):
             doses.append(risk.mme_tenths)
         was_too_old_to_email = (date.fromisoformat(notice.noticed_on) - raised_on).days >= risk.window_days

@@ -2,7 +2,7 @@
 
 A clinical alert is also called a crossing, because the patient's fills crossed a threshold, such as a high daily opioid
 dose. Its ``NotificationState`` is the stored state of the email to the prescriber. A series is all clinical alerts of one
-patient, rule and prescriber.
+patient, rule and prescriber. A ``Risk`` is the period and the dose of an alert, as just calculated.
 
 A patient key is a hash of the patient's identifying details. If two people share a key, ``part`` is the suffix that says
 which of them is meant.
@@ -23,7 +23,7 @@ from messages.values.alert_gaps import is_short_gap
 from store.contract import Row, Transaction, format_db_timestamp
 from store.fields import read, read_one, run_from_fields
 from store.operations.audit import Operator, record_operator_action
-from store.paging import paged
+from store.paging import SortColumn, paged
 from store.patients import patients
 from store.patients.alert_notices import NotificationState, Risk, StoredAlert, decide_notifications
 from store.reviews import additional_dea_numbers
@@ -125,7 +125,9 @@ async def page_posted(
 ) -> AsyncIterator[Sequence[PostedAlert]]:
     """Yield the alerts that were posted in a period and are not withdrawn, page by page."""
     period = {"from_at": format_db_timestamp(from_at), "to_at": format_db_timestamp(to_at)}
-    async for rows in paged(tx, "alerts.posted", page=page, after={"after": ("no", 0)}, **period):
+    async for rows in paged(
+        tx, "alerts.posted", page=page, after={"after": SortColumn("no", starts_after=0)}, **period
+    ):
         yield [read(PostedAlert, row) for row in rows]
 
 
@@ -182,7 +184,8 @@ async def replace_crossings(
     new_notices = {}
     for series, risks in risks_by_series.items():
         patient_id, rule, prescriber = series
-        notices_by_day = decide_notifications(old_alerts_by_series.get(series, ()), risks, noticed_on)
+        # Each alert inherits the state of an old one that covers the same risk, or else gets a new state.
+        notices_by_day = decide_notifications(old_alerts_by_series.get(series, ()), risks, today=noticed_on)
         for raised_on, notice in notices_by_day.items():
             crossing = Crossing(patient_id, rule, raised_on.isoformat(), prescriber)
             basis = bases.get(crossing, AlertEvidence())
@@ -199,9 +202,8 @@ async def replace_crossings(
 async def _load_notices(tx: Transaction, patient_ids: Collection[str]) -> dict[Crossing, NotificationState]:
     """Return all stored clinical alerts of these patients, each with the state of its notification."""
     rows = await tx.rows("alerts.clinical_of", patients=json.dumps(sorted(patient_ids)))
-    key_length = len(
-        Crossing._fields
-    )  # Each row has the fields of a ``Crossing``, and then those of a ``NotificationState``.
+    # Each row has the fields of a ``Crossing``, and then those of a ``NotificationState``.
+    key_length = len(Crossing._fields)
     return {Crossing._make(row[:key_length]): NotificationState._make(row[key_length:]) for row in rows}
 
 
@@ -224,6 +226,7 @@ async def _group_by_current_series(
     That way, neither a merge of patients nor an additional DEA number makes an old alert look new.
     """
     vanished = [crossing for crossing in stored if _get_series(crossing) not in current]
+    # This maps each additional DEA number to the main number of the same prescriber.
     main_numbers = await additional_dea_numbers.load_main_numbers(tx, {crossing.prescriber for crossing in vanished})
     alerted_prescribers = {(rule, prescriber) for _, rule, prescriber in current}
     grouped: dict[_Series, list[StoredAlert]] = defaultdict(list)
@@ -231,9 +234,8 @@ async def _group_by_current_series(
         patient_id, rule, prescriber = _get_series(crossing)
         prescriber = main_numbers.get(prescriber, prescriber)
         if (patient_id, rule, prescriber) not in current and (rule, prescriber) in alerted_prescribers:
-            patient_id = await patients.find_patient_id(
-                tx, patient_id
-            )  # The patient may have been merged into another.
+            # The patient may have been merged into another.
+            patient_id = await patients.find_patient_id(tx, patient_id)
         grouped[patient_id, rule, prescriber].append(StoredAlert(date.fromisoformat(crossing.raised_on), notice))
     return grouped
 
@@ -261,7 +263,10 @@ async def page_crossing_counts(
         tx,
         "alerts.noticed",
         page=page,
-        after={"after_prescriber": ("prescriber", ""), "after_on": ("noticed_on", "")},
+        after={
+            "after_prescriber": SortColumn("prescriber", starts_after=""),
+            "after_on": SortColumn("noticed_on", starts_after=""),
+        },
         from_on=from_on.isoformat(),
         today=today.isoformat(),
         raised_from=raised_from.isoformat(),

@@ -85,6 +85,7 @@ async def undo_merges(
     merges of the same keys are undone too. ``action`` names the decision in the history. Return the affected keys, together with
     their patient IDs before and after.
     """
+    # Each row is an entry in the history of decisions, with the row number ``no``. The defaults 0 and "" match no entry.
     moves = await tx.rows("patients.moved", merge_seq=merge_seq, patient_id=patient)
     affected: set[str] = set()
     # Keys that were patients themselves are restored first, so that their aliases can then point to them.
@@ -93,6 +94,7 @@ async def undo_merges(
         original_id = move["from_patient_id"]
         current_id = await find_patient_id(tx, key)
         restored_id = key if key == original_id else await find_patient_id(tx, original_id)
+        # Marks the entry as undone.
         await tx.run("patients.undo", patient_key=key, no=move["no"], undone_seq=decision.seq)
         if key == restored_id:
             await tx.run("patients.unpoint", patient_key=key)  # The key is no longer an alias.

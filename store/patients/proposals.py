@@ -16,7 +16,7 @@ from typing import Final, Literal
 
 from store.contract import Row, Transaction, format_db_timestamp
 from store.fields import read
-from store.paging import paged
+from store.paging import SortColumn, paged
 from store.patients import patients
 from store.patients.patients import Decision
 from store.reviews.spans import Span
@@ -71,8 +71,9 @@ async def propose_match(
 
     A declined proposal opens again only if there is new evidence (rule 118). A user's new ``text`` counts as evidence, and is
     appended to the earlier texts. People who were split are never proposed. ``bits`` is the match weight, by which open
-    proposals are ranked.
+    proposals are ranked. A proposal keeps the highest weight that it has been given.
     """
+    # Either patient may have been merged into another, so their current IDs are used.
     patient_id = await patients.find_patient_id(tx, patient)
     other_id = await patients.find_patient_id(tx, other_patient) if other_patient else ""
     keys = await patients.load_keys(tx, [patient_id, other_id])
@@ -185,7 +186,7 @@ async def load_merge_numbers(tx: Transaction, key: str) -> Sequence[int]:
 
 async def page_mix_ups(tx: Transaction, *, page: int = 1000) -> AsyncIterator[Sequence[Proposal]]:
     """Yield the pending mix-ups, page by page."""
-    async for rows in paged(tx, "proposals.mixes", page=page, after={"after": ("no", 0)}):
+    async for rows in paged(tx, "proposals.mixes", page=page, after={"after": SortColumn("no", starts_after=0)}):
         yield [_read_proposal(row) for row in rows]
 
 

@@ -74,7 +74,10 @@ async def tables(tx: Transaction) -> dict[str, Table]:
             columns = list(group)
             types = {column["name"]: column["type"] for column in columns}
             captured[name] = Table(
-                name, types, _select_column_names(columns, "is_key"), _select_column_names(columns, "is_identity")
+                name,
+                types,
+                key=_select_column_names(columns, "is_key"),
+                identities=_select_column_names(columns, "is_identity"),
             )
     return captured
 

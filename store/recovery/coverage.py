@@ -44,6 +44,7 @@ class Coverage:
     head: JournalHead
     """The database's newest change record."""
     mark: Checkpoint | None
+    """The checkpoint that the last check left in the journal, if any."""
     backup: Backup | None
     backup_note_no: int
     """The number of the newest change record that the last backup contains."""
@@ -64,17 +65,20 @@ async def read(tx: Transaction) -> Coverage:
     """Return the current state."""
     head = await journal.head(tx)
     (row,) = await tx.rows("coverage.read")
-    mark = Checkpoint(row["mark_id"], row["mark_offset"], row["mark_note_no"]) if row["mark_id"] else None
+    checkpoint = None
+    if row["mark_id"]:
+        checkpoint = Checkpoint(message_id=row["mark_id"], offset=row["mark_offset"], note_no=row["mark_note_no"])
     backup = None
     made_at = parse_optional_timestamp(row["backup_at"])
     if made_at and row["backup_format"] == head.format:
         backup = Backup(made_at, row["backup_offset"], bool(row["is_backup_outgrown"]))
     # ``watched_since`` is the time of the first journal check under the format ``watched_format``.
     is_current_format_checked = head.format > 0 and head.format == row["watched_format"]
+    # The column ``expects_backups`` is true only on SQLite.
     expects_backups = row["expects_backups"] and is_current_format_checked
     return Coverage(
         head=head,
-        mark=mark,
+        mark=checkpoint,
         backup=backup,
         backup_note_no=row["backup_note_no"],
         lost_note_no=row["lost_note_no"],

@@ -14,7 +14,7 @@ from messages.approval import ApprovalAgencyListReceived
 from messages.message import normalize_address
 from store.contract import Transaction
 from store.fields import run_from_fields
-from store.paging import paged
+from store.paging import SortColumn, paged
 
 
 @dataclass(frozen=True, slots=True)
@@ -45,6 +45,7 @@ async def replace_list(tx: Transaction, message: ApprovalAgencyListReceived, *, 
     agency_key = normalise_agency(message.agency)
     sent_on = message.sent_on.isoformat()
     names_by_address = {normalize_address(person.email): person.name for person in message.persons}
+    # The statement's other parameters are the message's fields of the same names.
     await run_from_fields(
         tx,
         "agencies.insert_list",
@@ -75,7 +76,7 @@ async def list_agencies(tx: Transaction, email: str) -> tuple[str, ...]:
 
 async def delisted_accounts(tx: Transaction, *, page: int = 500) -> AsyncIterator[Sequence[DelistedAccount]]:
     """Yield accounts whose holders were on a list, but are on none now (rule 8)."""
-    async for rows in paged(tx, "agencies.dropped", page=page, after={"after_no": ("no", 0)}):
+    async for rows in paged(tx, "agencies.dropped", page=page, after={"after_no": SortColumn("no", starts_after=0)}):
         yield [DelistedAccount(row["account_id"], row["agency"], date.fromisoformat(row["dropped_on"])) for row in rows]
 
 

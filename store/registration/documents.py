@@ -36,6 +36,7 @@ async def insert(tx: Transaction, message: RegistrationDocumentReceived, *, seq:
 
 async def record_decision(tx: Transaction, message: ApprovalDocumentJudged, *, now: datetime) -> bool:
     """Store an administrator's decision about a document. Return False if there is no such document."""
+    # The IDs come from the message's fields of the same names. Its verdict is ``accepted`` or ``deficient``.
     values = collect_parameters(
         "documents.judge",
         message,

@@ -18,10 +18,12 @@ from messages.registration import Applicant, RegistrationSubmitted
 from messages.values.sentences import format_full_name
 from store.contract import Row, Transaction, format_db_timestamp, parse_timestamp
 from store.fields import collect_parameters, read, run_from_fields
-from store.paging import PageKey, paged
+from store.paging import PageKey, SortColumn, paged
 
 Closed = Literal["approved", "rejected", "withdrawn", "expired"]
-_LONGEST_WAITING_FIRST: PageKey = MappingProxyType({"after_since": ("state_since", ""), "after_no": ("no", 0)})
+_LONGEST_WAITING_FIRST: PageKey = MappingProxyType(
+    {"after_since": SortColumn("state_since", starts_after=""), "after_no": SortColumn("no", starts_after=0)}
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -94,9 +96,13 @@ async def insert(
     now: datetime,
     seq: int,
 ) -> None:
-    """Store a new registration with the accepted terms (rule 1). ``role`` is the name in the table of roles."""
+    """Store a new registration with the accepted terms (rule 1).
+
+    ``role`` is the role's name as the policy spells it, and ``state`` is the first step that the registration waits for.
+    See ``Registration`` for the verification fields and for ``hides_accounts``.
+    """
     form = message.applicant
-    consent = message.consent
+    consent = message.consent  # The applicant's acceptance of the terms of use.
     await run_from_fields(
         tx,
         "registrations.insert",
@@ -107,7 +113,7 @@ async def insert(
         role=role,
         state=state,
         applicant=form.model_dump_json(exclude_none=True),
-        supervisors=" ".join(message.supervisors),
+        supervisors=" ".join(message.supervisors),  # The email addresses of those for whom a delegate wants to act.
         password_hash=password_hash,
         terms_agreed_at=consent.agreed_at,
         verification_hash=verification_hash,
@@ -183,7 +189,7 @@ async def waiting_on_programme(tx: Transaction, *, page: int = 500) -> AsyncIter
 
 async def pending_on_list(tx: Transaction, agency_key: str, *, page: int = 500) -> AsyncIterator[Sequence[str]]:
     """Yield the IDs of open registrations of people who are or were on an agency's list (rule 8)."""
-    after = {"after_no": ("no", 0)}
+    after = {"after_no": SortColumn("no", starts_after=0)}
     async for rows in paged(tx, "registrations.pending_on_list", page=page, after=after, agency_key=agency_key):
         yield [row["registration_id"] for row in rows]
 

@@ -94,6 +94,7 @@ async def horizon(tx: Transaction) -> Horizon:
 
 async def load_page(tx: Transaction, span: Span) -> Page:
     """Return the records that a range of the stream changed, and the reviews of the messages that the range completes."""
+    # A span may begin and end inside a message. Its ``upto`` is the last message that it completes.
     after_seq = span.start.seq - 1
     last_seq = span.upto
     records = await tx.rows("stream.changed", **span.parameters)

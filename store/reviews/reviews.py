@@ -4,6 +4,8 @@ A review is the check of a patient's prescription history that a prescriber must
 query is any request for a patient's record. A patient key is a hash of the patient's name, birth date and sex. If two
 people share a key, ``part`` is the suffix that says which of them is meant. ``seq`` is the sequence number of the message
 being handled.
+
+An NPI is a National Provider Identifier.
 """
 
 from __future__ import annotations
@@ -17,7 +19,7 @@ from typing import NamedTuple
 from messages.values.identifiers import prescribing_number
 from store.contract import Row, Transaction, format_db_timestamp
 from store.fields import full_name, run_from_fields
-from store.paging import paged
+from store.paging import SortColumn, paged
 from store.reviews.additional_dea_numbers import format_reported_number
 
 
@@ -86,6 +88,7 @@ async def all_numbers(tx: Transaction, number: str) -> set[str]:
 
 
 def _read_numbers(row: Row) -> Numbers:
+    # This joins an institution's DEA number and the prescriber's suffix with a dash: AB1234563-012.
     institution_number = prescribing_number(row["institution_dea"], row["suffix"])
     if "-" not in institution_number:  # Without a suffix, it does not identify one prescriber.
         institution_number = ""
@@ -97,7 +100,7 @@ def _read_numbers(row: Row) -> Numbers:
 
 async def prescribers(tx: Transaction, *, page: int = 5000) -> AsyncIterator[Sequence[Prescriber]]:
     """Yield the active accounts of prescribers, page by page."""
-    async for rows in paged(tx, "reviews.prescribers", page=page, after={"after": ("no", 0)}):
+    async for rows in paged(tx, "reviews.prescribers", page=page, after={"after": SortColumn("no", starts_after=0)}):
         yield [Prescriber(row["account_id"], row["email"], full_name(row), _read_numbers(row)) for row in rows]
 
 
@@ -212,7 +215,10 @@ async def page_refusals(
     tx: Transaction, *, from_at: datetime, to_at: datetime, page: int = 1000
 ) -> AsyncIterator[Sequence[RefusalCount]]:
     """Yield how often each account was refused a patient's record in a period, by reason, page by page (rule 24)."""
-    after = {"after_requester": ("requester_id", ""), "after_code": ("code", "")}
+    after = {
+        "after_requester": SortColumn("requester_id", starts_after=""),
+        "after_code": SortColumn("code", starts_after=""),
+    }
     period = {"from_at": format_db_timestamp(from_at), "to_at": format_db_timestamp(to_at)}
     async for rows in paged(tx, "reviews.refusals", page=page, after=after, **period):
         yield [RefusalCount(row["requester_id"], row["code"], row["queries"], row["last_at"]) for row in rows]

@@ -56,6 +56,7 @@ async def next_span(tx: Transaction, start: Position, *, upto: int, limit: int) 
         return Span(start, Position(seq))
     if born_on != start.born_on:
         return Span(start, Position(seq, born_on))
+    # One birth date alone is too large, so the span ends at a prescription number within it.
     if row := await tx.row("spans.end_in_birth_date", **start._asdict(), skipped=limit - 1):
         return Span(start, Position(seq, born_on, row["prescription_number"]))
     return Span(start, Position(seq, born_on + "0"))  # This sorts between the birth date and the next one.

@@ -6,6 +6,8 @@ prescriber must make at its start and at intervals. A patient key is a hash of t
 
 When a patient's records change, the patient is marked for a recount, which recalculates these tables in the background.
 Days are text (YYYY-MM-DD), and months are numbers such as 202612.
+
+An NPI is a National Provider Identifier.
 """
 
 from __future__ import annotations
@@ -123,7 +125,7 @@ _TREATMENT_KEY_LENGTH = Treatment._fields.index("began_on") + 1
 
 
 def compute_duty(flags: str, *, is_animal: bool) -> int:
-    """Return the value of ``has_duty`` for a record with these flags (``flags``)."""
+    """Return the value of ``has_duty`` for a record with these flags."""
     if is_animal or "exempt:" in flags:
         return 0
     return FUTURE_DUTY if RETURNED in flags else 1
@@ -153,6 +155,7 @@ async def mark_for_recount(tx: Transaction, patient_keys: Iterable[str]) -> None
 
 async def mark_for_recount_from_days(tx: Transaction, days: Mapping[str, str]) -> None:
     """Mark patients for a recount. ``days`` maps each patient key to the first day to recalculate."""
+    # The 1 is the count (``RecountMark.marks``) of a patient who is not marked yet. An existing count is increased.
     await tx.insert_all("treatments.mark", [(key, 1, day) for key, day in sorted(days.items())])
 
 
@@ -337,7 +340,7 @@ async def load_due_treatments(tx: Transaction, prescriber: str, *, today: date, 
     if not rows:
         return []
     listed = {(row["patient_id"], row["due_on"]) for row in rows}
-    running = await load_by_pairs(tx, {(patient_id, prescriber): today.isoformat() for patient_id, _ in listed})
+    running = await load_by_pairs(tx, since={(patient_id, prescriber): today.isoformat() for patient_id, _ in listed})
     return [treatment for treatment in running if (treatment.patient_id, treatment.due_on) in listed]
 
 

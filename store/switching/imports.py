@@ -2,6 +2,8 @@
 
 A link lets a delegate request patient reports for a supervisor. A CSP registration is the state's license for a controlled
 substance practitioner. ``seq`` is the sequence number of the message that contains the imported rows.
+
+An NDC is a National Drug Code. ASAP is the file format in which pharmacies report.
 """
 
 from __future__ import annotations
@@ -78,9 +80,10 @@ async def insert_account(
         "applicant": form.model_dump_json(exclude_none=True),
         "facility": form.employer_name or "",
     }
+    # Each statement takes the parameters that it needs from ``columns``, and the rest from the form's attributes.
     for statement in ("imports.registration", "imports.account"):
         await run_from_fields(tx, statement, form, **columns)
-    await credentials.set_numbers(tx, row.account_id, form)
+    await credentials.set_numbers(tx, row.account_id, form)  # The form's license, DEA and CSP numbers.
     for name, document in (("identity_form", row.identity_form), ("photo_id", row.photo_id)):
         if document is not None:
             await run_from_fields(tx, "imports.document", document, document=name, **columns)

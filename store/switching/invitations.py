@@ -13,7 +13,7 @@ from datetime import date
 from messages.lists.accounts import NO_PASSWORD_ON
 from store.contract import Transaction
 from store.fields import read, read_count
-from store.paging import paged
+from store.paging import SortColumn, paged
 
 
 @dataclass(frozen=True, slots=True)
@@ -47,7 +47,7 @@ async def clear_queue(tx: Transaction) -> None:
 
 async def page_queue(tx: Transaction, *, page: int = 1000) -> AsyncIterator[Sequence[str]]:
     """Yield the IDs of the queued accounts, whether or not they still need an invitation, page by page."""
-    async for rows in paged(tx, "invitations.in_line", page=page, after={"after": ("no", 0)}):
+    async for rows in paged(tx, "invitations.in_line", page=page, after={"after": SortColumn("no", starts_after=0)}):
         yield [row["account_id"] for row in rows]
 
 

@@ -5,6 +5,9 @@ message with a sequence number (``seq``). A fill carries the time and the messag
 contained it, so the database knows what an extract lacks, however many runs it took to import.
 
 Fills are read in pages of whole messages, which keeps each transaction short.
+
+The stored time of an extract is moved back by centuries (``backdate_extract_time``), so that it sorts before everything
+that pharmacies send.
 """
 
 from __future__ import annotations
@@ -51,7 +54,7 @@ async def compare_extract(tx: Transaction, request: ImportComparison, *, seq: in
         first_on=min(period.first_on for period in request.periods).isoformat(),
         last_on=max(period.last_on for period in request.periods).isoformat(),
     )
-    batch_seqs = set(request.batch_seqs)
+    batch_seqs = set(request.batch_seqs)  # These are given only for an extract that has no time of its own.
     extract = MessageStamp(backdate_extract_time(request.extracted_at), max(batch_seqs, default=0))
     counts = Counter[str]()
     missing_rows: list[Row] = []
@@ -65,7 +68,7 @@ async def compare_extract(tx: Transaction, request: ImportComparison, *, seq: in
             else:
                 present_rows.append(row)
         elif age == "newer":
-            counts["withdrawn_later"] += row["fills"]
+            counts["withdrawn_later"] += row["fills"]  # A newer extract has voided them.
     pharmacy_months = await _count_pharmacy_months(tx, missing_rows, present_rows) if request.by_pharmacy else ()
     return ComparedFills(**counts, pharmacy_months=pharmacy_months, next_seq=page.next_seq)
 
@@ -109,7 +112,7 @@ def _group_by_pharmacy_month(
     groups = defaultdict[tuple[str, str], list[Row]](list)
     for row in rows:
         pharmacy = register.get(row["dispenser"])
-        number = pharmacy.numbers[0] if pharmacy else row["dispenser"]
+        number = pharmacy.numbers[0] if pharmacy else row["dispenser"]  # The first is its DEA number, if it has one.
         month = row["filled_on"][: len("YYYY-MM")]
         groups[number, month].append(row)
     return groups
@@ -146,6 +149,7 @@ async def withdraw_missing(tx: Transaction, request: ImportWithdrawal, *, now: d
     # Read them again under their locks, because a pharmacy may just have sent one.
     current_versions = await dispensations.lock_last_versions(tx, keys)
     for key, version in current_versions.items():
+        # ``version.said.at`` is the time of the last extract or submission that contained the fill.
         if version.is_active and version.said.at < said_at:
             await dispensations.void_stored(tx, key, MessageStamp(said_at, seq), now=now)
             withdrawn += 1
