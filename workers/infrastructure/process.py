@@ -120,7 +120,7 @@ class _Times(NamedTuple):
 class Watchdog:
     """Ends the process when a handler takes too long. It runs in a thread, because the event loop itself may be stuck.
 
-    Only this works forevery cause: an endless loop, a native call, a dead disk. RabbitMQ then delivers the messages again, and
+    Only this works for every cause: an endless loop, a native call, a dead disk. RabbitMQ then delivers the messages again, and
     each is handled alone. After its counted attempts a message is a dead letter.
 
     Its clock stands still while the process gets no CPU, because no message is to blame for that.
