@@ -85,7 +85,7 @@ def read_strength(text: str) -> list[LabelStrength]:
         denominator_unit = _normalize_unit(match["denominator_unit"] or "")
         for value, own_unit in _AMOUNT.findall(match["amounts"]):
             mass_unit = _normalize_unit(own_unit or match["unit"])
-            strengths.append(LabelStrength(Decimal(value), mass_unit, denominator, denominator_unit))
+            strengths.append(LabelStrength(Decimal(value), mass_unit, size=denominator, of=denominator_unit))
     has_zero = any(strength.value == 0 or strength.size == 0 for strength in strengths)
     denominator_units = {strength.of for strength in strengths}
     if has_zero or len(denominator_units) != 1:

@@ -50,6 +50,7 @@ async def load(store: Store, files: DrugFiles, *, now: datetime, dry_run: bool =
         stored_unmonitored = await store.read(drugs.load_all_unmonitored)  # names by NDC
         draft = _DraftTable(stored_table, format_db_timestamp(now))
         draft.add_examples([drug for drug in files.examples.values() if drug.ndc not in stored_unmonitored])
+        # ``files`` has the parsed input. Its ``bulk`` is the FDA's list of unfinished drugs, if that was among the files.
         draft.add_directory(files)
         if files.bulk:
             draft.add_bulk(files.bulk, unmonitored_ndcs=stored_unmonitored.keys() | files.unmonitored.keys())
@@ -59,6 +60,7 @@ async def load(store: Store, files: DrugFiles, *, now: datetime, dry_run: bool =
         changed_unmonitored = {
             ndc: name for ndc, name in files.unmonitored.items() if stored_unmonitored.get(ndc) != name
         }
+        # ``products`` are the monitored products, and ``unjudged`` those that could not be classified.
         possibly_monitored = (*files.products, *files.unjudged)
         write = partial(
             _write_load,
@@ -200,6 +202,7 @@ class _DraftTable:
             labeler = drugs.extract_labeler(package_ndc)
             if labeler in reported_labelers or not drugs.is_device_labeler(self._entries, labeler):
                 continue
+            # This is true if the entry shows that its labeler sells monitored drugs.
             if drugs.rules_out_devices(entry.source, entry.drug.schedule):
                 reported_labelers.add(labeler)
                 text = f"This drug is monitored, so labeler {labeler} is not treated as a diabetes supply labeler."
@@ -218,9 +221,10 @@ class _DraftTable:
             is_directory_package = entry.source in ("directory", "earlier") and len(ndc) >= NDC_DIGITS
             if is_directory_package and ndc[:-PACKAGE_DIGITS] not in self._entries:
                 continue  # its product is gone
+            # A package of the directory resolves to the details of its product.
             effective_drug = resolve_drug(self._entries, ndc) or entry.drug
             entries[ndc] = entry._replace(drug=effective_drug)
-        return DrugTableContents(entries, self._covered, others=self._other_products)
+        return DrugTableContents(entries, covered=self._covered, others=self._other_products)
 
     def _get_uncorrected_source(self, ndc: str) -> drugs.Source | None:
         """Return the source of the entry that would apply without a correction."""
@@ -278,4 +282,4 @@ class _DraftTable:
             self._add_remark("kept", old_drug, text)
 
     def _add_remark(self, kind: str, drug: Drug, text: str) -> None:
-        self.remarks.append(Remark(kind, drug.ndc, drug.name, drug.schedule, text))
+        self.remarks.append(Remark(kind=kind, ndc=drug.ndc, name=drug.name, schedule=drug.schedule, text=text))

@@ -133,10 +133,12 @@ def derive_fields(entry: Drug, route: str, is_extended: bool) -> Drug:
     strengths = _validate_strengths(parse_ingredient_strengths(ingredient, strength_text), form, route)
     amounts = tuple(strength.amount(name) for name, strength in strengths.items())  # mg per unit, mL, gram or hour
     # Normalize the wording, unless the label says more than the parsed strengths do.
+    # A strength's ``measure`` is the text after its value, such as "mg/5 mL".
     if strengths and len(read_strength(strength_text)) == len(names):
         names = list(strengths)
         strength_text = format_strength([(strength.value, strength.measure) for strength in strengths.values()])
 
+    # ``per`` is what the milligrams refer to. Only a patch has a strength per hour.
     is_patch = any(amount.per == "h" for amount in amounts)
     if is_patch and not route:
         route = "transdermal"
@@ -220,6 +222,7 @@ def _validate_strengths(strengths: Mapping[str, LabelStrength], form: str, route
         amount = validated[name].amount(name)
         if allowed_units and amount.per not in allowed_units:
             return {}
+        # Each substance has a range of plausible strengths.
         if not all(substance.allows(amount) for substance in substances):
             return {}
     return {} if _are_strengths_swapped(validated) else validated

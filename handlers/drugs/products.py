@@ -86,14 +86,15 @@ def classify_product(ndc: str, row: Mapping[str, str | None]) -> Classification:
     generic_name = row.get("NONPROPRIETARYNAME") or ""
     brand_name = row.get("PROPRIETARYNAME") or ""
     schedule_text = (row.get("DEASCHEDULE") or "").strip()
+    # This is a brand, word stem or substance name that suggests a monitored substance, or an empty string.
     suspicious_word = find_suspect_word(f"{substance_text};{generic_name};{brand_name}")
     if not (suspicious_word or schedule_text):
         return _classify_unsuspicious_row(row, substance_text, generic_name, brand_name)
 
     fda_schedule = read_schedule(schedule_text) or ""
-    judgement = _classify_by_substances(ndc, row, fda_schedule, substance_text, generic_name, brand_name)
-    if judgement is not None:
-        return judgement
+    classification = _classify_by_substances(ndc, row, fda_schedule, substance_text, generic_name, brand_name)
+    if classification is not None:
+        return classification
     if suspicious_word:
         return _classify_as_unknown(f"'{suspicious_word}' suggests a monitored substance")
     return _classify_as_unknown(f"the FDA lists the schedule as {schedule_text}")
@@ -104,6 +105,7 @@ def _classify_by_substances(
 ) -> Classification | None:
     """Classify a row that may be monitored. Return None if it has neither a usable substance nor a schedule."""
     units = row.get("ACTIVE_INGRED_UNIT") or ""
+    # ``find_substances`` returns only the substances in a text that are or were monitored.
     listed_substances = find_substances(substance_text)
     name_substances = find_substances(generic_name) or find_substances(brand_name)
     if listed_substances:
@@ -213,6 +215,7 @@ def _classify_formulation(
     """Classify a product without its NDC and name. This is cached, because many companies sell the same formulation."""
     composition = read_composition(cells.substances, cells.strengths, cells.units, form)
     substances = find_substances(cells.substances)
+    # A decontrolled substance is one that is no longer scheduled.
     if not fda_schedule and all(substance.is_decontrolled for substance in substances):
         return _NOT_MONITORED
     fda_class = _parse_fda_class(fda_classes)
@@ -227,6 +230,7 @@ def _classify_formulation(
         for_animals=not is_any_supply,
         composition=composition,
     )
+    # This derives the real schedule and class from the substances, and parses the strength.
     drug = derive_fields(entry, infer_route(form, routes), is_extended)
 
     if substances:
@@ -268,6 +272,7 @@ def classify_operator_entry(entry: Drug) -> Classification:
         similar_classes = get_close_matches(drug_class, CLASSES, n=1, cutoff=_MISSPELLING_SIMILARITY)
         if similar_classes:
             raise WrongValue("class", f"is not recognized; enter {similar_classes[0]} if that is what you meant")
+    # ``amounts`` is the strength as numbers. Clearing it makes ``complete_drug`` derive all dependent fields again.
     entry = replace(entry, schedule=schedule, drug_class=drug_class, amounts=None)
     drug = complete_drug(entry)
     notes = list(_describe_differences(entry, drug))

@@ -21,7 +21,7 @@ from messages.values.identifiers import NDC_DIGITS
 from store.dispensing.drugs import PACKAGE_DIGITS, Composition, Drug
 
 COLUMNS: Final = ("ndc", "ingredient", "strength")
-STRENGTHS: Final = Layout("a table of strengths", COLUMNS)
+STRENGTHS: Final = Layout("a table of strengths", required=COLUMNS)
 _MIN_STRENGTH: Final = Decimal("0.000001")
 _MAX_STRENGTH: Final = Decimal(1_000_000)
 
@@ -89,16 +89,15 @@ def _parse_row(row: Row, column_count: int, ndc_digits: int) -> tuple[str, Compo
         text = f"must have {ndc_digits} digits, or {ndc_digits - PACKAGE_DIGITS} for a product code"
         raise _build_error(line, "ndc", f"{text}; include hyphens so that spreadsheets keep the leading zeros")
     ingredient = "_".join(ingredient_text.lower().split())
-    accepted_ingredients = (
-        load_mme_factors()
-    )  # the opioids with a conversion factor, such as "morphine" and "fentanyl_patch"
+    # Only the opioids with a dose conversion factor are accepted, such as "morphine" and "fentanyl_patch".
+    accepted_ingredients = load_mme_factors()
     if ingredient not in accepted_ingredients:
         raise _build_error(line, "ingredient", f"must be one of {', '.join(sorted(accepted_ingredients))}")
     strength = _parse_strength(strength_text)
     if strength is None:
         raise _build_error(line, "strength", f"must be a number from {_MIN_STRENGTH} to {_MAX_STRENGTH}")
     unit = "mcg/h" if ingredient.endswith("_patch") else "mg"
-    return ndc, Composition(ingredient.removesuffix("_patch"), f"{strength:f} {unit}")
+    return ndc, Composition(ingredient=ingredient.removesuffix("_patch"), strength=f"{strength:f} {unit}")
 
 
 def _parse_strength(text: str) -> Decimal | None:
@@ -112,4 +111,4 @@ def _parse_strength(text: str) -> Decimal | None:
 
 def _build_error(line: int, column: str, text: str) -> Invalid:
     location = f"line {line}, {column}"
-    return Invalid(f"{location}: {text}.", faults=(FieldFault(location, column, text),))
+    return Invalid(f"{location}: {text}.", faults=(FieldFault(field=location, code=column, text=text),))

@@ -30,9 +30,8 @@ COMPOSITION_COLUMNS: Final = ("ingredient", "strength", "form")
 """Optional columns of a CSV. Patient reports show them, and daily amounts of opioids are computed from them."""
 _PRODUCTS: Final = Layout(
     "product.txt",
-    ("PRODUCTNDC", "DEASCHEDULE"),
-    # The remaining columns are optional.
-    (
+    required=("PRODUCTNDC", "DEASCHEDULE"),
+    optional=(
         "PROPRIETARYNAME",
         "PROPRIETARYNAMESUFFIX",
         "NONPROPRIETARYNAME",
@@ -50,7 +49,7 @@ _PRODUCTS: Final = Layout(
 _FINISHED_ONLY_COLUMNS: Final = frozenset({"PROPRIETARYNAME", "PROPRIETARYNAMESUFFIX", "ROUTENAME", "PHARM_CLASSES"})
 """The columns of ``product.txt`` that ``unfinished_product.txt`` lacks."""
 _PACKAGES: Final = Layout("package.txt", ("NDCPACKAGECODE",), is_row_a_line=True)
-_CSV: Final = Layout(f"a CSV with {','.join(CSV_COLUMNS)}", CSV_COLUMNS, COMPOSITION_COLUMNS)
+_CSV: Final = Layout(f"a CSV with {','.join(CSV_COLUMNS)}", required=CSV_COLUMNS, optional=COMPOSITION_COLUMNS)
 _LABELERS: Final = Layout("a CSV with device_labeler", ("device_labeler",))
 _MONITORINGS: Final[dict[str, Monitoring]] = {"over_48_hours": "over_48_hours", "any_supply": "any_supply"}
 _BOOLEANS: Final = {"yes": True, "y": True, "true": True, "no": False, "n": False, "false": False}
@@ -123,6 +122,7 @@ class DrugFiles:
         elif table.layout is _LABELERS:
             self.corrections |= _read_labelers(table, self.ndc_digits)
         elif table.layout is _PACKAGES:
+            # Each row consists of its line number, its cells, and whether it is complete.
             package_ndcs = (normalize_ndc(ndc_text, self.ndc_digits) for _, (ndc_text,), _ in table)
             self.packages.update(filter(None, package_ndcs))
         elif is_example:
@@ -143,18 +143,20 @@ class DrugFiles:
             if ndc is None or not is_complete:
                 text = _explain_unreadable_row(table, is_complete=is_complete)
                 displayed_ndc = ndc or row["PRODUCTNDC"][:_MAX_DISPLAYED_NDC_CHARS]
-                self.remarks.append(Remark("left_out", displayed_ndc, name, "", text, file, line))
+                self.remarks.append(
+                    Remark("left_out", displayed_ndc, name, schedule="", text=text, file=file, line=line)
+                )
                 continue
             row["DOSAGEFORMNAME"] = _normalize_text(row["DOSAGEFORMNAME"])
-            judgement = classify(ndc, row)
-            if judgement.notes:
-                self.remarks += _build_remarks(judgement, ndc, name, row["DEASCHEDULE"], file, line)
+            classification = classify(ndc, row)
+            if classification.notes:
+                self.remarks += _build_remarks(classification, ndc, name, row["DEASCHEDULE"], file, line)
 
-            if judgement.drug is not None:  # only a monitored product has a drug
+            if classification.drug is not None:  # only a monitored product has a drug
                 is_current = row["NDC_EXCLUDE_FLAG"] in ("", "N")  # the FDA has not withdrawn the listing
-                self._add_listing(judgement.drug, is_current_by_ndc, file, line, is_current=is_current)
+                self._add_listing(classification.drug, is_current_by_ndc, file, line, is_current=is_current)
                 self.unmonitored.pop(ndc, None)
-            elif judgement.verdict == "unknown":
+            elif classification.verdict == "unknown":
                 self.unjudged.add(ndc)
                 self.unmonitored.pop(ndc, None)
             elif ndc not in self.products and ndc not in self.unjudged:
@@ -187,13 +189,13 @@ class DrugFiles:
         errors: list[Invalid] = []
         for row in table:
             try:
-                judgement = _parse_csv_row(row, table.width, self.ndc_digits)
+                classification = _parse_csv_row(row, table.width, self.ndc_digits)
             except Invalid as error:
                 errors.append(error)
                 continue
-            drug = judgement.drug
+            drug = classification.drug
             assert drug is not None  # every valid row of a CSV is a monitored drug
-            notes: list[tuple[str, str]] = [(note.kind, _format_sentence(note.text)) for note in judgement.notes]
+            notes: list[tuple[str, str]] = [(note.kind, _format_sentence(note.text)) for note in classification.notes]
             ndc_text, *_ = row.cells
             if is_digits(ndc_text) and len(drug.ndc) < self.ndc_digits:
                 product = f"{drug.ndc[:-_PRODUCT_WIDTH]}-{drug.ndc[-_PRODUCT_WIDTH:]}"
@@ -212,13 +214,13 @@ class DrugFiles:
 
 
 def _build_remarks(
-    judgement: Classification, ndc: str, name: str, schedule_text: str, file: str, line: int
+    classification: Classification, ndc: str, name: str, schedule_text: str, file: str, line: int
 ) -> list[Remark]:
     """Turn the notes on one of the FDA's rows into remarks. A row that gave no drug is reported as left out."""
-    drug = judgement.drug
+    drug = classification.drug
     schedule = drug.schedule if drug else read_schedule(schedule_text)
     remarks = []
-    for note in judgement.notes:
+    for note in classification.notes:
         kind = note.kind if drug else "left_out"
         remarks.append(Remark(kind, ndc, name, schedule or "", _format_sentence(note.text), file, line))
     return remarks
@@ -315,6 +317,7 @@ def _parse_csv_row(row: Row, column_count: int, ndc_digits: int) -> Classificati
         raise build_cell_error(row.line, "ndc", text)
     if not name or len(name) > _NAME_CHARS_MAX:
         raise build_cell_error(row.line, "name", f"must have 1 to {_NAME_CHARS_MAX} characters")
+    # This says which fills must be reported: those with a supply for more than 48 hours, or all.
     monitoring = _MONITORINGS.get(monitoring_text.lower().replace(" ", "_").replace("-", "_"))
     if monitoring is None:
         raise build_cell_error(row.line, "monitoring", f"must be {' or '.join(_MONITORINGS)}")
@@ -331,6 +334,7 @@ def _parse_csv_row(row: Row, column_count: int, ndc_digits: int) -> Classificati
         composition=Composition(_normalize_text(ingredient), strength, _normalize_text(form)),
     )
     try:
+        # This checks the schedule and class, and derives the fields that follow from the composition.
         return classify_operator_entry(drug)
     except WrongValue as error:
         raise build_cell_error(row.line, error.column, error.text) from None

@@ -68,12 +68,14 @@ async def activity_requested(context: HandlerContext[HistoryActivityRequested]) 
         if asker.sees != "administrator":
             await _check_own_numbers(context, visible_fills)
     except Refuse as refusal:
-        raise await record_refused_query(context, refusal, message.requester, None) from None
+        raise await record_refused_query(context, refusal, message.requester, on_behalf_of=None) from None
 
-    request = await store(context, draft)
+    request = await store(context, draft)  # The stored request has its number.
     if newest.first_day is None:
         too_many = f"There are more than {FILLS_MAX:,} fills on a single day, which exceeds the limit for one report."
+        # This stores the outcome of the request.
         await requests.settle(context.tx, request.request_id, "error", now=context.now)
+        # ``answer`` stores the reply, which is encrypted and sent after the commit.
         return await answer(context, request.request_id, "error", text=too_many)
     advice = None
     if newest.first_day > asker.period.from_on:
@@ -87,16 +89,17 @@ async def activity_requested(context: HandlerContext[HistoryActivityRequested]) 
     report = await list_fills(
         context.tx, report_parameters, visible_fills, context.policy, now=context.now, complete_to=newest.complete_to
     )
+    # The audit trail records each patient whose fills are released. A patient key and a ZIP code identify one.
     patient_ids = await resolve_patient_ids(
         context.tx, {(fill.record.patient_key, fill.record.zip) for fill in visible_fills}
     )
-    return await send_report(context, asker, request, report, list(patient_ids.values()), advice)
+    return await send_report(context, asker, request, report, list(patient_ids.values()), text=advice)
 
 
 async def _check_may_list(context: HandlerContext[HistoryActivityRequested]) -> tuple[Asker, Collection[str]]:
     """Return who asks, and the numbers under which the fills were reported."""
     message = context.message
-    actor, access_level = await load_report_reader(context, message.requester, None)
+    actor, access_level = await load_report_reader(context, message.requester, on_behalf_of=None)
     if access_level == "administrator":
         if not message.reason:
             raise Refuse(
@@ -122,7 +125,7 @@ async def _check_may_list(context: HandlerContext[HistoryActivityRequested]) -> 
                 "no_numbers", "This account has no prescriber DEA number or NPI on file (rule 102).", field="requester"
             )
     period = await validate_request(context, days=_DEFAULT_PERIOD_DAYS)
-    return Asker(actor, access_level, period), numbers
+    return Asker(actor, sees=access_level, period=period), numbers
 
 
 async def _check_own_numbers(context: HandlerContext[HistoryActivityRequested], dispensed: Sequence[Dispensed]) -> None:
@@ -157,7 +160,9 @@ async def _read_prescriber_fills(tx: Transaction, numbers: Collection[str], peri
         records = await attribute_rows(tx, [read_patient_record(row) for row in rows], rows)
         return [row for record, row in zip(records, rows, strict=True) if record.prescriber in numbers]
 
-    by_npi = fills.NpiSearch(await prescriber_numbers.find_unregistered_numbers(tx, numbers), select_own_rows)
+    by_npi = fills.NpiSearch(
+        dea_numbers=await prescriber_numbers.find_unregistered_numbers(tx, numbers), select_own_rows=select_own_rows
+    )
     return await fills.load_by_prescriber(
         tx, numbers, from_on=period.from_on, to_on=period.to_on, limit=FILLS_MAX + 1, by_npi=by_npi
     )

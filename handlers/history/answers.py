@@ -46,6 +46,7 @@ async def answer(
 
     ``record`` tells the audit trail whose data the reply contains. ``content`` has additional fields of ``HistoryAnswer``.
     """
+    # ``own_id`` is the ID that the sender gave the message.
     reply = HistoryAnswer(message_id=context.envelope.own_id, request_id=request_id, outcome=outcome, **content)
     return await _store_copy(context, request_id, reply.model_dump_json(exclude_none=True), record)
 
@@ -85,6 +86,7 @@ def _select_reply(copies: Sequence[ReportCopy], keys: Mapping[str, bytes], repor
     refusal = None
     for copy in copies:
         try:
+            # This decrypts the copy. It raises ``Misconfigured`` if the copy was erased, or its key is missing or wrong.
             reply_json = open_copy(copy, keys)
         except Misconfigured:
             refusal = _explain_unreadable_copy(copy)

@@ -40,15 +40,16 @@ async def audited_searches(
     # An audit is evidence against a user, so even a file that has only just arrived counts as missing data.
     # This is checked first, because the file may be stored while we read.
     has_backlog = await unprocessed.oldest_at(tx) is not None
-    if not has_backlog:
-        has_backlog = (await completeness(tx, None, now)).is_doubtful
+    if not has_backlog:  # Submissions may also be waiting in RabbitMQ.
+        has_backlog = (await completeness(tx, unsearched_from=None, now=now)).is_doubtful
     unprojected = UnprojectedRecords(tx)  # The newest records, which are not yet indexed by patient.
+    # A patient ID begins with the patient key, under which the records are stored.
     patient_keys = {patient_id[:KEY_DIGITS] for patient_id in chain(queried_ids, *patients_by_search.values())}
-    patients = await load_patients_with_unprojected(
-        unprojected, patient_keys
-    )  # The persons under these keys, each with their records.
+    # This loads the persons under these keys, each with their records.
+    patients = await load_patients_with_unprojected(unprojected, patient_keys)
     clinician_ids = {_get_clinician_id(search) for search in patients_by_search}
     numbers_by_clinician = {user_id: await numbers_in_fills(tx, user_id) for user_id in sorted(clinician_ids)}
+    # ``complete_to`` is set only if some of the newest records could not be searched.
     has_all_records = not has_backlog and unprojected.complete_to is None
 
     own_fills = {}
@@ -107,6 +108,7 @@ def typed_names(search: Search) -> list[Similar]:
     criteria = json.loads(search.criteria)
     born_on = date.fromisoformat(criteria["date_of_birth"])
     return [
+        # This model is simply a person's name and birth date in a reply.
         Similar(
             first_name=name["first_name"],
             middle_name=name.get("middle_name") or "",
@@ -124,12 +126,14 @@ def _describe_search(
     supervisor = users.get(search.on_behalf_of)
     audited_user = users.get(_get_audited_user_id(search))
     names = _describe_queried_patient(search, patients) if search.act == "query" else typed_names(search)
+    # ``search.persons`` has the candidates that were offered, and ``search.patient_ids`` the patients who were released.
     chosen = [person for patient_id, person in json.loads(search.persons) if patient_id in search.patient_ids]
     # A clinician's request is refused unless the user attests that the patient is a current one.
     is_attested = search.act == "request" and _is_clinical(search)
     return AuditedSearch(
         at=search.asked_at,
         act=_classify_action(search),
+        # The state is the request's status, or the error code of a refusal.
         outcome=search.state if search.act in ("request", "refused") else None,
         requester=search.requester_id,
         requester_name=user.name if user else None,
@@ -139,6 +143,7 @@ def _describe_search(
         names=tuple(names),
         animal=Animal.model_validate_json(search.animal) if search.animal else None,
         chosen=tuple(map(Similar.model_validate_json, chosen)),
+        # The subject is the prescriber, pharmacy or user that was asked about in place of a patient.
         subject=audited_user.name if audited_user else search.subject or None,
         case_number=search.case_number or None,
         reason=search.reason or None,

@@ -58,7 +58,7 @@ async def user_audited(context: HandlerContext[HistoryUserAudited]) -> Done:
         now=context.now,
         seq=context.seq,
     )
-    return await answer(context, "", "complete", record=message.account_id, audit=audit)
+    return await answer(context, request_id="", outcome="complete", record=message.account_id, audit=audit)
 
 
 @handles(HistoryPatientAudited, reply=ReplyPolicy.private(sealed_answer))
@@ -73,6 +73,7 @@ async def patient_audited(context: HandlerContext[HistoryPatientAudited]) -> Don
     selected = selection or []
     persons = []
     for list_number, match in enumerate(candidates, start=1):
+        # ``shown`` returns the details that a user sees in a list of candidates.
         details = match.shown(list_number).model_dump()
         persons.append(AuditedPerson(**details, patient_id=match.patient_id, is_included=match in selected))
     patient_ids = [match.patient_id for match in selected]
@@ -93,10 +94,12 @@ async def patient_audited(context: HandlerContext[HistoryPatientAudited]) -> Don
     )
     return await answer(
         context,
-        "",
-        "choose" if must_choose else "complete",
+        request_id="",  # An audit is not a stored request.
+        outcome="choose" if must_choose else "complete",
+        # ``record`` tells the audit trail whose data the reply contains.
         record=" ".join(patient_ids),
         audit=audit,
+        # The search is incomplete if it could not cover the newest records.
         text=None if search.is_complete else _INCOMPLETE,
     )
 
@@ -107,12 +110,13 @@ async def _find_patient(
     """Return the candidates, and those of them to audit. The second is None if the administrator must choose first."""
     matches = (await search.persons(message.patient))[:LISTED_MAX]
     exact = [match for match in matches if match.is_exact]
+    # Two exact matches count as one person if they differ only because one of them lacks the sex.
     is_unambiguous = len(exact) == 1 or search.differ_only_in_sex(exact)
     if is_unambiguous:  # Also offer the other persons who may be the same patient.
         listed_ids = {match.patient_id for match in matches}
         similar = await search.beside([match.patient_id for match in exact], [str(message.patient.date_of_birth)])
         matches += [match for match in similar[:LISTED_MAX] if match.patient_id not in listed_ids]
-    else:
+    else:  # Show how the candidates differ from each other, to help with the choice.
         matches = await search.with_differences(matches)
     if message.patient_ids is None:
         if is_unambiguous or not matches:
@@ -167,6 +171,7 @@ async def _build_page(
         period=context.message.period,
         reason=context.message.reason,
         searches=await audited_searches(context.tx, page, patient_ids, now=context.now),
+        # These are each user's DEA numbers and National Provider Identifier.
         numbers={user: tuple(await reviews.load_prescriber_numbers(context.tx, user)) for user in sorted(users)},
         next=next_cursor,
         **audit_fields,

@@ -49,6 +49,7 @@ async def list_loaded(context: HandlerContext[CardListLoaded]) -> Done:
     tx = context.tx
     today = context.today
     listed_cards, batch = _read_batch(context)
+    # ``counts_from`` orders the lists. It is the list's ``as_of``, but never later than its arrival.
     valid_before = await cards.load_valid(tx, (card for card, _ in listed_cards), today=today, as_of=batch.counts_from)
     valid_after = {card for card, valid_until in listed_cards if valid_until >= today}
     ended = len(valid_before - valid_after)
@@ -68,6 +69,7 @@ async def list_loaded(context: HandlerContext[CardListLoaded]) -> Done:
 async def unlisted_ended(context: HandlerContext[CardUnlistedEnded]) -> Done:
     """End the cards that the newest list lacks. That list must be known to be whole."""
     newest = await cards.newest_list(context.tx)
+    # ``cards`` is the number of cards that have arrived, and ``total`` the number that the sender announced.
     if newest is None or newest.as_of != context.message.as_of or newest.total is None or newest.cards < newest.total:
         raise Refuse(
             "not_the_whole_list",
@@ -92,12 +94,14 @@ async def validity(context: HandlerContext[CardChecked]) -> Mapping[str, JsonVal
     message = context.message
     is_valid = await cards.is_valid(context.tx, _hash_card(message.number, message.date_of_birth), today=context.today)
     reply = HistoryAnswer(
+        # This is the ID that the sender gave the message.
         message_id=context.envelope.own_id,
         request_id=message.request_id,
         outcome="complete",
         card="valid" if is_valid else "not valid",
         text=None if is_valid or await cards.has_any(context.tx) else _NO_ROSTER,
     )
+    # Sealing encrypts the reply to the public key that came with the request.
     sealed = seal(reply.model_dump_json(exclude_none=True), validate_reply_key(message.answer_key))
     return {"request_id": message.request_id, "sealed": sealed}
 

@@ -52,6 +52,7 @@ _TEXT_BY_FLAG: Final = {
 def about_fills(fills: Sequence[Fill], *, is_pending: bool) -> tuple[Caution, ...]:
     """Return the cautions that every reader gets. ``is_pending`` says that the newest records may be missing."""
     cautions = []
+    # ``is_unknown`` means that the drug table lacks the drug or one of its ingredients.
     unknown_lines = tuple(fill.no for fill in fills if fill.is_unknown)
     if unknown_lines:
         text = (
@@ -94,6 +95,7 @@ def about_animals(found: Sequence[Dispensed]) -> tuple[Caution, ...]:
     """Return a caution for every reader if a person's fills name an animal. ``found`` has the fills in the report's order."""
     names_by_line = {}
     for line_number, fill in enumerate(found, start=1):
+        # This is empty unless the submitted record describes a human patient but also has an animal's name.
         animal_name = read_stray_animal_name(fill.row, fill.original)
         if animal_name:
             names_by_line[line_number] = animal_name
@@ -124,10 +126,13 @@ def about_cutover(first_day: date, today: date) -> tuple[Caution, ...]:
 def about_missing(read: PatientFills, similar: Sequence[Similar]) -> list[Caution]:
     """Return the reasons why a patient may have fills besides those in ``read``. ``similar`` may be the same patient."""
     cautions = []
+    # The likeness says how sure it is that this is the same patient: "weak", "probable" or "same".
     if any(person.likeness != "weak" for person in similar):
         cautions.append(_SIMILAR)
+    # ``complete_to`` is set if the newest records may be missing.
     if read.complete_to is not None:
         cautions.append(_PENDING)
+    # The fills from before the period are None if there were too many to read.
     if read.earlier is None:
         cautions.append(_EARLIER)
     return cautions
@@ -170,6 +175,7 @@ def _warn_of_unknown_doses(
     flagged_lines = {line for caution in earlier_cautions if caution.code in _TEXT_BY_FLAG for line in caution.fills}
     unexplained = {}
     for result in results:
+        # These are the fills whose missing or questionable data could change the rule's result.
         for supply in result.unassessed:
             if supply.is_unknown:  # An unknown drug has a caution of its own.
                 continue

@@ -69,7 +69,7 @@ async def requests_waiting(context: DigestContext) -> SectionRows:
         requests.page_pending(context.tx),
         lambda request: DigestEntry(
             f"submitted by {{by}} {context.ago(request.asked_at)}",
-            request.request_id,
+            reference=request.request_id,
             by=request.requester_id,
             name="Request",
         ),
@@ -89,7 +89,7 @@ async def mixes_reported(context: DigestContext) -> SectionRows:
     return await collect_rows(
         proposals.page_mix_ups(context.tx),
         lambda mix_up: DigestEntry(
-            f"reported {context.ago(mix_up.found_at)}", str(mix_up.no), name=f"Possible mix-up {mix_up.no}"
+            f"reported {context.ago(mix_up.found_at)}", reference=str(mix_up.no), name=f"Possible mix-up {mix_up.no}"
         ),
     )
 
@@ -105,7 +105,9 @@ async def duplicates_found(context: DigestContext) -> SectionRows:
 
     The email has them only if some are new. The list ``today`` has them until all are decided.
     """
+    # ``since_last`` is the start and the end of the time since the last digest.
     waiting, new = await proposals.count_pending(context.tx, *context.since_last)
+    # ``includes_today`` is set for the task list, and not for the email.
     number = waiting if context.includes_today else new
     text = f"Review {format_count(waiting, 'possible patient match', 'possible patient matches')}"
     if new:
@@ -123,6 +125,7 @@ async def duplicates_found(context: DigestContext) -> SectionRows:
 )
 async def unusual_use(context: DigestContext) -> list[DigestEntry]:
     """Return each user with an unusual pattern since the last email, and how often (rule 115)."""
+    # This object checks whether a user treats a patient, and caches each user's identifiers.
     treating = Treating(context)
     usage = await _scan_requests(context, treating)
     for (user_id, hour), miss_count in usage.misses.items():
@@ -140,9 +143,11 @@ async def unusual_use(context: DigestContext) -> list[DigestEntry]:
     if usage.accounts:
         for user_id, count in await untreated_patients(context, treating):
             if user_id in usage.accounts:
+                # This pattern covers a whole period, so it has no time of its own.
                 findings[user_id, "no treatment"] = count, ""
+    # ``task`` identifies the follow-up, and a later ``newest`` time reopens one that was finished.
     return [
-        DigestEntry(f"{pattern}, {format_times(count)}", user_id, task=f"{user_id} {pattern}", newest=newest)
+        DigestEntry(f"{pattern}, {format_times(count)}", reference=user_id, task=f"{user_id} {pattern}", newest=newest)
         for (user_id, pattern), (count, newest) in sorted(findings.items())
     ]
 
@@ -152,7 +157,7 @@ async def _scan_requests(context: DigestContext, treating: Treating) -> _Usage:
     usage = _Usage()
     async for page in requests.page_requests(context.tx, *context.since_last):
         usage.misses.update(_find_misses(page))
-        # A look is one user's access to one patient's fills.
+        # A look is one user's access to one patient's fills. ``among`` keeps those in which the user treats the patient.
         treated_looks = await treating.among(look for request in page for look in request.looks)
         for request in page:
             user_id = request.requester_id

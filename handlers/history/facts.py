@@ -63,6 +63,7 @@ def find_drug_combinations(found: Sequence[Dispensed], fills: Sequence[Fill], sp
         last_use = _find_last_combined_use(relevant_fills, span, describe)
         if last_use:
             day, description = last_use
+            # A fill's ``no`` is its line in the report, and its supply lasts from ``starts_on`` through ``ends_on``.
             line_numbers = tuple(fill.no for fill, _ in relevant_fills if fill.starts_on <= day <= fill.ends_on)
             facts.append(Fact(code=code, text=f"{_format_day(day, span)}: {description}.", fills=line_numbers))
     return facts
@@ -85,8 +86,10 @@ def about_dose(mme: RuleAssessment, span: Span, threshold: float) -> list[Fact]:
 async def about_animals(tx: Transaction, owner: Collection[Person], span: Span) -> list[Fact]:
     """Return a fact if animals have fills under the patient's name and birth date. ``owner`` has the patient's name variants."""
     # A record may give the animal's sex instead of the owner's, so every sex is tried.
+    # Records are stored under a patient key, which is a hash of the names, birth date, sex and species.
     animal_keys = {patient_key(variant._replace(gender=sex, species=ANIMAL)) for variant in owner for sex in _SEX_CODES}
     unprojected = UnprojectedRecords(tx)  # The newest records, which are not yet indexed by patient key.
+    # Such records can be found only by birth date. They are loaded into ``unprojected.rows``.
     await unprojected.read(variant.born_on for variant in owner)
     projected_rows = await stored_fills.load_by_patient_keys(
         tx, animal_keys, from_on=span.first_on, to_on=span.last_on, limit=_ANIMAL_FILLS_MAX

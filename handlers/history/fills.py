@@ -61,7 +61,7 @@ def build_fill_line(
     Args:
         line_number: The line number.
         fill: The fill to describe.
-        identities: The report's variants of the patient's name. The line refers to one by its list number, ``line_number``.
+        identities: The report's variants of the patient's name. The line refers to one by its list number, ``no``.
         prescribers: The report's prescribers by identifier, which the line refers to in the same way.
         pharmacies: The report's pharmacies by identifier, likewise.
         is_clinical: Whether the reader may see doses.
@@ -73,9 +73,8 @@ def build_fill_line(
     drug_name, strength, dosage_form = _describe_drug(fill)
     refills = read_field(_REFILLS_AUTHORIZED)
     unit_code = read_field(_DOSAGE_UNIT)
-    product = (
-        fill.drugs[0] if fill.drugs and supply.kind == "ndc" else None
-    )  # Compounds and cannabis have no single product.
+    # Only a fill that is identified by a National Drug Code (NDC) has a single product. Compounds and cannabis have none.
+    product = fill.drugs[0] if fill.drugs and supply.kind == "ndc" else None
 
     buprenorphine_mg_per_day = None
     mme_per_day = None
@@ -116,11 +115,13 @@ def build_fill_line(
         drug_class=next((drug_class for drug_class in _DRUG_CLASSES if supply.holds(drug_class)), "other"),
         mme_per_day=mme_per_day,
         mg_per_day=None if buprenorphine_mg_per_day is None else round(float(buprenorphine_mg_per_day), 2),
+        # This is the code for how the prescription reached the pharmacy, such as in writing or electronically.
         origin=read_field(_PRESCRIPTION_ORIGIN),
         route=product.route if product else "",
         days_early=supply.days_early if is_clinical else None,  # What was left of the previous supply.
         days_saved=supply.days_saved if is_clinical else None,  # What was left of all earlier supplies.
         daily_doses=daily_doses,
+        # A device is a diabetes supply.
         is_device=supply.is_device or None,
         same_as=numbers.get(supply.same_as) if supply.same_as else None,  # The line that may be the same fill.
         is_compound=supply.kind == "compound",
@@ -138,6 +139,7 @@ def _calculate_daily_doses(product: Drug, quantity: str, quantity_unit: str, day
 
 def _collect_flags(fill: Dispensed) -> tuple[str, ...]:
     """Return the stored flags of a fill, without their details, and a flag for each missing or questionable value."""
+    # ``RETURNED`` is an internal flag on a person's record that an earlier release stored as an animal's.
     flags = [flag.partition(":")[0] for flag in fill.row["marks"].split() if flag != RETURNED]
     if IMPORTED in flags and not iso_date(fill.original(_DATE_WRITTEN)):
         flags.append("written_on_unknown")

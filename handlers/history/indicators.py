@@ -56,10 +56,11 @@ def build_indicators(
             last_day=episode.last_on,
             value=episode.value,
             threshold=thresholds.get(assessment.rule, 1),  # One day of an opioid with a benzodiazepine is enough.
+            # The causes are the fills that make up the episode's value.
             fills=tuple(sorted(numbers[supply.key] for supply in episode.causes)),
         )
         for assessment in assessed
-        for episode in assessment.times
+        for episode in assessment.times  # These are the periods during which the threshold was reached.
     ]
     indicators.sort(key=lambda indicator: indicator.day)
     indicators.reverse()  # Unlike sorting with `reverse=True`, this also reverses the indicators of one day.
@@ -68,6 +69,7 @@ def build_indicators(
 
 def describe_assessment(one: RuleAssessment) -> Assessment:
     """Return the assessment ``one`` as a report shows it."""
+    # ``dispensers`` is the highest number of pharmacies on any day, and ``highest`` is the rule's own highest value.
     pharmacies = one.dispensers if one.rule == "prescribers_and_dispensers" else None
     return Assessment(
         rule=one.rule, result=one.result, highest=one.highest, pharmacies=pharmacies, is_complete=one.is_complete

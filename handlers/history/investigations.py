@@ -25,8 +25,10 @@ async def decided(context: HandlerContext[HistoryRequestDecided]) -> Done:
     message = context.message
     request = await requests.get(context.tx, message.request_id)
     investigator = await accounts.get(context.tx, request.requester_id) if request else None
+    # A request is in the state "received" until it is decided.
     if request is None or investigator is None or request.state != "received":
         raise Refuse("nothing_to_decide", "There is no pending request with this ID.", field="request_id")
+    # The administrator may approve a period other than the requested one.
     period = message.period or Period(from_on=request.from_on, to_on=request.to_on)
     await requests.decide(
         context.tx,
@@ -34,16 +36,18 @@ async def decided(context: HandlerContext[HistoryRequestDecided]) -> Done:
         "approved" if message.decision == "approve" else "denied",
         period,
         by=message.administrator,
+        # The administrator's reason, if there is one, replaces the reason that is stored with the request.
         reason=message.reason or request.reason,
         collect_until=context.today + timedelta(days=context.policy.history_collect_days),
         now=context.now,
     )
-    facts = {
+    template_context = {
         "name": investigator.name,
         "request_id": request.request_id,
         "asked_at_text": format_local_datetime(request.asked_at, context.policy),
     }
-    context.notify("history.decided", investigator.email, facts, occasion=request.request_id)
+    # This sends an email after the commit. ``occasion`` is its deduplication key.
+    context.notify("history.decided", investigator.email, template_context, occasion=request.request_id)
     return DONE
 
 
@@ -51,13 +55,14 @@ async def decided(context: HandlerContext[HistoryRequestDecided]) -> Done:
 async def collected(context: HandlerContext[HistoryReportCollected]) -> Done:
     """Search for the person only now, and return the report of the approved period."""
     message = context.message
-    validate_reply_key(message.answer_key)
-    request = await own_request(context)
-    actor, sees = await load_report_reader(context, message.requester, None)
+    validate_reply_key(message.answer_key)  # Refuses a key to which the reply cannot be encrypted.
+    request = await own_request(context)  # Refuses a request that another user made.
+    actor, access_level = await load_report_reader(context, message.requester, on_behalf_of=None)
     if request.state not in _COLLECTED_FROM or request.collect_until is None or context.today > request.collect_until:
         raise Refuse(
             "not_approved",
             f"The report is not available. The status of this request is {request.state} (rule 97).",
             field="request_id",
         )
-    return await respond(context, Asker(actor, sees, Period(from_on=request.from_on, to_on=request.to_on)), request)
+    approved_period = Period(from_on=request.from_on, to_on=request.to_on)
+    return await respond(context, Asker(actor, sees=access_level, period=approved_period), request)

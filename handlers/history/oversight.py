@@ -39,6 +39,7 @@ async def load_accesses(
     for row in await releases.load_by_patient_keys(tx, _extract_patient_keys(all_ids), limit=_ACCESS_MAX):
         if not _matches_any_id(row["patient_id"], all_ids):
             continue
+        # The column is set if the release belongs to an investigation that is still open.
         if is_for_patient and row["open_cases"]:
             continue
         released_at = parse_timestamp(row["released_at"]).astimezone(policy.zone)
@@ -50,14 +51,15 @@ async def find_patient_searches(tx: Transaction, typed: Criteria, people: Collec
     """Return the searches that released or listed these patients, and those that named them but released no fills.
 
     ``typed`` is what the auditor searched for, and ``people`` are the patient IDs that were found. If there are none, only the
-    typed name counts, and a search for that name is returned no matter whose fills it released.
+    typed name counts, and a search for that name is returned no matter whose fills it released. ``span`` is the period of
+    time in which the searches were made.
     """
     born_on = typed.date_of_birth.isoformat()
     name_variants = {_build_name_variant(typed.last_name, typed.first_name, born_on)}
     if people:
         all_ids = await _find_equivalent_ids(tx, people)
         name_variants = await _load_name_variants(tx, people, born_on) or name_variants
-    else:  # A `review.requested` message is stored under a patient key, even for somebody without fills.
+    else:  # A query (the message `review.requested`) is stored under a patient key, even for somebody without fills.
         persons = [Person(typed.last_name, typed.first_name, born_on, sex, typed.zip or "") for sex in _SEX_CODES]
         all_ids = {patient_key(person) for person in persons}
 
@@ -88,7 +90,7 @@ async def _load_name_variants(tx: Transaction, patient_ids: Collection[str], bor
 
 def _build_name_variant(last_name: str, first_name: str, born_on: str) -> NameVariant:
     """Return a name and birth date, without any other detail, in the form that patient matching compares."""
-    return build_name_variant(last_name, first_name, born_on, "", "")
+    return build_name_variant(last_name, first_name, born_on, sex="", zip_code="")
 
 
 def _has_similar_name(search: Search, name_variants: Collection[NameVariant]) -> bool:
@@ -128,6 +130,7 @@ async def _find_equivalent_ids(tx: Transaction, patient_ids: Collection[str]) ->
     merged_ids = {merged_id for ids in ids_by_patient.values() for merged_id in ids}
     if not current_ids.issuperset(patient_ids):  # Namesakes and animals own only some of the records under their keys.
         merged_ids = {merged_id + _NO_SUFFIX for merged_id in merged_ids}
+    # Its ``ids`` are all IDs that may ever have referred to these patients.
     ownership = await load_record_set(tx, patient_ids)
     return {*patient_ids, *merged_ids, *ownership.ids}
 

@@ -117,6 +117,7 @@ def reported_patient(
         middle_name = _find_first_nonempty(identity.middle_name for identity in identities)
     street = format_address(read_field(_PATIENT_ADDRESS_1), read_field(_PATIENT_ADDRESS_2))
     return ReportedPatient(
+        # ``repair_encoding`` corrects text that was stored in the wrong character set.
         last_name=repair_encoding(row["patient_last_name"]),
         first_name=repair_encoding(row["patient_first_name"]),
         middle_name=middle_name,
@@ -202,6 +203,7 @@ def _describe_pharmacy(number: int, identifier: str, reported: Registrant, regis
     name = reported.name
     dea = reported.dea
     npi = reported.npi
+    # A pharmacy's identifier is recognized as an NCPDP (National Council for Prescription Drug Programs) number by its length.
     ncpdp = identifier if len(identifier) == NCPDP_LENGTH else None
     reported_through = None
     if registered is not None:
@@ -209,6 +211,7 @@ def _describe_pharmacy(number: int, identifier: str, reported: Registrant, regis
         dea = dea or registered.dea
         npi = npi or registered.npi
         ncpdp = registered.ncpdp or ncpdp
+        # This is the last day for which the pharmacy has reported.
         if registered.covered_to:
             reported_through = date.fromisoformat(registered.covered_to)
     return Pharmacy(

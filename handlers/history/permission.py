@@ -79,7 +79,7 @@ async def check_may_ask(context: HandlerContext[HistoryRequested]) -> Asker:
         if not getattr(message, name):
             raise Refuse("field_missing", f"The field {name} is required for your role (rules 94–100).", field=name)
     _check_person(context)
-    return Asker(actor, access_level, await validate_request(context, message.date_of_death))
+    return Asker(actor, access_level, await validate_request(context, last_day=message.date_of_death))
 
 
 async def check_may_copy(context: HandlerContext[HistoryCopyRequested]) -> Asker:
@@ -88,7 +88,7 @@ async def check_may_copy(context: HandlerContext[HistoryCopyRequested]) -> Asker
     Raises:
         Refuse: the user is no administrator, or the request is not complete.
     """
-    actor, access_level = await load_report_reader(context, context.message.requester, None)
+    actor, access_level = await load_report_reader(context, context.message.requester, on_behalf_of=None)
     if access_level != "administrator":
         raise Refuse(
             "not_an_administrator", "Only administrators can create a patient's copy (rule 104).", field="requester"
@@ -105,7 +105,8 @@ async def check_may_audit(context: HandlerContext[Any]) -> None:
         refusal = Refuse(
             "not_an_administrator", "Only administrators can audit searches (rule 124).", field="requester"
         )
-        raise await record_refused_query(context, refusal, message.requester, None)
+        raise await record_refused_query(context, refusal, message.requester, on_behalf_of=None)
+    # One person may have several accounts, and may audit none of them.
     if isinstance(message, HistoryUserAudited) and message.account_id in await find_own_account_ids(
         context, account.email
     ):
@@ -114,7 +115,7 @@ async def check_may_audit(context: HandlerContext[Any]) -> None:
             "You cannot audit your own searches. Please ask another administrator (rule 124).",
             field="account_id",
         )
-        raise await record_refused_query(context, refusal, message.requester, None)
+        raise await record_refused_query(context, refusal, message.requester, on_behalf_of=None)
     if isinstance(message, HistoryPatientAudited):
         _check_person(context)
     if message.period.to_on > context.today:
@@ -164,6 +165,7 @@ def _check_person(context: HandlerContext[HistoryRequested] | HandlerContext[His
             # FNU is the customary abbreviation of "first name unknown".
             text = "Enter a valid name. If the patient has only one name, enter FNU (first name unknown) as the first name."
             raise Refuse("no_name", text, field=f"patient.{field_name}")
+    # Placeholders are the texts that people enter in place of a real name.
     if PLACEHOLDERS.issuperset(names.values()):  # A single placeholder may be a real name, such as Na.
         raise Refuse(
             "no_name",

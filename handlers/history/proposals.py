@@ -2,7 +2,7 @@
 
 Both are stored as proposals. A match proposes to merge two patients. A mix-up (``is_mix``) proposes to split the records of one
 patient that may be two people's. A patient ID is a key, which is a hash of the patient's identifying details, followed by a
-suffix (``part_of``) if several persons share the key. A fill is one dispensation.
+suffix (``hash_id_suffix``) if several persons share the key. A fill is one dispensation.
 """
 
 from __future__ import annotations
@@ -50,7 +50,9 @@ async def mix_reported(context: HandlerContext[PatientMixReported]) -> Done:
     for released_id in request.patient_ids:
         _, current_id = await patients.resolve(context.tx, *split_patient_id(released_id))
         evidence = [f"two persons in one report: request {request.request_id}"]
-        await proposals.propose_match(context.tx, current_id, "", evidence, now=context.now, text=message.text or "")
+        await proposals.propose_match(
+            context.tx, current_id, other_patient="", evidence=evidence, now=context.now, text=message.text or ""
+        )
     return DONE
 
 
@@ -60,10 +62,9 @@ async def proposals_listed(context: HandlerContext[PatientProposalsListed]) -> D
     validate_reply_key(context.message.answer_key)  # Refuses a key to which the reply cannot be encrypted.
     page = await _select_proposals(context.tx, context.message)
     described = [await describe(context.tx, proposal, context.policy, now=context.now) for proposal in page]
-    audit_reference = " ".join(
-        str(proposal.no) for proposal in described
-    )  # Decisions are audited under these numbers too.
-    return await answer(context, "", "complete", record=audit_reference, proposals=tuple(described))
+    # Decisions are audited under these proposal numbers too.
+    audit_reference = " ".join(str(proposal.no) for proposal in described)
+    return await answer(context, request_id="", outcome="complete", record=audit_reference, proposals=tuple(described))
 
 
 async def _select_proposals(tx: Transaction, message: PatientProposalsListed) -> Sequence[proposals.Proposal]:
@@ -107,6 +108,7 @@ async def describe(tx: Transaction, one: proposals.Proposal, policy: Policy, *, 
         fills_by_person = _separate_persons(mixed_fills)
         merge_numbers = await _find_merge_numbers(tx, patient_ids)
     elif one.state == "merged":  # Show the persons as they were before the merge.
+        # ``merge_seq`` identifies the message that made the merge. The result has the previous patient ID of each moved key.
         former_owners = await patients.load_moved_keys(tx, one.merge_seq or 0)
         merged_fills = fills_by_person[0]
         fills_by_person = _group_fills(
@@ -129,6 +131,7 @@ async def describe(tx: Transaction, one: proposals.Proposal, policy: Policy, *, 
         evidence=tuple(evidence),
         text=one.text,
         persons=tuple(persons),
+        # These are the earlier merges that an administrator could undo to resolve a mix-up.
         merges=tuple(sorted(merge_numbers)),
         decided_at=one.decided_at if is_decided else None,
         decided_by=one.decided_by if is_decided else None,
@@ -173,9 +176,8 @@ async def _compare_persons(
     second_variants = collect_name_variants(parse_records(fill.row for fill in second_fills))
     value_frequencies = ValueFrequencies()
     await read_counts(tx, first_variants | second_variants, value_frequencies)
-    comparison = compare_patients(
-        first_variants, second_variants, value_frequencies
-    )  # The closest pair of name variants.
+    # The result describes the closest pair of name variants, and names the fields that agree and those that differ.
+    comparison = compare_patients(first_variants, second_variants, value_frequencies)
     evidence = ["same phone"] if "phone" in comparison.agrees else []
     for attribute in comparison.differs:
         if f"similar {attribute}" not in stored_evidence and f"same {attribute}" not in stored_evidence:
@@ -222,7 +224,7 @@ async def _describe_person(
 ) -> ProposedPerson:
     newest_fill = fills[0]
     identities = tuple(build_identities(fills).values())
-    patient = reported_patient(newest_fill, identities, None, policy.local_date(now))
+    patient = reported_patient(newest_fill, identities, similar=None, today=policy.local_date(now))
     prescribers = build_prescribers(fills)
     pharmacies = await load_pharmacies(tx, fills)
     return ProposedPerson(

@@ -41,7 +41,7 @@ async def requests_listed(context: HandlerContext[HistoryRequestsListed]) -> Don
     """Return a page of the user's own requests, those of delegates, or all for administrators (rule 114)."""
     message = context.message
     validate_reply_key(message.answer_key)  # Refuses a key to which the reply cannot be encrypted.
-    await check_launch(context)
+    await check_launch(context)  # Refuses a message from a launch that is no longer valid.
     role = await _load_role(context)
     if message.only is not None:  # The ID of a single request.
         return await _answer_with_one_request(context, message.only, role)
@@ -54,13 +54,16 @@ async def requests_listed(context: HandlerContext[HistoryRequestsListed]) -> Don
         page = [request async for batch in requests.page_pending(context.tx, page=_PAGE) for request in batch]
     else:
         account_id = "" if role.is_admin else message.requester  # An empty ID selects the requests of all users.
+        # Requests are paged by their running number, ``no``. The cursor ``before`` is the last number of the previous page.
         page = list(
             await requests.load_page(context.tx, account_id, before=message.before or sys.maxsize, limit=_PAGE + 1)
         )
         if len(page) > _PAGE:
             del page[_PAGE:]
             next_cursor = page[-1].no
-    return await answer(context, "", "complete", requests=await _describe_requests(context, page), next=next_cursor)
+    return await answer(
+        context, request_id="", outcome="complete", requests=await _describe_requests(context, page), next=next_cursor
+    )
 
 
 async def _answer_with_one_request(context: HandlerContext[HistoryRequestsListed], request_id: str, role: Role) -> Done:
@@ -68,22 +71,24 @@ async def _answer_with_one_request(context: HandlerContext[HistoryRequestsListed
     account_id = context.message.requester
     request = await requests.get(context.tx, request_id)
     if request is None or not _may_see_request(account_id, role, request):
-        return await answer(context, "", "complete", requests=())
+        return await answer(context, request_id="", outcome="complete", requests=())
     (description,) = await _describe_requests(context, [request])
     try:
         await check_earlier_request(context, account_id, request_id)
     except Refuse:  # The user's access has ended. What the user typed stays readable, but the search results do not.
-        return await answer(context, "", "complete", requests=(description,))
+        return await answer(context, request_id="", outcome="complete", requests=(description,))
     replies = await stored_answers(context, request)
     report_ids = [reply["report"]["report_id"] for reply in replies if "report" in reply]
     results = {
+        # These are the candidates whom the requester may still select.
         "persons": persons_to_choose(context, request) if account_id == request.requester_id else (),
         "report_ids": tuple(dict.fromkeys(report_ids)),
+        # The text of the last reply is repeated only if it says more than the outcome does.
         "advice": extract_warning(replies[-1].get("text")) if replies else None,
         "patient_ids": request.patient_ids if request.audience == "treating" and description.patient else (),
     }
     description = description.model_copy(update=results)
-    return await answer(context, "", "complete", record=request.record, requests=(description,))
+    return await answer(context, request_id="", outcome="complete", record=request.record, requests=(description,))
 
 
 def _may_see_request(account_id: str, role: Role, request: Request) -> bool:
@@ -117,15 +122,17 @@ def _redact_request(message: HistoryRequestsListed, request: ListedRequest) -> L
 async def reopened(context: HandlerContext[HistoryReportReopened]) -> Done:
     """Return an answer again, exactly as it was, and store the reason (rule 112)."""
     message = context.message
-    validate_reply_key(message.answer_key)
+    validate_reply_key(message.answer_key)  # Refuses a key to which the reply cannot be encrypted.
     role = await _load_role(context)
     request = await requests.get(context.tx, message.request_id)
     if request is None or not _may_see_request(message.requester, role, request):
+        # The attempt is logged for audits before it is refused.
         raise await record_foreign_request(
             context, "This request does not exist, or you do not have permission to view it."
         )
     # This comes first, because it may refuse, and then nothing is released.
     outcome = await answer_again(context, request, is_unchanged=True, report_id=message.report_id)
+    # These are the patients whose fills this request has released before.
     patient_ids = await releases.patients(context.tx, request.request_id)
     await record_release(context, request, patient_ids, message.requester, role.name, message.reason)
     if not patient_ids:  # No release was recorded, so the audit trail needs an entry of its own.

@@ -55,16 +55,18 @@ async def release(
     similar = tuple(similar)
     parameters = await build_report_request(context, asker, request, patient_ids, similar)
     parameters = replace(parameters, born_on=born_on, records=records)
+    # A request has patient IDs once it has produced a report. The user is then adding a person to that report.
     extends_earlier_report = bool(request.patient_ids)
     if extends_earlier_report:
         parameters = replace(parameters, report_id=f"{parameters.report_id}-{len(patient_ids)}")
     try:
         report = await build_report(context.tx, parameters, context.policy, now=context.now)
     except Refuse as too_many:
-        if not extends_earlier_report:
+        if not extends_earlier_report:  # Store the failure as the request's outcome.
             await requests.settle(context.tx, request.request_id, "error", now=context.now)
         return await answer(context, request.request_id, "error", text=too_many.text)
     # The review also counts for records that lack the patient's sex, unless those could be a similar person's.
+    # A person's ``likeness`` says how sure the match is: "weak", "probable" or "same".
     has_close_match = any(person.likeness != "weak" for person in similar)
     additional_key = "" if has_close_match else _derive_key_without_sex(report.patient)
     await record_review(context, asker, patient_ids, also_key=additional_key)
@@ -117,6 +119,7 @@ async def send_report(
     animal: Animal | None = None,
 ) -> Done:
     """Store that the user got these patients' fills, and answer with the report (rules 104, 109)."""
+    # An investigator collects an approved report, and that is a state of its own.
     state = "collected" if asker.sees == "investigator" else "complete"
     # A pharmacy may have thousands of patients, so only the releases name those.
     stored_ids = patient_ids if request.criteria else ()
@@ -177,6 +180,7 @@ async def record_review(
     ``also_key`` is another patient key for which the review counts.
     """
     numbers = await reviews.load_prescriber_numbers(context.tx, asker.actor.acts_for)
+    # ``numbers`` are the DEA numbers and National Provider Identifier of the user, or of a delegate's supervisor.
     if asker.audience != "treating" or not list(numbers):
         return
     for patient_id in patient_ids:

@@ -124,14 +124,15 @@ async def build_report(tx: Transaction, request: ReportRequest, policy: Policy, 
     today = policy.local_date(now)
     is_clinical = request.audience in _CLINICAL_AUDIENCES
     history = await _load_visible_fills(tx, request, policy, today)
+    # The coverage says how up to date the data is. Its ``missing_from`` is None unless the reader must be warned that the newest
+    # records may be missing.
     coverage = await completeness(tx, history.complete_to, now)
     history = replace(history, complete_to=coverage.missing_from)
     risk = _assess_risk(request, history, policy, today)
 
     fills = _select_fills(history, risk)
-    fills.sort(
-        key=lambda fill: fill.supply.ends_on < today
-    )  # Active supplies come first; each group stays newest first.
+    # Active supplies come first, and each group stays newest first.
+    fills.sort(key=lambda fill: fill.supply.ends_on < today)
     report = await _build_base_report(tx, request, fills, policy, now=now, coverage=coverage)
 
     # A patient report has a single `patient`, which includes the name variants that the base report has as `patients`.
@@ -146,10 +147,12 @@ async def build_report(tx: Transaction, request: ReportRequest, policy: Policy, 
         updates["summary"] = report.summary.model_copy(update=_summarize_doses(request, risk, today))
         updates["facts"] = await _collect_facts(tx, request, report, fills, risk)
     if request.audience in ("patient", "administrator"):
+        # This lists who has accessed the patient's records.
         updates["access"] = await load_accesses(
             tx, request.people, policy, is_for_patient=request.audience == "patient"
         )
     if request.audience == "administrator":
+        # These are the alerts that users have posted about the patient.
         updates["alerts"] = await posted_alerts(tx, request.people, policy)
     return report.model_copy(update=updates)
 
@@ -176,7 +179,7 @@ async def _load_visible_fills(tx: Transaction, request: ReportRequest, policy: P
     earlier = history.earlier
     if earlier:
         earlier = filter_visible_fills(earlier, is_administrator=is_administrator)
-    return PatientFills(in_period, history.complete_to, earlier)
+    return PatientFills(supplies=in_period, complete_to=history.complete_to, earlier=earlier)
 
 
 def _assess_risk(request: ReportRequest, history: PatientFills, policy: Policy, today: date) -> _RiskAssessment:
@@ -201,6 +204,7 @@ def _assess_risk(request: ReportRequest, history: PatientFills, policy: Policy, 
 
 def _select_fills(history: PatientFills, risk: _RiskAssessment) -> list[Dispensed]:
     """Return the fills of the period, and the earlier ones that last into it or that caused an indicator."""
+    # ``times`` are the periods in which a rule's threshold was reached, and ``causes`` are the supplies behind each.
     cause_keys = {cause.key for result in risk.results for episode in result.times for cause in episode.causes}
     earlier = [fill for fill in history.earlier or () if risk.span.meets(fill.supply) or fill.supply.key in cause_keys]
     return [*history.supplies, *earlier]
@@ -288,10 +292,12 @@ async def _build_base_report(
     """Return what every kind of report has: the fills, and their patients, prescribers and pharmacies."""
     is_clinical = request.audience in _CLINICAL_AUDIENCES
     today = policy.local_date(now)
+    # An identity is one way in which pharmacies wrote a patient's name, birth date and ZIP code.
     identities = build_identities(sorted(fills, key=lambda fill: fill.record.filled_on, reverse=True))
     prescribers = build_prescribers(fills)
     pharmacies = await load_pharmacies(tx, fills)
     pharmacies = await adjust_reporting_dates(tx, pharmacies, policy, today)  # Adjusts each "reported through" date.
+    # These are gaps in the pharmacies' reporting. The result has cautions about them, and the pharmacies with their gaps noted.
     missing_days = await find_missing_days(tx, pharmacies, request.period)
     line_numbers = {fill.record.key: number for number, fill in enumerate(fills, start=1)}
     lines = tuple(
@@ -303,6 +309,7 @@ async def _build_base_report(
     general_cautions = (
         *cautions.about_fills(lines, is_pending=coverage.is_doubtful),
         *cautions.about_animals(fills),
+        # ``first_day`` is the day from which pharmacies must report to this system instead of the previous one.
         *cautions.about_cutover(policy.first_day, today),
         *missing_days.cautions,
     )

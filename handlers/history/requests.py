@@ -103,7 +103,7 @@ async def copy_requested(context: HandlerContext[HistoryCopyRequested]) -> Done:
         )
         existing = await find_existing_request(context, draft)
     except Refuse as refusal:
-        raise await record_refused_query(context, refusal, message.requester, None) from None
+        raise await record_refused_query(context, refusal, message.requester, on_behalf_of=None) from None
     if existing:
         return await release_again(context, asker, existing)
     request = await store(context, draft)
@@ -149,7 +149,7 @@ async def _count_names_beside_report(
 ) -> None:
     """Count the names without fills in a search under several names. The pharmacy may report any of them (rule 106)."""
     names = _read_searched_names(request)
-    matches = await search.find_by_names(names, None)
+    matches = await search.find_by_names(names, animal=None)
     if search.is_complete:
         await count_searched_names(context, asker, await find_names_without_fills(search, names, matches))
 
@@ -164,15 +164,18 @@ async def _answer_without_report(
     context: HandlerContext[Any], asker: Asker, request: Request, search: Search, matches: Sequence[Match]
 ) -> Done:
     """Answer with a list to choose from, or say that nobody was found."""
+    # This adds to each candidate how they differ from the most similar other one.
     compared = await search.with_differences(matches[:LISTED_MAX])
     listed = {match.patient_id: match.shown(number) for number, match in enumerate(compared, start=1)}
     outcome: AnswerOutcome = "choose" if listed else "no-data"
     if not listed and not search.is_complete:  # Saying "no fills" after an incomplete search would be dangerous.
         outcome = "error"
+    # Store the outcome and the candidates who were offered. Audits of those patients will list this search.
     await requests.settle(
         context.tx, request.request_id, outcome, persons=_serialize_candidates(listed), now=context.now
     )
     await searches.log_offers(context.tx, request.request_id, listed)
+    # This is None unless records that were received since some time may be missing from the search.
     missing_from = (await completeness(context.tx, search.complete_to, context.now)).missing_from
     complete_to = missing_from.astimezone(context.policy.zone) if missing_from else None
     if outcome == "no-data":
@@ -240,7 +243,7 @@ async def _propose_namesakes(context: HandlerContext[Any], search: Search, match
     persons = [search.known[match.patient_id] for match in matches]  # The search keeps each person that it has loaded.
     evidence_by_patient = {person.decided_id: person.evidence for person in persons if person.evidence}
     for patient_id, evidence in sorted(evidence_by_patient.items()):
-        await proposals.propose_match(context.tx, patient_id, "", evidence, now=context.now)
+        await proposals.propose_match(context.tx, patient_id, other_patient="", evidence=evidence, now=context.now)
 
 
 async def _answer_with_report(
@@ -255,16 +258,19 @@ async def _answer_with_report(
 
     similar_persons = []
     if asker.audience in _AUDIENCES_WITH_SIMILAR:
+        # This finds the other persons who may be one of these patients under another ID.
         similar_matches = await search.beside(patient_ids, birth_dates)
         for match in similar_matches[:LISTED_MAX]:
             # Within a request, a list number always means the same person.
             already_listed = candidates.get(match.patient_id)
             list_number = already_listed.no if already_listed else len(candidates) + 1
+            # ``shown`` returns the details that the user sees in a list.
             person = match.shown(list_number)
             candidates[match.patient_id] = person
             similar_persons.append(person)
 
     animal = _identify_animal(patient_ids, candidates, search)
+    # This builds the report, records who got it, and stores the reply.
     outcome = await release(
         context,
         asker,
@@ -276,6 +282,7 @@ async def _answer_with_report(
         animal=animal,
         records=search.get_loaded_records(patient_ids),
     )
+    # ``request`` still has the patient IDs from before this report.
     is_first_report = not request.patient_ids
     if request.other_names and animal is None and is_first_report:
         updated_request = await requests.get(context.tx, request.request_id)
@@ -396,14 +403,16 @@ async def own_request(context: HandlerContext[Any]) -> Request:
 
 async def record_foreign_request(context: HandlerContext[Any], text: str) -> Refuse:
     """Record that a user asked for the report of a request that is not theirs, so that audits list it (rules 24, 124)."""
+    # ``is_kept`` commits the handler's writes although the message is refused.
     refusal = Refuse("request_unknown", text, field="request_id", is_kept=True)
-    await record_refused_query(context, refusal, context.message.requester, None)
+    await record_refused_query(context, refusal, context.message.requester, on_behalf_of=None)
     return refusal
 
 
 async def find_existing_request(context: HandlerContext[Any], new: Request) -> Request | None:
     """Return the stored request that ``new`` repeats, if any. Reusing an ID for a different search is refused."""
     existing = await requests.get(context.tx, new.request_id)
+    # The ``question`` has the values that must be equal for two requests to count as the same.
     if existing is not None and existing.question != new.question:
         raise Refuse(
             "request_exists",

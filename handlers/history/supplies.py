@@ -100,6 +100,8 @@ async def load_patient_fills(
     """
     first_day = from_on.isoformat()
     last_day = to_on.isoformat()
+    # ``LOOKBACK_DAYS`` is the longest that a supply can last. The alert window is the period over which prescribers and
+    # pharmacies are counted.
     lookback_days = max(LOOKBACK_DAYS, policy.alert_window_days) if with_earlier else 0
     lookback_start = add_days(first_day, -lookback_days)
 
@@ -147,6 +149,8 @@ async def _load_records(
     """Return the patients' records in a period, whether projected or not, or None if there are too many."""
     unprojected = UnprojectedRecords(tx)
     await unprojected.read(born_on)
+    # The ownership says which records belong to these patients: all those under some patient keys (hashes of name, birth date and
+    # sex), or a list of single ``records``.
     ownership = await load_record_set(tx, patient_ids, unread=unprojected)
     projected_rows = await fills.load_by_patient_keys(
         tx, ownership.keys, from_on=from_on, to_on=to_on, limit=_ROWS_MAX + 1
@@ -159,11 +163,12 @@ async def _load_records(
     if ownership.records is None:
         if projected_rows and len(ownership.keys) == 1:
             sample_rows = projected_rows
-        else:
+        else:  # Read one row for each spelling of the patient, whatever its date.
             sample_rows = await fills.load_newest_by_variant(tx, ownership.keys)
         birth_dates = {
             read_identity(row).patient_key: row["patient_born_on"] for row in (*sample_rows, *unprojected.rows)
         }
+        # A patient key does not reveal its birth date, so the reader is told the birth date of each.
         unprojected.note(birth_dates)
         await unprojected.read_keys(ownership.keys)
 
@@ -241,7 +246,7 @@ def _build_fills(
             submitted_fields,
             drug_data,
             min(today, find_report_date(row, policy.zone)),  # A date of sale cannot be later than this.
-            row["marks"],
+            flags=row["marks"],
             reported_at=row["said_at"],
             revision=row["revision"],
         )

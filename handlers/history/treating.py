@@ -52,6 +52,7 @@ class Treating:
         """Return the looks at patients whom the user treats."""
         numbers_by_look = {look: await self._load_numbers(look.acts_for) for look in looks}
         since = self.context.today - timedelta(days=_LOOKS_DAYS + _TREATED_DAYS)
+        # Records are stored by month, which is written as a number such as 202607.
         first_month = to_month_number(since.isoformat())
         # Fills are stored under the patient key, which is the beginning of a patient ID.
         first_month_by_key = {look.patient_id[:KEY_DIGITS]: first_month for look in numbers_by_look}
@@ -79,6 +80,7 @@ class Treating:
 async def numbers_in_fills(tx: Transaction, account_id: str) -> Numbers:
     """Return the numbers that identify this user in a fill. The number of the user's pharmacy is added to ``others``."""
     registration = await registrations.get(tx, account_id)
+    # The NCPDP (National Council for Prescription Drug Programs) number identifies a pharmacy.
     pharmacy_number = registration.applicant.ncpdp if registration else None
     pharmacy = await dispensers.get(tx, pharmacy_number or "")
     numbers = await reviews.load_prescriber_numbers(tx, account_id)

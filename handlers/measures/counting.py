@@ -58,11 +58,12 @@ async def measure(read: Read, quarter: Quarter, policy: Policy, now: datetime) -
         return page
 
     await read(lambda tx: check_ready(tx, quarter, policy, now))
+    # The window says which months of fills to read.
     window = await read(lambda tx: build_read_window(tx, quarter))
     accounts = await _read_prescriber_accounts(read)
     tally = _QuarterTally(quarter, policy, Prescribers(accounts))
     first_key = ""
-    while first_key != reading.END:
+    while first_key != reading.END:  # This value sorts after every patient key.
         page = await read(partial(read_checked_page, window, first_key))
         tally.add_page(page)
         first_key = page.end
@@ -88,6 +89,7 @@ class _QuarterTally:
         self._reviews_start_on = policy.first_day
         self._prescribers = prescribers
         self._totals = Totals()
+        # These are the measures of a patient without any fills.
         self._zero_measures = compute_patient_measures((), quarter, prescribers.count)
         self._records_by_month: Counter[int] = Counter()
         self._has_fills_in_quarter = False
@@ -96,6 +98,7 @@ class _QuarterTally:
     def add_page(self, page: Page) -> None:
         for records in page.patients:
             self._records_by_month.update(stored.record.month for stored in records)
+            # ``page.known`` has the drug table's entries for the page's records.
             fills = build_fills(records, page.known, page.duties, self._quarter, self._policy.state)
             self._prescribers.separate_shared_numbers(fills)
             for fill in fills:
@@ -105,6 +108,7 @@ class _QuarterTally:
                     self._has_imported_duties = True
             reviews_needed, reviews_made = self._prescribers.add(fills)
             self._totals.add({("reviews_needed", "all"): reviews_needed, ("reviews_made", "all"): reviews_made})
+            # All other measures count only the fills of patients who live in the program's state.
             resident_fills = [fill for fill in fills if fill.is_of_state]
             self._totals.add(self._compute_contributions(resident_fills))
 
@@ -123,6 +127,7 @@ class _QuarterTally:
         quarter = self._quarter
         if not self._has_fills_in_quarter:
             raise NotMeasurable(f"The database has no fills for {quarter}.", code="no_fills")
+        # A quarter has review statistics only if reviews were being recorded by its last day.
         prescribers = list(self._prescribers.figures(has_reviews=self._reviews_start_on <= quarter.last_on))
         for prescriber in prescribers:
             if prescriber.reviews_needed:
@@ -130,6 +135,7 @@ class _QuarterTally:
                 self._totals.add(
                     {("prescribers_needing_reviews", "all"): 1, ("prescribers_with_all_reviews", "all"): made_all}
                 )
+        # A cell has a ``value``, which is None if it is unknown, and a flag that says whether it is too small to publish.
         cells = self._totals.cells()
         # Only now is it known which identifiers belong to one prescriber, and so need only one review between them.
         for name in ("reviews_needed", "reviews_made"):

@@ -105,15 +105,19 @@ def _build_fill(
     stored: QuarterRecord, original: Original, supply: Supply, duty: ReviewDuty | None, quarter: Quarter, state: str
 ) -> Fill:
     first_day = (supply.filled_on - quarter.first_on).days
+    # ``supply.days`` is the days' supply that is believed, and ``supply.days_supply`` the one that was reported, or 0.
     days = max(supply.days, 1)
     has_opioid, has_long_acting, has_buprenorphine = _classify_drugs(supply.drugs)
+    # Methadone that an opioid treatment program dispenses for addiction is not counted as an opioid.
     is_opioid = has_opioid and not supply.is_clinic_methadone
     is_benzodiazepine = supply.holds("benzodiazepine")
     mme = daily_mme(supply) if is_opioid else Decimal(0)
 
+    # ``has_days`` is false if the days' supply is missing or implausibly long.
     lacks_days_supply = (is_opioid or is_benzodiazepine) and not supply.has_days
     is_drug_unknown = supply.is_unknown
     is_incomplete = is_drug_unknown or mme is None or lacks_days_supply
+    # A fill without a days' supply may last up to ``UNKNOWN_DAYS_MAX`` days.
     longest_possible_days = supply.days_supply or UNKNOWN_DAYS_MAX
     may_reach_quarter = -longest_possible_days < first_day < quarter.days
     return Fill(

@@ -95,6 +95,7 @@ async def read_page(tx: Transaction, window: Window, first: str, policy: Policy)
     for lookup, records_by_patient in groups:
         duties |= await _determine_review_duties(tx, lookup, records_by_patient, window, policy)
         record_lists += records_by_patient.values()
+    # These are the National Drug Codes of all products on the page.
     ndcs = {ndc for patient_records in record_lists for stored in patient_records for ndc in stored.record.products}
     known_drugs = await drugs.look_up_drugs(tx, ndcs)
     return Page(patients=record_lists, known=known_drugs, duties=duties, end=end_key)
@@ -157,8 +158,10 @@ async def _determine_review_duties(
         patient: add_days(first_on, -policy.review_window_days) for patient, _, _ in scheduled_records
     }
     review_dates = defaultdict(set)
+    # Reviews are stored by patient key, so ``by_key`` converts each patient's first day to that of each of their keys.
     for review in await reviews.load_reviews_by_start_day(tx, lookup.by_key(earliest_review_on)):
         for patient in lookup.reviewed_patients(review):
+            # A review counts under each of the prescriber's identifiers.
             for prescriber in review.numbers:
                 review_dates[patient, prescriber].add(review.reviewed_on)
 

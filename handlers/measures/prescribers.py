@@ -106,6 +106,7 @@ class Prescribers:
 
     def count(self, fills: Sequence[Fill]) -> int:
         """Return how many prescribers one patient's fills have. A number belongs to an account if a fill has its name."""
+        # ``account.no`` is the account's row number, which stands for the one prescriber behind all of its numbers.
         account_row_by_number = {
             fill.prescriber: account.no
             for fill in fills
@@ -139,6 +140,7 @@ class Prescribers:
                     opioid_patients=counts.opioid_patients,
                     opioid_fills=counts.opioid_fills,
                     opioid_days=counts.opioid_days,
+                    # This is the total opioid dose in morphine milligram equivalents.
                     mme=Decimal(counts.mme),
                     not_assessed_fills=counts.not_assessed_fills,
                 )

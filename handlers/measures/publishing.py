@@ -42,6 +42,7 @@ def publish(figures: Figures, now: datetime) -> ListedQuarter:
         computed_at=now,
         all=all_patients | _compute_review_share(all_patients),
         medicaid=_format_column(figures, "medicaid"),
+        # The notes and hints are sentences about missing data. The hints are meant for the operator.
         notes=(*figures.notes, *figures.hints),
         csv=measures_csv(figures),
     )

@@ -79,6 +79,7 @@ async def prescriber_figures(context: Context) -> AsyncIterator[None]:
         return
     if statistics.is_partial:  # a month's fills are missing
         return
+    # Only prescribers with fills of Schedule II to V drugs in the quarter get the email.
     by_account = {
         prescriber.account_id: prescriber for prescriber in statistics.prescribers if prescriber.scheduled_fills
     }
@@ -88,6 +89,7 @@ async def prescriber_figures(context: Context) -> AsyncIterator[None]:
         for recipient in page
         if recipient.account_id in by_account
     ]
+    # ``may_lack_reviews`` is set if imported prescriptions count, whose reviews may be in the previous system.
     period = f"{quarter.first_on:%B} to {quarter.last_on:%B %Y}"
     for recipient, template_context in compare_with_peers(prescribers):
         context.notify(
@@ -95,7 +97,7 @@ async def prescriber_figures(context: Context) -> AsyncIterator[None]:
             recipient.email,
             template_context | {"period": period, "caveat": _CAVEAT if statistics.may_lack_reviews else None},
             occasion=f"{recipient.account_id}:{quarter}",  # the deduplication key
-            is_per_address=False,
+            is_per_address=False,  # A changed email address does not get a second copy.
         )
         yield
     await change(context, lambda write_context: figures.finish_mailing(write_context.tx, str(quarter), today))

@@ -40,6 +40,7 @@ def measures_csv(figures: Figures, *, is_exact: bool = False) -> str:
     columns = get_args(Column)
     rows = []
     for measure in MEASURES:
+        # Some measures have no ``medicaid`` column, so a cell may be missing.
         cells = [figures.cells.get((measure.name, column)) for column in columns]
         texts = [cell_text(cell, is_exact=is_exact) for cell in cells]
         rows.append([measure.name, *texts])

@@ -48,9 +48,11 @@ async def load_alert_groups(
     if not ids_to_load:
         return []
     keys = {patient_id[:KEY_DIGITS] for patient_id in ids_to_load}  # Every ID begins with its patient key.
+    # A patient key is a hash of the names, birth date and sex, so one key may yield several patients.
     patients = await load_patients(tx, keys)
 
     # A proposed match who also fits somebody else is not certain, so load that match's proposals too.
+    # ``decided_id`` is the ID by administrators' decisions alone. Namesakes whom only the matching model separates share it.
     loaded_ids = {patient.decided_id for patient in patients}
     additional_ids = loaded_ids.difference(patient_ids)
     if additional_ids:
@@ -90,6 +92,7 @@ async def _link_people(
 
     name_variants = {index: people[index].forms for index in set().union(*pairs)}
     counts = ValueFrequencies()
+    # This loads into ``counts`` how common these names and addresses are, because rare ones weigh more in a comparison.
     await read_counts(tx, (variant for variants in name_variants.values() for variant in variants), counts)
     verdicts = {
         frozenset((index, other)): compare_patients(name_variants[index], name_variants[other], counts)
@@ -102,6 +105,7 @@ def _find_certain_groups(people: Sequence[LoadedPatient], links: _Links) -> list
     """Put each person in one group. Matches are not transitive: someone who is the same as two different people joins neither."""
     same_as = {index: {index} for index in range(len(people))}
     for pair, verdict in links.items():
+        # A person is unclear if their records fit more than one namesake.
         if verdict.likeness == "same" and not any(people[index].is_unclear for index in pair):
             for index in pair:
                 same_as[index] |= pair

@@ -79,8 +79,10 @@ def _hash_with_birth_date(entry: ParsedRecord, born_on: str, *values: str) -> st
 async def scan_for_blocking_keys(tx: Transaction, span: Span) -> BlockingKeyScan:
     """Compare the blocking keys of a range of records with all those that are stored."""
     rows = await blocking_keys.load_span_records(tx, span)
+    # The name of the animal is None in a person's record.
     human_entries = [entry for entry in parse_distinct_records(rows) if entry.traits.animal is None]
     seen = _collect_blocking_keys(human_entries)
+    # The ``clue`` of a blocking key is its hash.
     hashes = {blocking_key.clue for blocking_key in seen}
     stored = set(await blocking_keys.load_holders(tx, hashes)) if hashes else set()
     new = seen - stored
@@ -92,8 +94,11 @@ async def scan_for_blocking_keys(tx: Transaction, span: Span) -> BlockingKeyScan
     return BlockingKeyScan(
         clues=new,
         pairs=_pair_holders(new, holders_by_hash),
+        # A patient has ``evidence`` if the records under its ``decided_id``, the ID by administrators' decisions alone, seem to
+        # be several people's.
         namesakes=[(patient.decided_id, patient.evidence) for patient in patients if patient.evidence],
         earlier_pairs=_pair_holders(seen - new, holders_by_hash),
+        # A record's ``form`` is its name variant, which has the names, street and phone.
         uncounted=await find_uncounted_values(tx, (entry.form for entry in human_entries)),
     )
 
@@ -103,9 +108,9 @@ def _collect_blocking_keys(entries: Iterable[ParsedRecord]) -> set[BlockingKey]:
     no_traits = Traits()
     for entry in entries:
         for hashed in hash_blocking_keys(entry):
-            collected.add(BlockingKey(hashed, entry.key, entry.zip))
+            collected.add(BlockingKey(clue=hashed, holder=entry.key, zip=entry.zip))
         if entry.traits != no_traits:
-            collected.add(BlockingKey(entry.key, entry.traits.build_patient_id(entry.key), ""))
+            collected.add(BlockingKey(clue=entry.key, holder=entry.traits.build_patient_id(entry.key), zip=""))
     return collected
 
 

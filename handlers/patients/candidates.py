@@ -59,12 +59,14 @@ class Candidates:
             zip_code=zip_code,
             is_animal=animals,
         )
+        # ``of_day`` returns the unread records with this birth date.
         unindexed = [read_identity(row) for row in self.unread.of_day(born_on)]
         for identity in similar_sounding:
             if identities.has_similar_birth_or_zip(identity, born_on=born_on, zip_code=zip_code):
                 unindexed.append(identity)
         candidates = {*indexed, *(identity for identity in unindexed if identity.is_animal == animals)}
         self._forms[born_on, animals] = candidates
+        # Unread records can be found only by birth date, so remember the birth date of each candidate's key.
         self.unread.note({identity.patient_key: identity.born_on for identity in candidates})
         return candidates
 
@@ -72,6 +74,7 @@ class Candidates:
         """Return the patients in unread records whose names sound like these."""
         sounds = encode_name_sounds(last_name, first_name)
         if sounds not in self._alike:
+            # The lookup by number may also return other names, so the phonetic codes are compared again below.
             rows = await self.unread.of_sound(sound_number(last_name, first_name))
             people = map(Person._make, rows)
             self._alike[sounds] = {

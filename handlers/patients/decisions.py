@@ -2,7 +2,7 @@
 
 A patient key is a hash of the names, birth date and sex. A patient ID is a key, followed by a suffix if an administrator has
 separated ("told apart") the people who share that key. A proposal is a possible match between two patients, or a possible mix-up
-of two people under one ID. No decision loses data. ``treatments.mark`` flags patients so that their treatments are recounted.
+of two people under one ID. No decision loses data. A changed patient is flagged so that their treatments are recounted.
 """
 
 from __future__ import annotations
@@ -52,6 +52,7 @@ async def merged(context: HandlerContext[PatientMerged]) -> Done:
     message = context.message
     await patients.lock_decisions(context.tx)
     await _check_ids_are_unambiguous(context, {message.patient_id, *message.same_as})
+    # ``find_patient_id`` follows earlier merges to the current ID. ``same_as`` lists the patients to merge into the target.
     target_id = await patients.find_patient_id(context.tx, message.patient_id)
     source_ids = {await patients.find_patient_id(context.tx, patient_id) for patient_id in message.same_as} - {
         target_id
@@ -64,6 +65,7 @@ async def merged(context: HandlerContext[PatientMerged]) -> Done:
     for key, source_id in sorted(moves):
         await patients.merge(context.tx, key, was=source_id, becomes=target_id, decision=decision)
     moved_keys = {key for key, _ in moves}
+    # Every merge is recorded as a proposal, even if none was pending, so that it has a number.
     proposal_number = await proposals.record_merge(context.tx, source_ids, target_id, moved_keys, decision)
     await treatments.mark_for_recount(context.tx, {target_id, *moved_keys})
     return Done({"patient_id": target_id, "merged": len(moves), "proposal": proposal_number})
@@ -165,9 +167,11 @@ async def told_apart(context: HandlerContext[PatientToldApart]) -> Done:
     """
     key = context.message.patient_id
     await _check_not_merged(context, context.message)
+    # This returns False if the key is already separated.
     if not await patients.split_key(context.tx, key, _build_decision(context)):
         raise Refuse("told_apart", "The records under this patient ID have already been separated.", field="patient_id")
     await _queue_recount(context, key, "told_apart")
+    # The lookup says which of the separated people each record now belongs to.
     lookup = await load_patient_lookup(context.tx, [key])
     records = await treatments.load_patient_records(context.tx, {key: 0})  # Starting from 0 selects all of them.
     owners = {lookup.owner_of(record) for record in records}

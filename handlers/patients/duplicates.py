@@ -75,20 +75,22 @@ class Comparison:
 
 async def compare_new(tx: Transaction) -> Comparison:
     """Search the next batch of new index entries and records for duplicates. This writes nothing."""
+    # This caches how common names and addresses are, because rare ones weigh more in a comparison.
     counts = ValueFrequencies()
     new_identities = await identities.load_uncompared(tx, limit=_IDENTITIES_MAX)
     compared, new_pairs = await _pair_new_identities(tx, new_identities, counts)
 
+    # This is the stored cursor of the search for duplicates.
     start = await spans.position(tx, "proposals")
     progress = await projection_progress.progress(tx)
-    span = await spans.next_span(
-        tx, start, upto=progress.passed_seq, limit=_RECORDS_MAX
-    )  # A span is a range of records.
+    # A span is a range of records. It ends no later than ``passed_seq``, the last message that the projection has read.
+    span = await spans.next_span(tx, start, upto=progress.passed_seq, limit=_RECORDS_MAX)
     has_records = span.end != start
     shared_prescriptions = await _find_shared_prescriptions(tx, span) if has_records else {}
     scan = await scan_for_blocking_keys(tx, span) if has_records else BlockingKeyScan()
     new_pairs |= scan.pairs
 
+    # The scan's ``pairs`` share a new blocking key, and its ``earlier_pairs`` shared one before these records arrived.
     verdicts = await _select_probable_pairs(tx, new_pairs | scan.earlier_pairs, counts)
     evidence, scores = await _collect_evidence(tx, shared_prescriptions, verdicts, new_pairs)
     return Comparison(
@@ -143,6 +145,7 @@ async def _collect_evidence(
         if (person, other) in new_pairs or not await proposals.load_by_patients(tx, patient_id, other_id):
             id_pair = (patient_id, other_id)
             evidence[id_pair] |= _describe_evidence(verdict)
+            # ``bits`` is the matching model's score.
             scores[id_pair] = max(scores.get(id_pair, 0), int(verdict.bits))
     return evidence, scores
 
@@ -199,6 +202,7 @@ async def _find_similar_identities(
         if other.patient_key == identity.patient_key:
             continue
         verdict = compare(variant, build_index_variant(other), counts)
+        # Index entries lack the street and middle name, so this asks whether the full records could still be a probable match.
         if may_reach(verdict, "probable"):
             similar.append(other)
     return similar
@@ -213,6 +217,7 @@ async def _select_probable_pairs(
         rows = await fills.load_by_patient_keys(tx, [key], from_on=date.min, to_on=date.max, limit=_FILLS_MAX)
         for entry in parse_distinct_records(rows):
             if entry.traits.animal is None:
+                # A record's ``form`` is its name variant, which has the details that the model compares.
                 variants_by_person[entry.key, entry.zip].add(entry.form)
     await read_counts(tx, (variant for variants in variants_by_person.values() for variant in variants), counts)
 

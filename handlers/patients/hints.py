@@ -43,8 +43,10 @@ class Hints:
         ``people`` are patient IDs. Pass their birth dates to include their records that are not indexed yet.
         """
         candidates = self._candidates
-        await candidates.unread.read(born_on)
+        await candidates.unread.read(born_on)  # This loads the records that are not indexed yet.
         await candidates.read(patient_id[:KEY_DIGITS] for patient_id in people)
+        # Entries are parsed records. An entry's ``record`` is the key of its fill, its ``key`` is the patient key, and its
+        # ``form`` is its name variant.
         own_entries = select_patient_records(people, [*candidates.known.values()])
         if not own_entries:
             return []
@@ -67,6 +69,7 @@ class Hints:
         others = self._list_other_people(own_fill_keys)
         if others:
             other_entries = [entry for _, entries in others for entry in entries]
+            # This loads how common these names and addresses are, because rare ones weigh more in a comparison.
             await read_counts(candidates.tx, collect_name_variants([*own_entries, *other_entries]), candidates.counts)
 
         matches = []
@@ -74,6 +77,7 @@ class Hints:
             entry_by_variant = {entry.form: entry for entry in select_distinct_records(entries)}
             verdict = compare_patients(own_variants, entry_by_variant, candidates.counts)
             if verdict.likeness != "none" or patient.decided_id in proposed_ids:
+                # The verdict is about the best pair of name variants. Its ``bits`` are the score, which a match calls ``points``.
                 _own_variant, best_variant = verdict.forms
                 entry = entry_by_variant[best_variant]
                 match = build_match(patient, read_identity(entry.row, entry.key), verdict.bits, is_exact=False)
@@ -202,6 +206,7 @@ class Hints:
             for variant in reduced_variants:
                 verdict = compare(variant, other_variant, candidates.counts)
                 if may_reach(verdict, "weak"):
+                    # ``stranger`` is the score for one person rather than two strangers.
                     scored.append((False, verdict.stranger, identity))  # False means that it is not an exact match.
         linked_keys = await self._find_linked_patient_keys(own_entries)
         similar_keys = [identity.patient_key for _, _, identity in best_first(scored)]
@@ -223,6 +228,7 @@ def _are_clearly_separated(verdict: ComparisonResult, person: LoadedPatient, oth
 
     It does not if either one's records fit several people, or if they look like one person who moved to another ZIP code.
     """
+    # A second fact is an identity number, address or phone that confirms the names and birth date.
     has_moved = verdict.has_second_fact and "ZIP code" in verdict.differs
     return not (person.is_unclear or other.is_unclear or has_moved)
 

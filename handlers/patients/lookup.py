@@ -153,6 +153,7 @@ async def load_patient_lookup(tx: Transaction, changed: Iterable[str], unread: S
     """
     # Add the ID of each person under a changed key that was separated, now or in the past.
     affected_ids = set(changed)
+    # This has each key that was ever separated, with whether it still is.
     separations = await patients.load_split_keys(tx, {patient_id[:KEY_DIGITS] for patient_id in affected_ids})
     for key in separations:
         affected_ids |= await patients.load_split_patient_ids(tx, key)
@@ -164,6 +165,7 @@ async def load_patient_lookup(tx: Transaction, changed: Iterable[str], unread: S
 
     # Follow the merges to the current patients, and from them to all their IDs.
     current_ids = sorted(await patients.with_current_patients(tx, affected_ids))
+    # For each current patient, this has all IDs from before the merges.
     merged_ids = await patients.load_keys(tx, current_ids)
     current_by_id = {unmerged_id: patient_id for patient_id, ids in merged_ids.items() for unmerged_id in ids}
 
@@ -213,8 +215,10 @@ class _SeparatedPeople:
             if await _has_namesakes(tx, zip_id, entries):
                 self._separate_namesakes(entries)
             for entry in entries:
+                # An entry's ``record`` is the key of its fill, and its ``key`` is the patient key.
                 patient_id = self.within_zip.get(entry.record, zip_id)
                 patient_ids.add(patient_id)
+                # These are all IDs that the record's patient may have been given.
                 for earlier_id in entry.ids:
                     self.stands_for[earlier_id].add(patient_id)
         return patient_ids

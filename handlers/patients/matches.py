@@ -62,6 +62,8 @@ class Match:
 
 def build_match(patient: LoadedPatient, identity: Identity, score: float, *, is_exact: bool) -> Match:
     """Return the patient as a match, under the spelling ``identity``."""
+    # The entries are the patient's records, oldest first. Their ``traits`` have the words of the middle name and the suffix as a
+    # number (``generation``), and ``original`` reads a submitted field.
     newest = patient.entries[-1]
     # A suffix such as Jr. may be the only difference between two people in a list, so add it to the name.
     if newest.traits.generation and not parse_generation(identity.last_name):
@@ -71,6 +73,7 @@ def build_match(patient: LoadedPatient, identity: Identity, score: float, *, is_
     with_longest_middle = max(distinct_entries, key=lambda entry: len("".join(entry.traits.middle)))
     middle_name = ""
     if with_longest_middle.traits.middle:
+        # ``repair_encoding`` corrects text that was stored in the wrong character set.
         middle_name = repair_encoding(with_longest_middle.original(_MIDDLE_NAME)).upper()
     return Match(
         patient_id=patient.patient_id,

@@ -7,8 +7,9 @@ hash of the names, birth date and sex, which several people may share. Two varia
 2. Each level adds or subtracts a weight in bits, where one bit doubles the odds of a match. Rare names and addresses add more
    than common ones. Relatives share a last name, street and phone, so there are two scores: how much likelier one person is
    than two strangers, and how much likelier than two relatives. The lower score counts.
-3. The result is "same" from 10 bits, unless a veto applies (``Verdict.has_veto``), and "probable" from 5 bits. Below that it is
-   "weak" or "none", except that a shared patient key gives at least "weak", and "probable" if nothing contradicts it.
+3. The result is "same" from 10 bits, unless a veto applies (``ComparisonResult.has_veto``), and "probable" from 5 bits.
+   Below that it is "weak" or "none", except that a shared patient key gives at least "weak", and "probable" if nothing
+   contradicts it.
 
 For example, in an empty database, two records of Maria Garcia have the same birth date, sex, street and ZIP code::
 
@@ -375,6 +376,8 @@ def _compare_names(form: NameVariant, other: NameVariant, counts: ValueFrequenci
     """
     if form.last > other.last:  # Either record may be the swapped one, and the argument order must not decide which.
         form, other = other, form
+    # A prepared name has its joined ``text`` and its ``features``, such as its words and first letter. Two names that share no
+    # feature cannot be close.
     last = prepare_name(form.last)
     first = prepare_name(form.first)
     other_last = prepare_name(other.last)

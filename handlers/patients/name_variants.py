@@ -22,6 +22,7 @@ def build_name_variant(
     last_name: str, first_name: str, born_on: str, sex: str, zip_code: str, key: str = ""
 ) -> NameVariant:
     """Return the name variant of a person of whom nothing else is known. ``key`` is the patient key."""
+    # The first three values are the middle name, the identity numbers and the suffix, which are all unknown.
     return NameVariant(
         (), (), 0, name_words(surname(last_name)), name_words(first_name), born_on, sex, zip_code, key=key
     )
@@ -48,6 +49,7 @@ def normalize_street(address: str) -> str:
     """
     words = address.lower().split()
     if not all(word.isascii() and word.isalnum() for word in words):
+        # This splits at punctuation, and removes case and accents.
         words = [*all_words(address)]
     has_house_number = len(words) >= 2 and words[0][0].isdigit()
     if not has_house_number:

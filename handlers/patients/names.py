@@ -52,9 +52,12 @@ def surname(text: str) -> str:
     return text if text.isascii() and text.isalnum() else _ELIDED.sub(_joined, repair_encoding(text))
 
 
-def _joined(found: re.Match[str]) -> str:
-    letters = _ELIDED_BEFORE.get(found[1].lower())
-    return found[1] if letters is None or "".join(_words(found[2]))[:1] in letters else found[0]
+def _joined(match: re.Match[str]) -> str:
+    """Return the single letter without the gap after it if it belongs to the next word. An initial stays as it is."""
+    prefix, next_letter = match[1], match[2]
+    allowed_letters = _ELIDED_BEFORE.get(prefix.lower())
+    is_prefix = allowed_letters is None or "".join(_words(next_letter))[:1] in allowed_letters
+    return prefix if is_prefix else match[0]
 
 
 def name_words(text: str) -> tuple[str, ...]:
@@ -68,11 +71,13 @@ def name_words(text: str) -> tuple[str, ...]:
 def main_words(text: str) -> tuple[str, ...]:
     """Return the words of a name like ``name_words``, but repair nothing."""
     words = _words(text)
-    kept = [word for word in words if word not in _SUFFIXES] or words
-    long = [word for place, word in enumerate(kept) if len(word) > 1 or (place == 0 and word in _PARTICLES)]
-    if len(long) > 1 and long[0] in _PARTICLES:
-        long[:2] = ["".join(long[:2])]
-    return tuple(long or kept) or (" ".join(text.split()).casefold(),)
+    without_suffixes = [word for word in words if word not in _SUFFIXES] or words
+    full_words = [
+        word for index, word in enumerate(without_suffixes) if len(word) > 1 or (index == 0 and word in _PARTICLES)
+    ]
+    if len(full_words) > 1 and full_words[0] in _PARTICLES:
+        full_words[:2] = ["".join(full_words[:2])]
+    return tuple(full_words or without_suffixes) or (" ".join(text.split()).casefold(),)
 
 
 def all_words(text: str) -> tuple[str, ...]:
@@ -99,6 +104,7 @@ def encode_name_sounds(last_name: str, first_name: str) -> str:
 @lru_cache(maxsize=2048)
 def encode_sound(name: str) -> str:
     """Return how the first word of a name sounds. It may be empty, for example for Chinese characters."""
+    # NYSIIS is a phonetic code for names, similar to Soundex.
     return nysiis(name_words(name)[0])[:_SOUND_LETTERS]
 
 

@@ -274,6 +274,7 @@ def group_by_person(entries: Sequence[ParsedRecord], counts: ValueFrequencies, *
     """Group records by person according to the model. Records that fit several people stay separate from all of them.
 
     With ``by_home``, a common name at another address is another person, unless an identity number or phone links the two.
+    ``counts`` says how common the names and addresses are.
     """
 
     @cache
@@ -284,10 +285,12 @@ def group_by_person(entries: Sequence[ParsedRecord], counts: ValueFrequencies, *
         if (variant.middle, variant.numbers, variant.generation) == (other.middle, other.numbers, other.generation):
             return False
         verdict = compare_cached(variant, other)
+        # A comparison is contradicted if the middle names, suffixes or identity numbers are completely different.
         return verdict.is_contradicted and verdict.likeness != "same"
 
     def are_linked(variant: NameVariant, other: NameVariant) -> bool:
         verdict = compare_cached(variant, other)
+        # A second fact is an identity number, address or phone that confirms the names and birth date.
         if verdict.likeness == "same" or verdict.has_second_fact:
             return True
         return {"street", "ZIP code"}.isdisjoint(verdict.differs)

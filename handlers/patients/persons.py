@@ -105,6 +105,7 @@ async def _load_patients(tx: Transaction, keys: Collection[str], unprojected: Se
     if merged_or_separated:
         lookup = await load_patient_lookup(tx, merged_or_separated, unprojected)
     else:
+        # No decision affects these keys, so the lookup is empty.
         lookup = PatientLookup.each_alone(())
     decided_keys = lookup.keys
     all_keys = {*keys, *decided_keys}
@@ -130,7 +131,9 @@ async def _separate_patients(
     tx: Transaction, decided_id: str, entries: Sequence[ParsedRecord], lookup: PatientLookup, counts: ValueFrequencies
 ) -> list[LoadedPatient]:
     """Split the records under one ID into animals and namesakes. Most IDs have a single patient."""
+    # ``lookup.unclear`` has the IDs whose records fit several of the people whom an administrator separated.
     single_patient = LoadedPatient(decided_id, decided_id, entries, is_unclear=decided_id in lookup.unclear)
+    # ``traits.animal`` is the animal's name, and ``original`` reads a field of the record as it was submitted.
     descriptions = {
         (entry.traits, entry.zip, normalize_street(entry.original(_ADDRESS_FIELD)))
         for entry in select_distinct_records(entries)
@@ -148,8 +151,10 @@ async def _separate_patients(
         if name is not None
     ]
     human_entries = entries_by_animal.get(None, ())
+    # This loads into ``counts`` how common these names and addresses are, which the matching model needs.
     await read_counts(tx, collect_name_variants(human_entries), counts)
-    by_home = decided_id not in lookup.patients  # Addresses separate people only until an administrator has decided.
+    # Addresses separate people only until an administrator has decided. The lookup covers only patients with such a decision.
+    by_home = decided_id not in lookup.patients
     evidence = _collect_namesake_evidence(human_entries, lookup, counts, by_home=by_home)
 
     people = []
@@ -202,9 +207,8 @@ async def _is_declared_one_person(tx: Transaction, patient_id: str, evidence: Se
     Every such decision showed the addresses, even if they were not part of its evidence.
     """
     is_only_addresses = all(reason.startswith(_ADDRESS_EVIDENCE) for reason in evidence)
-    for proposal in await proposals.load_by_key_pairs(
-        tx, [patient_id], [""]
-    ):  # A proposal to separate has no second ID.
+    # A proposal to separate has no second ID.
+    for proposal in await proposals.load_by_key_pairs(tx, [patient_id], [""]):
         if proposal.state not in ("declined", "told_apart"):
             continue
         if evidence <= set(proposal.evidence):

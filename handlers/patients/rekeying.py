@@ -60,7 +60,7 @@ async def _moves_in(tx: Transaction, span: Span) -> Moves:
     has_former_names = await rekeying.has_former_names(tx)  # These are names that release 0.1.0 stored.
     for row in await rekeying.load_rekeying_records(tx, span):
         stored = Person(*row[PATIENT_COLUMNS])
-        is_current_version = row["is_present"]
+        is_current_version = row["is_present"]  # This is false for a voided record or an earlier version.
         if is_current_version and stored.species != _HUMAN and _is_for_animal(row) != is_animal(stored.species):
             species = _HUMAN if is_animal(stored.species) else ANIMAL
             records.append((row, stored._replace(species=species)))
@@ -81,6 +81,7 @@ async def write_moves(tx: Transaction, moves: Moves, *, is_last: bool, now: date
     """Move the records, and flag their patients for a recount."""
     for row, person in moves.records:
         stored = Person._make(read_fill_patient(row))
+        # This is the key that release 0.1.0 made.
         old_key = former_key(stored)
         new_key = patient_key(person)
         if person != stored:
@@ -101,6 +102,7 @@ async def _change_species(tx: Transaction, row: Row, person: Person) -> None:
     """Store the species of a record, and move it to its patient. Earlier versions stay as they were (rule 60)."""
     flags = row["marks"]
     if not is_animal(person.species):  # Some drugs are exempt from reporting, but only for an animal.
+        # ``RETURNED`` flags a person's record that was stored as an animal's.
         kept_flags = [flag for flag in flags.split() if flag != "not_reportable"]
         flags = " ".join((*kept_flags, RETURNED))
     if not await rekeying.update_species(tx, row, species=person.species, marks=flags):
@@ -116,11 +118,13 @@ async def _change_species(tx: Transaction, row: Row, person: Person) -> None:
 async def _merge_keys(tx: Transaction, old_key: str, new_key: str, person: Person, decision: Decision) -> None:
     """Make both keys refer to one patient. If the people under one key were separated, so are those under the other."""
     await patients.lock_decisions(tx)
+    # This has each key that was ever separated, with whether it still is.
     is_separated = await patients.load_split_keys(tx, [old_key, new_key])
     if any(is_separated.values()):
         for key in (old_key, new_key):
             if not await patients.merged_keys(tx, key):
                 await patients.split_key(tx, key, decision)
+    # ``resolve`` returns whether the key is separated, and the current ID of the person in this ZIP code.
     _, old_id = await patients.resolve(tx, old_key, hash_id_suffix(old_key, person.zip))
     _, new_id = await patients.resolve(tx, new_key, hash_id_suffix(new_key, person.zip))
     if old_id == new_id:
@@ -133,5 +137,6 @@ async def _merge_keys(tx: Transaction, old_key: str, new_key: str, person: Perso
     keys = keys_by_patient[source_id]
     for key in keys:
         await patients.merge(tx, key, was=source_id, becomes=target_id, decision=decision)
+    # A merge is recorded as a proposal, so that an administrator can undo it.
     await proposals.record_merge(tx, [source_id], target_id, keys, decision)
     await treatments.mark_for_recount(tx, {target_id, *keys})

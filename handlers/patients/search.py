@@ -118,6 +118,7 @@ class Search:
             verdict = compare(query_variant, build_index_variant(identity), counts)
             last_name_level = verdict.levels[0]  # Most candidates fail on this, which saves the slower exact test.
             exact = last_name_level != "other" and is_exact_match(query, identity)
+            # ``stranger`` is the score for one person rather than two strangers.
             scored.append((exact, verdict.stranger, identity))
         return scored
 
@@ -189,12 +190,14 @@ class Search:
         for first_name in first_names:
             for born_on in birth_dates:
                 queries.append(PatientQuery(Names.written(owner.last_name, first_name), born_on))
+                # ``around`` returns the index entries with this birth date, or with similar-sounding names and a related date.
                 identities |= await self._candidates.around(owner.last_name, first_name, born_on, animals=True)
 
         scored: list[_ScoredIdentity] = []
         for identity in identities:
             best_score = max(score_animal(query, identity) for query in queries)
-            scored.append((False, best_score, identity))
+            scored.append((False, best_score, identity))  # False means that it is not an exact match.
+        # This loads the records of the promising keys, and adds their patients to ``known``.
         await self._candidates.read(
             identity.patient_key for _, score, identity in best_first(scored) if score >= POINTS_MIN
         )
@@ -235,6 +238,8 @@ class Search:
             if shares_key or patient.is_animal:
                 return False
         counts = self._candidates.counts
+        # ``forms`` are a patient's name variants. A comparison is contradicted if the middle names, suffixes or identity numbers
+        # are completely different.
         verdicts = [compare(variant, other, counts) for variant in first.forms for other in second.forms]
         same_verdicts = [verdict for verdict in verdicts if verdict.likeness == "same"]
         agreeing_fields = {name for verdict in same_verdicts for name in verdict.agrees}

@@ -78,13 +78,14 @@ class UnprojectedRecords:
     async def _load_unread_messages(self) -> fills.UnprojectedScope:
         if self._searched is None:
             self._searched = await fills.find_unprojected_scope(self.tx)
+            # ``missing`` is the first message that the search leaves out, or None if it covers everything.
             self.complete_to = await fills.received_at(self.tx, self._searched.missing)
         return self._searched
 
     async def _find_birth_dates(self, keys: Collection[str]) -> None:
         """Look for keys that have no fill in the projection: among the birth dates at hand, then among all unread patients."""
         searched = await self._load_unread_messages()
-        if not searched.spans:
+        if not searched.spans:  # No message is unread.
             return
         for key in keys:
             for day in self._by_day:
@@ -94,6 +95,7 @@ class UnprojectedRecords:
             return
         unread_patients = await fills.load_all_patients(self.tx, searched)
         if unread_patients is None:  # They could not all be listed, so the result may be incomplete.
+            # ``first`` is the oldest unread message.
             self.complete_to = await fills.received_at(self.tx, searched.first)
         else:
             self.note({patient_key(person): person.born_on for person in map(Person._make, unread_patients)})

@@ -2,6 +2,9 @@
 
 An episode continues across short gaps. It has one stage, and one more each time the daily MME rises by half.
 Each prescriber whose fill counts during a stage gets one alert for that stage.
+
+MME is the opioid dose in morphine milligram equivalents. A supply is a fill with the days that it covers, and a level is a
+rule's value over consecutive days on which the same supplies count.
 """
 
 from __future__ import annotations
@@ -35,7 +38,7 @@ class CountedFills:
     persons: frozenset[str]
     """The ids of these persons."""
     supplies: Sequence[Supply]
-    """Their supplies, as ``with_refills`` has placed them."""
+    """Their supplies, as ``adjust_for_refills`` has placed them."""
     origins: Mapping[RecordKey, Origin]
     """The origin of each supply."""
     is_certain: bool
@@ -69,6 +72,7 @@ def find_prescriber_alerts(rule: Rule, fills: CountedFills, policy: Policy, sinc
     """Yield the alerts of one rule. Days before ``since`` are ignored, unless the threshold is still reached then."""
     supplies = fills.supplies
     if rule != "opioid_with_benzodiazepine":
+        # Methadone from an opioid treatment program counts only toward an overlap with a benzodiazepine.
         supplies = [supply for supply in supplies if not supply.is_clinic_methadone]
     runs = [run for run in find_reached_runs(calculate_levels(rule, supplies, policy)) if run[-1].last_on >= since]
     if not runs:
@@ -99,6 +103,7 @@ def _find_episode_alerts(
     if not levels:
         return
     last_on = runs[-1][-1].last_on
+    # The other rules have a single stage, without a dose.
     doses = _find_stage_doses(levels) if rule == "daily_mme" else {levels[0].first_on: 0}
     stages = _periods_from(list(doses), last_on)
     for stage, stage_uses in zip(stages, _split_uses(episode_uses, stages), strict=True):
@@ -110,11 +115,14 @@ def _find_episode_alerts(
                 persons=fills.persons,
                 first_on=levels[0].first_on,
                 last_on=last_on,
+                # These are the last days on which any fill, and a new fill, began to count while one of this prescriber's did.
                 continued_on=_find_latest_day(start_days, own_uses) or first_use.first_on,
                 new_fill_on=_find_latest_day(new_fill_days, own_uses),
                 mme_tenths=doses[stage.first_on],
                 is_certain=fills.is_certain,
+                # This is set if only imported fills, or those from before the last software upgrade, raised the alert.
                 predates_upgrade=first_use.first_on not in new_fill_days,
+                # The alert is listed for this many days after ``continued_on``.
                 window_days=policy.alert_window_days,
             )
             yield PrescriberAlert(rule, first_use.first_on, first_use.supply, risk)

@@ -182,10 +182,12 @@ def _find_causes_of_additional_periods(
     additional_periods = [period for period in possible_periods if not _overlaps_any(period, known_periods)]
     if not additional_periods:
         return []
+    # These are the days on which the rule would count each supply.
     period_by_key: dict[RecordKey, _Period] = {}
     for supply in as_separate_fills:
         if counted_period := find_counted_period(rule, supply, policy):
             period_by_key[supply.key] = counted_period
+    # ``same_as`` is the key of another record that may report the same fill.
     duplicates = [supply for supply in supplies if supply.same_as and supply.key in period_by_key]
     cause_keys: set[RecordKey | None] = set()
     for supply in duplicates:
@@ -244,12 +246,15 @@ def _find_overlaps_if_deferred(supplies: Sequence[Supply], span: Span) -> list[S
     uncertain: list[Supply] = []
     for drug_class, covered_days in days_by_class.items():
         in_class = [supply for supply in supplies if supply.holds(drug_class)]
+        # Only a product with a National Drug Code (NDC) should have a strength. A compound has none.
         without_strength = [supply for supply in in_class if supply.kind == "ndc" and not supply.has_strength]
         deferral_days = 0
         if without_strength and len({supply.product for supply in in_class}) > 1:
             uncertain += without_strength
+            # ``WAITING_SHARE`` is 4, so this is a quarter of the longest supply.
             deferral_days = max(supply.days for supply in in_class) // WAITING_SHARE
         for supply in in_class:
+            # A supply starts later than the day on which it was received if it was already deferred as an early refill.
             earliest_start = supply.received_on if deferral_days else supply.starts_on
             first_ordinal = max(earliest_start, span.first_on).toordinal()
             last_ordinal = min(supply.ends_on.toordinal() + deferral_days, span.last_on.toordinal())
@@ -259,6 +264,7 @@ def _find_overlaps_if_deferred(supplies: Sequence[Supply], span: Span) -> list[S
 
 def _find_overlaps_if_longer(supplies: Sequence[Supply], span: Span) -> list[Supply]:
     """Return the opioids and benzodiazepines of unknown or questionable duration that may overlap the other class."""
+    # ``has_days`` is false if the days' supply is missing or implausible, and ``is_unknown`` means that the drug is unknown.
     open_ended = [supply for supply in supplies if not supply.has_days and not supply.is_unknown and span.meets(supply)]
     if not open_ended:
         return []

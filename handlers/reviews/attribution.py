@@ -6,6 +6,10 @@
    missing NPI does not take one fill out of a treatment.
 
 Any other record stays under the number that was reported. ``shared_numbers.py`` tells apart the people who share such a number.
+
+DEA numbers and National Provider Identifiers (NPI) identify prescribers. An ``AccountMatch`` links a reported DEA number and
+NPI to an account, and its ``counts_as`` is that account's main number. The projection is the background job that indexes
+records.
 """
 
 from __future__ import annotations
@@ -69,6 +73,7 @@ async def attribute_rows(
     pairs = {pair for pair in map(read_number_pair, rows) if all(pair)}
     matches = await prescriber_numbers.load_npi_matches(tx, {record.prescriber for record in records})
     if pairs:
+        # These are the pairs that the projection has not matched with accounts yet.
         unseen = await prescriber_numbers.find_unseen(tx, pairs)
         matches += [match for match in await prescriber_numbers.match_accounts(tx, unseen) if match.counts_as]
     if matches:

@@ -60,6 +60,7 @@ class Backlog:
             # The last column is the patient key under which this name variant is already stored, if it is.
             state, revision, stored_patient_key = row[_STATUS_COLUMNS]
             is_active = state == "active"
+            # The first version of a record has revision 1. A record that is not active was voided.
             if revision > 1:
                 self._changed[record.key] = record if is_active else None
             elif is_active:
@@ -67,9 +68,11 @@ class Backlog:
                 self._new.append((record.patient_key, marshal.dumps(record[:])))
             if not is_active:
                 continue
+            # The NPI is the prescriber's National Provider Identifier.
             if npi := row["prescriber_npi"]:
                 self._number_pairs.add((record.prescriber, npi))
             if stored_patient_key != record.patient_key:
+                # This is the patient's entry for the search index.
                 variant = read_identity(row, record.patient_key)
                 phonetic_codes = encode_name_sounds(variant.last_name, variant.first_name)
                 self._written.append((variant.born_on, marshal.dumps((*variant, phonetic_codes))))

@@ -61,6 +61,7 @@ class Level(NamedTuple):
 
 def find_alerts(supplies: Sequence[Supply], policy: Policy, since: date = date.min) -> list[ClinicalAlert]:
     """Return each crossing of a threshold since a day. A threshold that was reached the day before is not crossed again."""
+    # An early refill is moved to the end of the previous supply, so that it does not look like a double dose.
     placed = adjust_for_refills(supplies)
     # Methadone from an opioid treatment program counts only toward an overlap with a benzodiazepine.
     without_clinic_methadone = [supply for supply in placed if not supply.is_clinic_methadone]
@@ -115,7 +116,7 @@ def find_counted_period(rule: Rule, supply: Supply, policy: Policy) -> tuple[dat
         # Only a drug that is or may be monitored counts, and a fill that was reported twice counts once.
         return (supply.filled_on, last_on) if supply.is_counted and not supply.is_repeat else None
     if supply.holds("opioid") or (rule == "opioid_with_benzodiazepine" and supply.holds("benzodiazepine")):
-        return supply.counted_on
+        return supply.counted_on  # These are the first and the last day of use.
     return None
 
 

@@ -42,7 +42,7 @@ async def alerts_posted(context: DigestContext) -> list[DigestEntry]:
     """Return the alerts since the last digest that were not withdrawn, without their text (rules 27, 28)."""
     from_at, to_at = context.since_last
     return [
-        DigestEntry("posted by {by}", alert.alert_id, by=alert.author_id, task=alert.alert_id)
+        DigestEntry("posted by {by}", reference=alert.alert_id, by=alert.author_id, task=alert.alert_id)
         async for page in alerts.page_posted(context.tx, from_at=from_at, to_at=to_at)
         for alert in page
     ]
@@ -60,8 +60,9 @@ async def queries_refused(context: DigestContext) -> list[DigestEntry]:
     from_at, to_at = context.since_last
     return [
         DigestEntry(
+            # ``queries`` is the number of this user's searches that were refused with this error code.
             f"{refused.code.replace('_', ' ')}, {format_times(refused.queries)}",
-            refused.requester_id,
+            reference=refused.requester_id,
             task=f"{refused.requester_id} {refused.code}",
             newest=refused.last_at,
         )
@@ -87,7 +88,7 @@ async def reviews_missed(context: DigestContext) -> list[DigestEntry]:
     return [
         DigestEntry(
             f"{format_count(prescription_count, 'prescription')}, most recently on {format_date(date.fromisoformat(last_on))}",
-            prescriber,
+            reference=prescriber,
             task=prescriber,
             newest=last_on,
         )

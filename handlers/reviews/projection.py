@@ -117,6 +117,8 @@ def read_patient_record(row: Row) -> PatientRecord:
         ingredients,
         flags,
     ) = row[FILL_COLUMNS]
+    # The prescriber is identified by the DEA number or, without one, by the National Provider Identifier. A compound's
+    # ingredients take the place of its product ID.
     return PatientRecord(
         to_month_number(filled_on),
         patient_key(Person(last_name, first_name, born_on, gender, zip_code, species)),
@@ -131,6 +133,7 @@ def read_patient_record(row: Row) -> PatientRecord:
         min(written_on, filled_on),  # A date written after the date filled is a mistake.
         days_supply,
         ingredients or product_id,
+        # This says whether the record creates a duty to review. Exempt records and those for animals do not.
         compute_duty(flags, is_animal=is_animal(species)),
     )
 
@@ -153,6 +156,7 @@ async def count_new(
         recount_from |= dict.fromkeys(reviewed_keys & merged_or_split, _FROM_FIRST_RECORD)
 
     new_records = ((record.patient_key, record) for record in records if record.patient_key not in recount_from)
+    # This keeps the records that create a duty to review, each as a patient, a record and its DEA schedule.
     controlled_fills = await load_scheduled_fills(tx, new_records)
     new_reviews = [review for review in found if review.patient_key not in merged_or_split]
     changed_days = [((patient, record.prescriber), record.filled_on) for patient, record, _ in controlled_fills]
@@ -217,6 +221,7 @@ async def recount_marked_patients(tx: Transaction, marks: Iterable[RecountMark],
     courses = _build_courses((), controlled_fills, review_days, policy)
     courses += [course for course in stored_courses if course.ends_on < recount_from[course.patient_id]]
 
+    # Alerts may need an earlier start than courses do, because an ongoing alert is counted from the first record.
     alerts_since = await find_recount_days(tx, recount_from, policy, possible_matches)
     evidence_by_alert = await find_crossings_with_evidence(
         tx, lookup, alerts_since, stored_courses, policy, possible_matches
@@ -265,6 +270,7 @@ async def _find_affected_patients(
     """
     while True:
         lookup = await load_patient_lookup(tx, marked_days)
+        # This has each affected patient's earliest marked day.
         recount_from = lookup.since(marked_days)
         pending_matches = (
             await proposals.load_open_pairs(tx, recount_from) if any(list_enabled_rules(policy)) else set()

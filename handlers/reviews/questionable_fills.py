@@ -25,6 +25,7 @@ _CORRECTED_DAYS_MAX: Final = 3
 def find_worst_case_supplies(supplies: Collection[Supply]) -> dict[RecordKey, Supply]:
     """Return each questionable opioid supply in its worst case, under its original key."""
     opioids = sorted((supply for supply in supplies if supply.holds("opioid")), key=attrgetter("received_on"))
+    # ``flag_repeats`` returns the same supplies with the suspected duplicates flagged.
     flagged_by_key = {supply.key: supply for supply in flag_repeats(opioids)}
     worst_cases = {}
     for supply in opioids:
@@ -43,13 +44,13 @@ def _concentrate_dose(supply: Supply) -> Supply:
 
     For example, 6 morphine milligram equivalents (MME) a day for a stated 300 days become 60 MME a day for 30 days.
     """
-    if not supply.is_doubted:
+    if not supply.is_doubted:  # The days' supply is plausible.
         return supply
     mme = daily_mme(supply)
     if not mme:
         return supply
     believed_days = supply.days
-    return replace(supply, days_supply=believed_days, dose=Dose(mme * supply.days_supply / believed_days))
+    return replace(supply, days_supply=believed_days, dose=Dose(mme=mme * supply.days_supply / believed_days))
 
 
 def _may_be_another_fill(repeat: Supply, counted: Supply) -> bool:

@@ -81,7 +81,7 @@ def _estimate_questionable_days(supplies: Iterable[Supply]) -> Iterator[Supply]:
     """
     last_questionable_on: dict[_GroupKey, date] = {}
     for supply in supplies:
-        if not supply.is_doubted:
+        if not supply.is_doubted:  # The days' supply is plausible.
             yield supply
             continue
         previous_on = last_questionable_on.get(supply.same_medicine, date.min)
@@ -278,6 +278,9 @@ def _append_to_chain(earlier: _Link, link: _Link, gained_days: int) -> None:
 
     A patient who is always two days early saves up at most a quarter of a supply. Beyond that the fill is shortened, so that
     the dose does not double and the last day does not drift into the future.
+
+    ``Supply.placed`` returns a copy that is used on other days. Its ``days_cut`` shortens the supply. ``days_early`` and
+    ``days_saved`` tell the reader of a report what was left of the previous supply, and of all earlier supplies together.
     """
     previous = earlier.supply
     fill = link.supply

@@ -1,4 +1,8 @@
-"""Decide on which days prescribers are reminded of reviews, and recount a reminder just before it is sent (rule 55)."""
+"""Decide on which days prescribers are reminded of reviews, and recount a reminder just before it is sent (rule 55).
+
+A review is a prescriber's check of a patient's prescription history, and a treatment is a series of fills for one patient from
+one prescriber. The projection is the background job that applies new records and reviews to the stored treatments.
+"""
 
 from __future__ import annotations
 
@@ -72,10 +76,13 @@ async def _apply_new_reviews(tx: Transaction, listed: Sequence[Treatment], polic
     if not listed:
         return []
     first_days = earliest_days((treatment.patient_id, _first_day_of_new_reviews(treatment)) for treatment in listed)
+    # A patient ID begins with the patient key, under which reviews are stored. The lookup converts between the two, and follows
+    # merges.
     lookup = await load_patient_lookup(tx, {patient_id[:KEY_DIGITS] for patient_id in first_days})
     review_days: dict[tuple[str, str], set[str]] = defaultdict(set)
     for review in await reviews.load_reviews_by_start_day(tx, lookup.by_key(first_days)):
         for patient_id in lookup.reviewed_patients(review):
+            # A review counts under each of the prescriber's identifiers, such as DEA numbers.
             for number in review.numbers:
                 review_days[patient_id, number].add(review.reviewed_on)
     current = []

@@ -40,20 +40,21 @@ def flag_repeats(supplies: list[Supply]) -> list[Supply]:
     fill_numbers = {(prescription_number, fill_number) for _, prescription_number, _, fill_number, _, _ in keys}
     if len(fill_numbers) == len(supplies):
         return supplies
+    # This has the records of each fill that a pharmacy revised, oldest first.
     revised_fills = find_revised_fills(supplies)
     superseded = find_superseded(revised_fills)  # the key of each replaced record, with the key of its revision
-    marked = list(supplies)
+    flagged = list(supplies)
     for indexes in _group_alike(supplies, revised_fills, superseded):
         alike = [supplies[index] for index in indexes]
         for index, supply in zip(indexes, _flag_repeats(alike), strict=True):
-            marked[index] = supply
+            flagged[index] = supply
     older_by_revision = {revision: older for older, revision in superseded.items()}
-    for index, supply in enumerate(marked):
+    for index, supply in enumerate(flagged):
         if supply.key in superseded:
-            marked[index] = replace(supply, same_as=superseded[supply.key], is_repeat=True, is_superseded=True)
+            flagged[index] = replace(supply, same_as=superseded[supply.key], is_repeat=True, is_superseded=True)
         elif supply.key in older_by_revision and supply.same_as is None:
-            marked[index] = replace(supply, same_as=older_by_revision[supply.key])
-    return marked
+            flagged[index] = replace(supply, same_as=older_by_revision[supply.key])
+    return flagged
 
 
 def _group_alike(
@@ -73,6 +74,7 @@ def _group_alike(
         newest = newest_by_key.get(supply.key, supply)
         _, prescription_number, _, fill_number, _, partial_fill = newest.key
         if not partial_fill:
+            # ``same_medicine`` is the ingredient, form and release.
             groups[prescription_number, fill_number, newest.prescriber, newest.same_medicine].append(index)
         elif supply.key in newest_by_key:
             groups[newest.key].append(index)
@@ -82,6 +84,7 @@ def _group_alike(
 def _flag_repeats(alike: Sequence[Supply]) -> Iterator[Supply]:
     """Yield the records of one prescription number in order. Of each fill, the first record with the highest dose counts."""
     for records in _split_into_fills(alike):
+        # The dose is compared in morphine milligram equivalents, and then in milligrams.
         counted = max(records, key=lambda record: (daily_mme(record) or 0, record.daily_mg))
         # The counted record points to another record of its fill or, if it has none, of its prescription number.
         candidates = (*records[:2], *alike[:2])

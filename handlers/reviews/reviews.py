@@ -31,6 +31,7 @@ _NO_FILLS = (
 async def recorded(context: HandlerContext[ReviewRecorded]) -> Done:
     """Store a review for its prescriber. It counts from its own day on (rules 51, 52, 56)."""
     message = context.message
+    # ``acts_for`` is the reviewer or, for a delegate, the supervisor. ``field`` is the message field that a refusal names.
     actor = await resolve_actor(context, message.reviewer, message.on_behalf_of, field="reviewer")
     if message.reviewed_at > context.now:
         raise Refuse("in_the_future", "The review date and time cannot be in the future.", field="reviewed_at")
@@ -49,12 +50,14 @@ async def recorded(context: HandlerContext[ReviewRecorded]) -> Done:
         part=patient.part,
         reviewer_id=actor.account_id,
         prescriber_id=actor.acts_for,
+        # These are the prescriber's DEA numbers and National Provider Identifier.
         numbers=await reviews.load_prescriber_numbers(context.tx, actor.acts_for),
         reviewed_on=context.policy.local_date(message.reviewed_at),
         reviewed_at=message.reviewed_at,
-        seq=context.seq,
+        seq=context.seq,  # This is the message's sequence number.
         also_key=await find_alternate_key(context.tx, build_person(demographics)) if demographics else "",
     )
+    # The review is accepted in any case. If the patient has no fills, the reply adds a warning.
     result = {"patient_id": patient.patient_id}
     if demographics is None or await _has_fills(context.tx, patient.key, build_person(demographics)):
         return Done(result)

@@ -31,6 +31,7 @@ async def load_scheduled_fills(tx: Transaction, records: Iterable[tuple[str, Pat
     # Exempt records and those for animals have no duty.
     with_duty = [(patient, record) for patient, record in records if record.has_duty]
     product_ids = {record.product_id for _, record in with_duty}
+    # The product ID of a compound is the NDCs of its ingredients, separated by spaces.
     ndcs_by_product = {product_id: product_id.split() for product_id in product_ids}
     if not ndcs_by_product:
         return []
@@ -39,6 +40,7 @@ async def load_scheduled_fills(tx: Transaction, records: Iterable[tuple[str, Pat
         return []
     schedule_by_product, unknown_products = _look_up_schedules(ndcs_by_product, drug_table)
     unknown_keys = [record.key for _, record in with_duty if record.product_id in unknown_products]
+    # Only the record as it was submitted has the schedule that the pharmacy reported.
     original_texts = await supplies.load_original_texts(tx, unknown_keys)
     # This gives all records of one prescriber's account the same prescriber number.
     attributed = await attribute_records(tx, [record for _, record in with_duty])

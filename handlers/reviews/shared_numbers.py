@@ -1,6 +1,7 @@
 """Tell apart the prescribers who write under one DEA number without a suffix, as a hospital's residents do (rule 21).
 
 Two records are by different prescribers only if both the NPI and the name differ. A number that an account has is never split.
+The NPI is the National Provider Identifier, which belongs to one person.
 """
 
 from __future__ import annotations
@@ -80,6 +81,7 @@ async def separate_prescribers(
     This needs one query at most, and none unless a group has several NPIs under one DEA number.
     """
     disputed_by_group = [_find_disputed_numbers(group) for group in groups]
+    # These are the disputed DEA numbers that an account has.
     registered = await prescriber_numbers.find_dea_holders(tx, set[str]().union(*disputed_by_group))
     results = []
     for disputed in disputed_by_group:

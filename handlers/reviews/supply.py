@@ -54,7 +54,9 @@ _STATUS_FIELD: Final = "DSP01"
 _PRODUCT_TYPE_FIELD: Final = "DSP07"
 _UNIT_FIELD: Final = "DSP11"
 _DATE_SOLD_FIELD: Final = "DSP17"
-_NO_DOSE: Final = Dose(None, None)
+_INGREDIENT_QUANTITY_FIELD: Final = "CDI04"
+_INGREDIENT_UNIT_FIELD: Final = "CDI05"
+_NO_DOSE: Final = Dose(mme=None, buprenorphine_mg=None)
 _NEW_RECORD: Final = RecordVersion()
 _REVISION_CODES: Final = ("01", "REVISE")
 """DSP01 of a revision, in a file and in JSON."""
@@ -326,6 +328,7 @@ def build_supply(
     ndcs = record.products if kind in ("ndc", "compound") else ()
     # ``complete_drug`` fills in the details that an entry of the drug table leaves out.
     drugs = tuple(complete_drug(drug_table.monitored[ndc]) for ndc in ndcs if ndc in drug_table.monitored)
+    # The drug table also contains unmonitored products. A drug is identified if its class, such as opioid, is known.
     is_known = bool(ndcs) and all(ndc in drug_table for ndc in ndcs) and all(map(is_identified, drugs))
 
     dose = _NO_DOSE
@@ -338,7 +341,7 @@ def build_supply(
     if is_from_program and _is_methadone(drugs):
         # The CDC's factors do not apply to addiction treatment. The dose is given in milligrams, as for buprenorphine.
         methadone_mg = dose.mme and dose.mme / load_mme_factors()["methadone"]
-        dose = Dose(Decimal(0), methadone_mg)
+        dose = Dose(mme=Decimal(0), buprenorphine_mg=methadone_mg)
 
     filled_on = min(max(date.fromisoformat(record.filled_on), _FIRST_DAY), _LAST_DAY)
     sold_on = parse_day(fields(_DATE_SOLD_FIELD))
@@ -399,6 +402,7 @@ def find_report_date(row: Row, zone: tzinfo = UTC) -> date:
     """
     if row["revision"] == 1:
         return date.fromisoformat(row["received_on"])
+    # The column has the time of the transaction that last reported the record.
     if not row["said_at"]:
         return date.max
     received_on = date.fromisoformat(row["received_on"])
@@ -428,15 +432,15 @@ def _calculate_compound_dose(
         drug = complete_drug(known.monitored[ndc])
         if drug.drug_class != "opioid":
             continue
-        quantity = canonical_quantity(ingredient("CDI04"))
-        ingredient_unit = ingredient("CDI05")
+        quantity = canonical_quantity(ingredient(_INGREDIENT_QUANTITY_FIELD))
+        ingredient_unit = ingredient(_INGREDIENT_UNIT_FIELD)
         if drug.route != "oral" or not ingredient_unit or quantity in ("", record.quantity):
             return _NO_DOSE
         doses.append(daily_dose(drug, quantity, ingredient_unit, record.days_supply))
     amounts = [dose.mme for dose in doses if dose.mme is not None]
     if not amounts or len(amounts) != len(doses):
         return _NO_DOSE
-    return Dose(sum(amounts, Decimal(0)), None)
+    return Dose(mme=sum(amounts, Decimal(0)))
 
 
 def read_reported_schedules(record: PatientRecord, text: str, fields: Original, drug_table: DrugLookup) -> set[str]:

@@ -31,6 +31,8 @@ async def clinical_alerts(context: Context) -> AsyncIterator[None]:
     """
     tx = context.tx
     today = context.today
+    # An alert is raised on the day when the threshold was reached, and may be detected later. It is emailed only if it was raised
+    # within the alert window, and detected within ``EMAIL_PERIOD``.
     raised_from = today - timedelta(days=context.policy.alert_window_days)
     last_run_on = await sweep_runs.find_previous_run_date(tx, "clinical_alerts", today) or today - timedelta(days=1)
     # Each count has the alerts that were detected (``noticed_on``) for one DEA number or NPI on one day.
@@ -73,7 +75,7 @@ def _send_alert_digest(
         prescriber.email,
         variables,
         occasion=f"{prescriber.account_id}:{noticed_on.isoformat()}",
-        is_per_address=False,
+        is_per_address=False,  # A changed email address does not get a second copy.
         due_at=context.reminders_due_at,
     )
 
@@ -113,6 +115,6 @@ def _send_review_digest(context: Context, prescriber: Prescriber, counts: Review
         prescriber.email,
         {"name": prescriber.name, "due_count": counts.due, "overdue_count": counts.overdue},
         occasion=f"{prescriber.account_id}:{context.occasion}",
-        is_per_address=False,
+        is_per_address=False,  # A changed email address does not get a second copy.
         due_at=context.reminders_due_at,
     )

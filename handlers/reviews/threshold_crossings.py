@@ -169,10 +169,12 @@ async def _load_fills(
     window_days = policy.alert_window_days
     lookback_days = max(LOOKBACK_DAYS, window_days)
     first_months = {}
+    # Records are stored by patient key and month, so each patient's first day is converted to a month for each of their keys.
     for patient_key, day in lookup.by_key(first_days).items():
         first_months[patient_key] = to_month_number(add_days(day, -lookback_days) if day else "")
     records = await treatments.load_patient_records(tx, first_months)
     relevant: dict[RecordKey, tuple[str, PatientRecord]] = {}
+    # This gives all records of one prescriber's account the same prescriber number.
     for record in await attribute_records(tx, records):
         patient_id = lookup.owner_of(record)
         if patient_id is not None and may_count(record, first_days[patient_id], window_days):
@@ -188,11 +190,13 @@ async def _load_fills(
         if row is None:
             continue
         reported_at = row["said_at"]
+        # This returns None for a record that alerts ignore, such as an animal's.
         supply = build_alert_supply(record, row, drug_table, time_zone, reported_at=reported_at)
         if supply is None:
             continue
         # The flag ``RETURNED`` is on a person's record that an earlier release stored as an animal's.
         counts_as_imported = is_imported(reported_at) or RETURNED in row["marks"]
+        # ``seq`` is the sequence number of the message that stored the record.
         is_earlier = row["seq"] <= last_seq_before_upgrade
         fills[key] = _Fill(patient_id, supply, row, counts_as_imported, is_earlier)
     return fills
@@ -206,6 +210,7 @@ async def _group_fills(tx: Transaction, fills: Mapping[RecordKey, _Fill]) -> lis
     uniform = [patient for patient, own_fills in by_patient.items() if _have_same_details(own_fills.values())]
     groups = []
     for match in await load_alert_groups(tx, by_patient, uniform=uniform):
+        # A person's ``entries`` are their parsed records, and an entry's ``record`` is the key of its fill.
         record_keys = (entry.record for person in match.persons for entry in person.entries)
         person_ids = [person.patient_id for person in match.persons]
         matched_fills = {key: fills[key] for key in record_keys if key in fills}
@@ -258,6 +263,7 @@ def _have_same_details(fills: Collection[_Fill]) -> bool:
     if len(reported_texts) == 1:
         return True
     entries = parse_distinct_records(fill.row for fill in fills)
+    # Traits are the middle name, suffix, identity numbers and an animal's name.
     details = {(entry.traits, entry.zip, entry.original(_STREET_FIELD)) for entry in entries}
     return len(details) == 1
 

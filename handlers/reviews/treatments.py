@@ -121,6 +121,9 @@ def apply_reviews(course: Treatment, reviewed_on: Collection[str], policy: Polic
     ends before the first reminder, has no next review. No review is due before the duty takes effect, and a course that began
     earlier counts from that day if it has no review.
 
+    ``reviewed_on`` has the days on which the prescriber reviewed the patient. A course's ``prescribed_on`` is the date on which
+    its first prescription was written, ``began_on`` is its first fill date, and ``ends_on`` includes the allowed gap.
+
     The steps are not separate functions, because this runs for every course that the projection touches.
     """
     # Apply the reviews. ``missed`` has the dates written that had no timely review, separated by spaces.
@@ -146,6 +149,7 @@ def apply_reviews(course: Treatment, reviewed_on: Collection[str], policy: Polic
         interval_days = policy.review_days_schedule_v if course.is_schedule_v_only else policy.review_days
         interval_start = last_review_on or max(course.began_on, duty_start)
         due_on = max(add_days(interval_start, interval_days), duty_start)
+        # The setting lists how many days before the due date each reminder is sent.
         reminder_lead_days = max(policy.review_reminder_days or (0,))
         if add_days(due_on, -reminder_lead_days) > course.ends_on:
             due_on = None
