@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from datetime import date, datetime, time
-from typing import Any, Generic
+from typing import TYPE_CHECKING, Any, Generic
 
 from pydantic import JsonValue
 from typing_extensions import TypeVar
@@ -15,11 +15,13 @@ from handlers.program.publishers import Publishers
 from handlers.program.roles import Roles, standard_roles
 from handlers.secrets import Vault
 from messages.envelope import Envelope
-from messages.lists.programme import Office
 from messages.message import Message
 from store.contract import Transaction
 from store.messaging.outbox import OutgoingMessage
 from store.operations.audit import AuditKeys
+
+if TYPE_CHECKING:  # Importing it loads all models of the patient report, which short commands do not need.
+    from messages.lists.programme import Office
 
 M = TypeVar("M", bound=Message)
 P = TypeVar("P", default=None)

@@ -34,8 +34,10 @@ class OldPaths:
             module, _, name = old.partition(":")
             if name:
                 self._old_names_by_module.setdefault(module, {})[name] = new
-            while module := module.rpartition(".")[0]:
-                self._parent_packages.add(module)
+        for module in (*self._moved_modules, *self._old_names_by_module):
+            package = module
+            while package := package.rpartition(".")[0]:
+                self._parent_packages.add(package)
 
     def find_spec(self, name: str, path: Sequence[str] | None, _target: ModuleType | None = None) -> ModuleSpec | None:
         """Return the spec for an old path, or for a module that must also provide old names. Otherwise return None."""
@@ -168,7 +170,7 @@ def _accept_old_keywords(function: Callable[..., Any], keywords: tuple[str, ...]
         return {new_names.get(name, name): value for name, value in kwargs.items()}
 
     def call(*args: object, **kwargs: object) -> object:
-        return function(*args, **translate(kwargs))
+        return function(*args, **translate(kwargs)) if kwargs else function(*args)
 
     async def call_async(*args: object, **kwargs: object) -> object:
         return await function(*args, **translate(kwargs))

@@ -16,7 +16,6 @@ from handlers.program.publishers import Publishers
 from handlers.program.roles import load_roles
 from handlers.secrets import Vault
 from messages.errors import Misconfigured, PmpError
-from messages.lists.programme import Office
 from notifier.address import DEFAULT_DISCLAIMER, Sender
 from store.contract import Store, is_postgres
 from store.engines.sqlite import open_sqlite
@@ -94,6 +93,8 @@ async def _examine_ownership(settings: Settings) -> list[Finding]:
 
 def build_programme(settings: Settings) -> Programme:
     """Return the program's rules and people for handlers and sweeps."""
+    from messages.lists.programme import Office  # noqa: PLC0415 - slow, and most commands do not need it
+
     return Programme(
         policy=settings.programme,
         vault=Vault(settings.private_keys()),

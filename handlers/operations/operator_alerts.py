@@ -13,15 +13,15 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
-from datetime import date, datetime, timedelta
+from datetime import date, datetime, time, timedelta
 from typing import Final
 
-from handlers.operations import bounces, component_failures, recoverability
+from handlers.operations import bounce_waves, component_failures, recoverability
 from handlers.operations.alert_help import HELP, Urgency
 from handlers.operations.alert_keys import COMPONENT_FAILS, describe_component, parse_alert_key
 from handlers.program.dates import format_age, format_count
 from handlers.program.policy import Policy
-from handlers.sweeps import AnySweep, IntervalSweep, sweeps
+from handlers.program.schedule import SCHEDULE
 from messages.message import kinds
 from messages.values.date_display import format_date
 from store.contract import Transaction
@@ -104,7 +104,7 @@ async def take_snapshot(tx: Transaction, policy: Policy, now: datetime) -> Snaps
     alerts += _check_drug_table(await drugs.last_loads(tx), now, policy)
     alerts += _check_future_runs(await clocks.last_future_run(tx, policy.local_date(now), now))
     alerts += _check_recovery(await journal.open_findings(tx))
-    alerts += _check_bounces(await bounces.count_wave_recipients(tx, status))
+    alerts += _check_bounces(await bounce_waves.count_wave_recipients(tx, status))
     if risk := recoverability.find_worst_risk(await coverage.read(tx), now):
         alerts.append(
             OperatorAlert(risk.name, HELP[risk.name].urgency, risk.text, risk.detail, HELP[risk.name].command)
@@ -316,17 +316,17 @@ def list_late_sweeps(status: Status, pauses: Sequence[Pause], policy: Policy) ->
     paused_components = _list_paused_components(pauses)
     return [
         name
-        for name, sweep in sweeps().items()
-        if name not in paused_components and _is_sweep_late(sweep, last_runs.get(name), status.seen_at, policy)
+        for name, schedule in SCHEDULE.items()
+        if name not in paused_components and _is_sweep_late(schedule, last_runs.get(name), status.seen_at, policy)
     ]
 
 
-def _is_sweep_late(sweep: AnySweep, last_run: LastRun | None, now: datetime, policy: Policy) -> bool:
-    if isinstance(sweep, IntervalSweep):
+def _is_sweep_late(schedule: time | timedelta, last_run: LastRun | None, now: datetime, policy: Policy) -> bool:
+    if isinstance(schedule, timedelta):
         ran_at = last_run.ran_at if last_run else None
-        return ran_at is None or now - ran_at > sweep.every + _INTERVAL_LATE
+        return ran_at is None or now - ran_at > schedule + _INTERVAL_LATE
     today = policy.local_date(now)
-    due_at = datetime.combine(today, sweep.at, tzinfo=policy.zone)
+    due_at = datetime.combine(today, schedule, tzinfo=policy.zone)
     has_run_today = last_run is not None and last_run.for_date >= today.isoformat()
     return now - due_at > _DAILY_LATE and not has_run_today
 

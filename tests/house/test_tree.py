@@ -9,8 +9,9 @@ from pathlib import Path
 
 import pytest
 
+from handlers.program.schedule import SCHEDULE
 from handlers.registry import handlers
-from handlers.sweeps import sweeps
+from handlers.sweeps import IntervalSweep, sweeps
 from messages.message import kinds
 from notifier.catalog import load_catalog
 from store.statements import migrations, statements
@@ -33,6 +34,11 @@ def test_every_kind_has_a_handler_and_every_sweep_its_hour() -> None:
     """The registries pair by name and refuse to start when one is missing."""
     assert set(handlers()) == set(kinds())
     assert sweeps()
+
+
+def test_the_schedule_for_health_checks_has_the_time_of_every_sweep() -> None:
+    declared = {name: sweep.every if isinstance(sweep, IntervalSweep) else sweep.at for name, sweep in sweeps().items()}
+    assert list(SCHEDULE.items()) == list(declared.items()), "Update handlers/program/schedule.py."
 
 
 def test_every_notice_that_is_staged_has_a_template() -> None:

@@ -11,7 +11,8 @@ from tests.helpers.tools import environment_with
 from tests.house.test_tree import ROOT
 from tests.integration.test_entrance import Client, client, site
 from workers.factory import now, open_store
-from workers.local.sample_account import TEST_ACCOUNT, add_test_account
+from workers.local.sample_account import add_test_account
+from workers.local.site_file import TEST_ACCOUNT
 
 __all__ = ["client", "site"]  # fixtures
 

@@ -1,7 +1,7 @@
 """Run one command, and turn errors into exit codes and messages. This module also has what several commands share.
 
 The store is the database. The journal is an optional RabbitMQ stream of database changes, from which a restored backup is
-brought up to date. A ``Decision`` holds an operator's name and reason (``--why``) for the audit trail.
+brought up to date.
 """
 
 from __future__ import annotations
@@ -10,7 +10,7 @@ import logging
 import os
 import select
 import sys
-from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
+from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager, nullcontext
 from datetime import UTC, date, datetime, tzinfo
 from importlib import metadata
@@ -26,13 +26,11 @@ from store.contract import Conflict, Store, is_postgres
 from store.engines import age
 from workers.cli.commands import COMMANDS
 from workers.cli.journaling import journal_changes
-from workers.cli.output import ProgressBar, print_json, print_line, progress_bar
 from workers.command_support.errors import WrongUse as WrongUse  # noqa: PLC0414 - the commands import it from here
 from workers.command_support.terminal import print_notice
-from workers.factory import build_operator, now, open_store, use_patient_secret
+from workers.factory import open_store, use_patient_secret
 from workers.infrastructure import logs
 from workers.local.site_file import with_running_site_settings
-from workers.operator_tools.operator_actions import Action, Decision, ExtraArguments
 from workers.settings import Settings, load_settings
 from workers.settings.descriptions import describe_settings
 from workers.settings.sources import warn_of_unknown_variables
@@ -293,99 +291,3 @@ def _parse_date_or_time(text: str) -> datetime:
         return datetime.combine(read_date(text), datetime.min.time())
     except ValueError:
         return datetime.fromisoformat(text)
-
-
-# Actions of an operator on several rows: by number, or all that match.
-
-
-def build_decision(settings: Settings, reason: str) -> Decision:
-    """Return the operator's decision with its reason.
-
-    Raises:
-        WrongUse: the reason is empty.
-    """
-    if not reason.strip():
-        raise WrongUse("--why cannot be empty. Enter the reason for this action, which will be recorded.")
-    return Decision(build_operator(settings), reason, now)
-
-
-async def apply_operator_action(
-    action: Action,
-    numbers: Sequence[int],
-    matching: Callable[[Store], Awaitable[Sequence[int]]] | None,
-    *,
-    words: tuple[str, str],
-    has_filters: bool,
-    reason: str,
-    dry_run: bool,
-    json: bool,
-    extra: ExtraArguments = lambda _: {},
-) -> tuple[int, Sequence[int]]:
-    """Apply an operator's action to rows and print the result. Return the exit code and the numbers of the changed rows.
-
-    Args:
-        action: The action, such as replaying dead letters.
-        numbers: The numbers of the rows that the operator names.
-        matching: Returns the numbers of all rows that match the filters. None without ``--all-matching``.
-        words: The action's past participle (``replayed``), and the JSON key for the rows whose state did not allow it.
-        has_filters: Whether the operator gave filters.
-        reason: The operator's reason.
-        dry_run: Whether to print only what would happen.
-        json: Whether to print JSON.
-        extra: Returns additional arguments of the action for the first row, the second row, and so on.
-
-    Raises:
-        WrongUse: The options conflict, or there is no reason.
-    """
-    if bool(numbers) == bool(matching):
-        raise WrongUse("Specify either numbers or --all-matching.")
-    if numbers and has_filters:
-        raise WrongUse("Filters can only be used with --all-matching, not with numbers.")
-    settings = load_site_settings()
-    operator_decision = build_decision(settings, reason)
-    participle, skipped_key = words
-    async with store_to_change(settings, dry_run=dry_run) as store:
-        selected = await matching(store) if matching else numbers
-        if dry_run:
-            changed = await action.find_eligible(store, selected)
-        else:
-            outcomes = action.perform(store, selected, operator_decision, extra)
-            with progress_bar(action.name.capitalize(), len(selected), quiet=json) as bar:
-                changed = await _collect_changed_rows(outcomes, bar, total=len(selected), participle=participle)
-    changed_set = set(changed)
-    skipped = [number for number in selected if number not in changed_set]
-    if json:
-        print_json({"act": action.name, "dry_run": dry_run, "numbers": changed, skipped_key: skipped})
-    else:
-        _print_action_result(action, participle, len(changed), skipped, dry_run=dry_run)
-    return EXIT_FAILURE if skipped else EXIT_OK, changed
-
-
-async def _collect_changed_rows(
-    outcomes: AsyncIterator[tuple[int, bool]], bar: ProgressBar, *, total: int, participle: str
-) -> list[int]:
-    """Run an action to its end and return the changed rows. If it fails, tell the operator how far it got."""
-    changed = []
-    try:
-        async for number, was_changed in outcomes:
-            if was_changed:
-                changed.append(number)
-            bar.advance()
-    except PmpError:
-        print_notice(
-            f"{len(changed)} of {total} were {participle} before this error. Run the command again to process the rest."
-        )
-        raise
-    return changed
-
-
-def _print_action_result(
-    action: Action, participle: str, changed_count: int, skipped: Sequence[int], *, dry_run: bool
-) -> None:
-    if dry_run:
-        print_line(f"Would be {participle}: {changed_count}. Nothing was changed.")
-    else:
-        print_line(f"{participle.capitalize()}: {changed_count}.")
-    if skipped:
-        allowed_states = " or ".join(sorted(action.states))
-        print_line(f"Not {participle}: {', '.join(map(str, skipped))}. The state must be {allowed_states}.")

@@ -10,8 +10,8 @@ from store.accounts import accounts
 from store.contract import Store, Transaction
 from store.registration import registrations
 from store.reviews import projection_progress
+from workers.local.site_file import TEST_ACCOUNT
 
-TEST_ACCOUNT: Final = "TEST-PRESCRIBER"
 PLACEHOLDER_PASSWORD: Final = f"none.{'A' * 64}"
 """A registration message needs a value that looks like an encrypted password. This one is never decrypted."""
 

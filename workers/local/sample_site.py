@@ -27,7 +27,8 @@ from store.registration import agencies
 from store.reviews import projection_progress
 from workers.client import Publisher
 from workers.local.private import write_owner_only_file
-from workers.local.sample_account import PLACEHOLDER_PASSWORD, TEST_ACCOUNT, open_approved_account
+from workers.local.sample_account import PLACEHOLDER_PASSWORD, open_approved_account
+from workers.local.site_file import TEST_ACCOUNT
 from workers.local.without_samples import is_without_samples
 
 LOGINS_FILE: Final = "sample-logins"

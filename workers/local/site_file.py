@@ -17,11 +17,12 @@ from handlers.program.publishers import build_full_permissions
 from workers.local.keys import KEY_ID, SEALING_KEY, read_sealing_key, with_store_keys
 from workers.local.portal_user import PORTAL_USER, with_portal_user
 from workers.local.private import write_owner_only_file
-from workers.local.sample_account import TEST_ACCOUNT
 from workers.settings import Settings
 
 LOCAL = Path(".local")
 SITE_FILE = "env"
+TEST_ACCOUNT = "TEST-PRESCRIBER"
+"""The account ID of the made-up prescriber that a local development site has."""
 _HEADER = """\
 # Connection settings for `pmp up`. Only you can read this file, because it contains passwords.
 # In a shell: set -a; . .local/env; set +a     In Node.js: node --env-file=.local/env client.js

@@ -10,7 +10,7 @@ from store.accounts import accounts
 from store.contract import Store, Transaction
 from store.dispensing import drugs
 from store.operations import audit, overview
-from workers.local.sample_account import TEST_ACCOUNT
+from workers.local.site_file import TEST_ACCOUNT
 
 _AUDIT_SUBJECT: Final = "site without samples"
 """The decision is stored as an operator's action in the audit trail, under this subject."""

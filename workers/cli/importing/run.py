@@ -18,16 +18,8 @@ from cyclopts import Parameter
 from pydantic import ValidationError
 
 from messages.import_ import ImportStarted
-from workers.cli.app import (
-    EXIT_FAILURE,
-    EXIT_OK,
-    AsJson,
-    ReasonOption,
-    TimeoutOption,
-    WrongUse,
-    build_decision,
-    require_broker_url,
-)
+from workers.cli.app import EXIT_FAILURE, EXIT_OK, AsJson, ReasonOption, TimeoutOption, WrongUse, require_broker_url
+from workers.cli.bulk_actions import build_decision
 from workers.cli.importing.profile_output import print_profile
 from workers.cli.output import ProgressBar, print_json, print_line, progress_bar
 from workers.client import Publisher

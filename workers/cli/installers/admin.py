@@ -22,10 +22,10 @@ from workers.cli.app import (
     AsJson,
     ReasonOption,
     WrongUse,
-    build_decision,
     load_site_settings,
     require_broker_url,
 )
+from workers.cli.bulk_actions import build_decision
 from workers.cli.output import print_json, print_wrapped
 from workers.cli.program_staff.submissions import print_reply
 from workers.client import Publisher

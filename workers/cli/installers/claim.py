@@ -10,15 +10,8 @@ from functools import partial
 
 from handlers.program.dates import format_count
 from workers.broker.queue_depths import depths
-from workers.cli.app import (
-    EXIT_FAILURE,
-    EXIT_OK,
-    AsJson,
-    ReasonOption,
-    build_decision,
-    load_site_settings,
-    require_broker_url,
-)
+from workers.cli.app import EXIT_FAILURE, EXIT_OK, AsJson, ReasonOption, load_site_settings, require_broker_url
+from workers.cli.bulk_actions import build_decision
 from workers.cli.output import print_result
 from workers.command_support.terminal import print_notice
 from workers.factory import open_store

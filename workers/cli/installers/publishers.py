@@ -26,12 +26,12 @@ from workers.cli.app import (
     AsJson,
     ReasonOption,
     WrongUse,
-    build_decision,
     load_site_settings,
     open_existing_store,
     require_broker_url,
     store_to_change,
 )
+from workers.cli.bulk_actions import build_decision
 from workers.cli.output import print_json, print_line, print_result
 from workers.command_support.terminal import print_notice
 from workers.factory import build_management_client

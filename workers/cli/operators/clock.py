@@ -5,7 +5,8 @@ from __future__ import annotations
 from messages.values.date_display import format_date
 from store.contract import Transaction
 from store.operations import clocks
-from workers.cli.app import AsJson, ReasonOption, build_decision, load_site_settings, store_to_change
+from workers.cli.app import AsJson, ReasonOption, load_site_settings, store_to_change
+from workers.cli.bulk_actions import build_decision
 from workers.cli.output import print_json, print_line
 
 

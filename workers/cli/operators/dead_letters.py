@@ -35,11 +35,10 @@ from workers.cli.app import (
     DryRun,
     ReasonOption,
     WrongUse,
-    apply_operator_action,
-    build_decision,
     load_site_settings,
     open_existing_store,
 )
+from workers.cli.bulk_actions import apply_operator_action, build_decision
 from workers.cli.output import print_fields, print_json, print_line, print_list, print_next_step
 from workers.factory import build_programme, now
 from workers.operator_tools.operator_actions import (

@@ -22,12 +22,11 @@ from workers.cli.app import (
     DryRun,
     LimitOption,
     ReasonOption,
-    apply_operator_action,
-    build_decision,
     choice_to_filter,
     load_site_settings,
     open_existing_store,
 )
+from workers.cli.bulk_actions import apply_operator_action, build_decision
 from workers.cli.output import print_json, print_line, print_list
 from workers.factory import now
 from workers.operator_tools.operator_actions import (

@@ -14,16 +14,8 @@ from handlers.sweeps import sweeps
 from messages.message import families
 from store.operations import paused
 from workers.broker.topology import plan
-from workers.cli.app import (
-    EXIT_FAILURE,
-    EXIT_OK,
-    AsJson,
-    ReasonOption,
-    WrongUse,
-    build_decision,
-    load_site_settings,
-    store_to_change,
-)
+from workers.cli.app import EXIT_FAILURE, EXIT_OK, AsJson, ReasonOption, WrongUse, load_site_settings, store_to_change
+from workers.cli.bulk_actions import build_decision
 from workers.cli.output import print_json, print_line
 
 Part = Annotated[

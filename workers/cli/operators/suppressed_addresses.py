@@ -23,11 +23,11 @@ from workers.cli.app import (
     DryRun,
     ReasonOption,
     WrongUse,
-    build_decision,
     load_site_settings,
     open_existing_store,
     store_to_change,
 )
+from workers.cli.bulk_actions import build_decision
 from workers.cli.output import format_timestamp, print_json, print_line, print_list
 from workers.command_support.terminal import print_notice
 from workers.operator_tools.operator_actions import Decision

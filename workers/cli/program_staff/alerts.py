@@ -13,11 +13,11 @@ from workers.cli.app import (
     AsJson,
     LimitOption,
     ReasonOption,
-    build_decision,
     choice_to_filter,
     load_site_settings,
     open_existing_store,
 )
+from workers.cli.bulk_actions import build_decision
 from workers.cli.output import format_timestamp, print_fields, print_json, print_list
 from workers.operator_tools.operator_actions import read_alert
 

@@ -24,15 +24,8 @@ from handlers.switching.exports import TABLES, Lines, Table
 from messages.errors import Invalid
 from store.contract import Row, Store, Transaction
 from store.switching.exports import Query
-from workers.cli.app import (
-    AsJson,
-    ReasonOption,
-    WrongUse,
-    build_decision,
-    load_site_settings,
-    parse_date_option,
-    store_to_change,
-)
+from workers.cli.app import AsJson, ReasonOption, WrongUse, load_site_settings, parse_date_option, store_to_change
+from workers.cli.bulk_actions import build_decision
 from workers.cli.output import print_json, print_line, progress_bar
 from workers.command_support.files import check_writable, open_for_writing
 from workers.command_support.terminal import print_notice

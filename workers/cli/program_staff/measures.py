@@ -16,7 +16,8 @@ from handlers.measures.results import MEASURES
 from handlers.measures.tables import measures_csv, prescribers_csv
 from handlers.program.dates import format_count
 from messages.errors import Invalid
-from workers.cli.app import AsJson, ReasonOption, WrongUse, build_decision, load_site_settings, store_to_change
+from workers.cli.app import AsJson, ReasonOption, WrongUse, load_site_settings, store_to_change
+from workers.cli.bulk_actions import build_decision
 from workers.cli.output import print_json, print_line
 from workers.cli.program_staff.export import create_private_file
 from workers.command_support.terminal import print_notice

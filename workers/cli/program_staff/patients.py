@@ -36,11 +36,11 @@ from workers.cli.app import (
     LimitOption,
     ReasonOption,
     WrongUse,
-    build_decision,
     load_site_settings,
     open_existing_store,
     require_broker_url,
 )
+from workers.cli.bulk_actions import build_decision
 from workers.cli.output import print_json, print_line, print_list, print_table, print_wrapped
 from workers.cli.program_staff.submissions import print_reply
 from workers.client import Publisher

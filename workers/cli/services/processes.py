@@ -31,7 +31,6 @@ from workers.cli.app import (
     DryRun,
     ReasonOption,
     WrongUse,
-    build_decision,
     load_environment_settings,
     load_site_settings,
     open_existing_store,
@@ -40,6 +39,7 @@ from workers.cli.app import (
     store_to_change,
     warn_about_settings,
 )
+from workers.cli.bulk_actions import build_decision
 from workers.cli.output import ProgressBar, print_json, print_line, print_wrapped, progress_bar
 from workers.command_support.terminal import print_notice
 from workers.factory import build_programme, now, open_store

@@ -8,7 +8,7 @@ from datetime import datetime, timedelta
 import pytest
 
 from handlers.operations import operator_alerts
-from handlers.operations.bounces import count_wave_recipients
+from handlers.operations.bounce_waves import count_wave_recipients
 from handlers.outcomes import DONE, Outcome, Refuse
 from handlers.program.policy import Policy
 from messages.mail import MailAddressRestored, MailBounced, Permanence
