@@ -93,7 +93,7 @@ async def _examine_ownership(settings: Settings) -> list[Finding]:
 
 def build_programme(settings: Settings) -> Programme:
     """Return the program's rules and people for handlers and sweeps."""
-    from messages.lists.programme import Office  # noqa: PLC0415 - slow, and most commands do not need it
+    from messages.lists.programme import Office
 
     return Programme(
         policy=settings.programme,
