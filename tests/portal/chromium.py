@@ -82,7 +82,10 @@ async def take_step(page, title, answers, button):
 
 
 async def open_from_menu(page, name):
-    """Follow a link of the menu, after opening its group."""
+    """Follow a link of the menu, after opening its group. On a phone, the menu itself is opened first."""
+    toggle = page.locator(".menu-toggle:not([open]) summary")
+    if await toggle.is_visible():
+        await toggle.press("Enter")
     closed = page.locator(".menu details:not([open])", has=page.get_by_text(name, exact=True))
     if await closed.count():
         await closed.locator("summary").press("Enter")

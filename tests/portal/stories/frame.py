@@ -8,8 +8,8 @@ from playwright.async_api import expect
 from messages.account import AccountLoginSucceeded
 from messages.errors import NotAuthorised
 from messages.session import SessionChecked, session_hash
-from tests.portal.chromium import check, fill, press
-from tests.portal.people import Person
+from tests.portal.chromium import NARROW, WIDE, check, check_as_shown, fill, press, show_as
+from tests.portal.people import ADMIN, PRESCRIBER, Person
 from workers.client import Publisher
 
 
@@ -26,6 +26,42 @@ async def test_errors_get_the_focus_and_lead_to_their_fields(site):
     await check(page)
     await page.goto("/no-such-page")
     await check(page)
+
+
+@pytest.mark.parametrize("role", [PRESCRIBER, ADMIN])
+async def test_on_a_phone_the_header_is_small_and_the_menu_opens_without_scripts(site, role):
+    page = await site.browser(await site.person(role), viewport=NARROW, java_script_enabled=False)
+    await page.goto("/search")
+    header = page.get_by_role("banner")
+    toggle = header.get_by_text("Menu", exact=True)
+    controls = [header.get_by_role("link", name="Patient search"), header.get_by_role("button", name="Sign out")]
+    assert (await header.bounding_box())["height"] <= 80
+    for control in controls:
+        await expect(control).to_be_hidden()
+
+    for _ in ("skip link", "program name", "menu"):
+        await page.keyboard.press("Tab")
+    await expect(toggle).to_be_focused()
+    await page.keyboard.press("Enter")
+    for control in controls:
+        await expect(control).to_be_visible()
+
+    await page.keyboard.press("Enter")
+    await page.set_viewport_size(WIDE)
+    await expect(toggle).to_be_hidden()
+    for control in controls:
+        await expect(control).to_be_visible()
+
+
+async def test_the_open_menu_is_accessible_on_a_phone(site):
+    page = await site.browser(await site.person(ADMIN))
+    await page.goto("/admin/patients")
+    await check(page)
+    await show_as(page, NARROW, "light")
+    await page.get_by_text("Menu", exact=True).press("Enter")
+    await check_as_shown(page)
+    await show_as(page, NARROW, "dark")
+    await check_as_shown(page)
 
 
 async def test_a_user_is_warned_before_the_session_ends(site):
