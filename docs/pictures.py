@@ -38,7 +38,7 @@ async def take() -> None:
             await page.goto("/")
             await page.screenshot(path=FOLDER / "now.png")
             await page.goto(f"/failures/{cause}")
-            await page.click("text=Rehearse 200")
+            await page.click("button:has-text('Dry run')")
             await page.set_viewport_size({"width": 1100, "height": 800})
             await page.screenshot(path=FOLDER / "cause.png")
             await page.set_viewport_size({"width": 1100, "height": 680})

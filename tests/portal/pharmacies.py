@@ -47,10 +47,10 @@ async def pharmacy(site, submitters=("portal", PORTAL_USER), email="", kind="pha
 def dogs_tramadol(vet, today):
     """Return the answers to the form for one fill."""
     return {
-        "The patient is": "An animal", "Animal's name": "Rex", "Owner's first name": "Jo", "Owner's last name": "Larch",
+        "Patient type": "Animal", "Animal's name": "Rex", "Owner's first name": "Jo", "Owner's last name": "Larch",
         "Owner's date of birth": BORN_ON, "Owner's sex": "Female", "Street address": "1 Elm Street", "City": "Hartford",
         "ZIP code": "06103", "Prescription number": "V-17", "Date written": today, "Date filled": today,
-        "NDC": "0093-0058-01", "Quantity": "30", "Unit": "Each", "Days' supply": "10", "Payment": "Private pay",
+        "NDC": "0093-0058-01", "Quantity": "30", "Unit": "Each", "Days' supply": "10", "Payment type": "Private pay",
         "Prescriber's first name": vet.form["first_name"], "Prescriber's last name": vet.form["last_name"],
         "DEA number": vet.form["dea_number"],
     }  # fmt: skip

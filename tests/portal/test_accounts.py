@@ -10,7 +10,7 @@ from tests.portal.people import ADMIN, OFFICER
 
 async def opened(browser, person):
     await browser.open("/admin/accounts")
-    await browser.press("Search", {"Name, email address or number": person.form["last_name"]})
+    await browser.press("Search", {"Name, email address or ID number": person.form["last_name"]})
     return await browser.follow(person.name)
 
 
@@ -19,16 +19,23 @@ async def test_each_decision_is_confirmed_takes_effect_once_and_stays_in_the_his
     browser = await opened(await portal.browser(admin), officer)
     home = browser.path
     await browser.follow("Record training")
-    await browser.press("Record training", {"Day of the training": portal.today + timedelta(days=1)})
-    assert browser.error_at("Day of the training")
-    await browser.press("Record training", {"Day of the training": portal.today})
+    await browser.press("Record training", {"Training date": portal.today + timedelta(days=1)})
+    assert browser.error_at("Training date")
+    await browser.press("Record training", {"Training date": portal.today})
     assert "Record training" not in browser.text
 
     await browser.follow("Suspend account")
-    answers = {"Reason": "Broke the terms", "Explanation": "Shared <b>a</b> password.", "Day on which": portal.today}
+    answers = {
+        "Reason": "Violated the terms",
+        "Explanation": "Shared <b>a</b> password.",
+        "Reinstatement date": portal.today,
+    }
     await browser.press("Suspend account", answers)
-    assert (bool(browser.error_at("Day on which")), browser.value("Explanation")) == (True, answers["Explanation"])
-    click = browser.filled("Suspend account", {"Day on which": portal.today + timedelta(days=3)})
+    assert (bool(browser.error_at("Reinstatement date")), browser.value("Explanation")) == (
+        True,
+        answers["Explanation"],
+    )
+    click = browser.filled("Suspend account", {"Reinstatement date": portal.today + timedelta(days=3)})
     await browser.send(click)
     await browser.send(click)
     assert (browser.path, browser.text.count(answers["Explanation"])) == (home, 1)
@@ -36,7 +43,7 @@ async def test_each_decision_is_confirmed_takes_effect_once_and_stays_in_the_his
     for label, reason, notice in (
         ("Reinstate account", None, "account.reinstated"),
         ("Deactivate account", "Left the profession", "account.deactivated"),
-        ("Revoke access", "Another reason", "account.revoked"),
+        ("Revoke access", "Other", "account.revoked"),
     ):
         await browser.follow(label)
         await browser.press(label, reason and {"Reason": reason})
@@ -54,7 +61,7 @@ async def test_bad_searches_and_unknown_addresses_are_explained_and_others_are_r
         await browser.press("Search", {"Name": search})
         assert (bool(browser.error_at("Name")), browser.value("Name")) == (True, search)
     assert doctor.name in (await browser.press("Search", {"Name": doctor.form["dea_number"]})).text
-    assert "No account matches" in (await browser.press("Search", {"Show": "Revoked"})).text
+    assert "No matching accounts" in (await browser.press("Search", {"Status": "Revoked"})).text
     for path in ("/admin/accounts/nobody", f"/admin/accounts/{doctor.id}/promote"):
         assert (await browser.open(path)).status == 404
     other = await portal.browser(doctor)
@@ -65,7 +72,7 @@ async def test_bad_searches_and_unknown_addresses_are_explained_and_others_are_r
 async def test_a_reported_change_leads_from_todays_list_to_the_decision(portal):
     doctor = await portal.person()
     own, staff = await portal.browser(doctor), await portal.browser(await portal.person(ADMIN))
-    assert "Nothing waits" in (await staff.open("/admin/today")).text
+    assert "You have no tasks" in (await staff.open("/admin/today")).text
     await own.open("/account/details")
     await own.press("Save changes", {"Phone number": "call me", "Last name": "Okafor"})
     assert (bool(own.error_at("Phone number")), own.value("Last name")) == (True, "Okafor")
@@ -73,28 +80,28 @@ async def test_a_reported_change_leads_from_todays_list_to_the_decision(portal):
     assert "860-555-0142" in own.text
     assert "Robin Okafor: new last name, phone" in (await staff.open("/admin/today")).text
     await own.follow("Report a change in employment")
-    await own.press("Report this change", {"What is true now?": "I have retired"})
+    await own.press("Submit change", {"Current employment status": "I have retired"})
     await staff.open("/admin/today")
     await staff.follow("Robin Okafor")
     assert "they have retired" in staff.text
     await staff.follow("Keep account open")
     await staff.press("Keep account open")
-    assert "Nothing waits" in (await staff.open("/admin/today")).text
+    assert "You have no tasks" in (await staff.open("/admin/today")).text
 
 
 async def test_a_new_address_needs_the_password_and_its_link_works_once(portal):
     doctor = await portal.person()
     browser = await portal.browser(doctor)
     await browser.open("/account/email")
-    await browser.press("Send the link", {"New email address": "new@example.org", "Current password": "Wrong-2026!"})
+    await browser.press("Send link", {"New email address": "new@example.org", "Current password": "Wrong-2026!"})
     assert browser.error_at("Current password")
-    await browser.press("Send the link", {"Current password": doctor.password})
+    await browser.press("Send link", {"Current password": doctor.password})
     link, other = await portal.link("new@example.org"), await portal.browser()
     for path in ("/sign-in", "/confirm-address/"):
         await other.open(link)
-        await other.press("Confirm this address", {"Link from the email": link})
+        await other.press("Confirm email address", {"Link from the email": link})
         assert other.path.startswith(path)
-    assert "already used" in other.errors[0]
+    assert "already been used" in other.errors[0]
     doctor.email = "new@example.org"
     assert doctor.email in (await (await portal.browser(doctor)).open("/account")).text
 
@@ -102,18 +109,18 @@ async def test_a_new_address_needs_the_password_and_its_link_works_once(portal):
 async def test_terms_are_published_after_a_confirmation_and_only_once(portal):
     browser = await portal.browser(await portal.person(ADMIN))
     answers = {
-        "Name of the version": "2099/1",
-        "Day on which": portal.today + timedelta(days=9),
+        "Version name": "2099/1",
+        "Effective date": portal.today + timedelta(days=9),
         "Text": "Be <i>fair</i>.",
     }
     await browser.open("/admin/terms/new")
-    assert (await browser.press("Publish these terms", answers)).error_at("I have checked")
-    await browser.press("Publish these terms", {"I have checked": True})
-    assert "Coming" in browser.text
+    assert (await browser.press("Publish these terms", answers)).error_at("I have reviewed")
+    await browser.press("Publish these terms", {"I have reviewed": True})
+    assert "Scheduled" in browser.text
     assert answers["Text"] in browser.text
     await browser.open("/admin/terms/new")
-    await browser.press("Publish these terms", answers | {"I have checked": True})
-    assert "already published" in browser.error_at("Name of the version")
+    await browser.press("Publish these terms", answers | {"I have reviewed": True})
+    assert "already been published" in browser.error_at("Version name")
 
 
 async def test_an_administrator_removes_a_lost_second_factor(portal):
@@ -121,8 +128,8 @@ async def test_an_administrator_removes_a_lost_second_factor(portal):
     secrets = {"seed": SEED, "code": generate_code(SEED, portal.clock()), "recovery_codes": " ".join(RECOVERY_CODES)}
     await portal.does(AccountFactorAdded, account_id=doctor.id, **secrets)
     browser = await opened(await portal.browser(await portal.person(ADMIN)), doctor)
-    await browser.follow("Remove second factor")
-    await browser.press("Remove second factor", {"How you checked": "Called back."})
-    assert "Second factor Not set up" in browser.text
+    await browser.follow("Reset MFA")
+    await browser.press("Reset MFA", {"How you verified": "Called back."})
+    assert "Multi-factor authentication (MFA) Not set up" in browser.text
     assert "Called back." in browser.text
     await portal.mail(doctor.email, "account.factor_removed")

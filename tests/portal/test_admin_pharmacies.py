@@ -32,11 +32,12 @@ async def today(browser):
 async def test_a_veterinarian_is_added_reports_and_loses_access_when_removed(portal, admin):
     browser, dea = await portal.browser(admin), made_up().form["dea_number"]
     await (await browser.open("/admin/pharmacies")).follow("Add a pharmacy")
-    await browser.press("Add pharmacy", VET | {"Further contacts": "nurse@example.org, nurse"})
+    await browser.press("Add pharmacy", VET | {"Additional contacts": "nurse@example.org, nurse"})
     assert browser.error_at("DEA number").startswith("Enter a DEA number")
-    assert browser.error_at("Further contacts").startswith("Correct “nurse”")
+    assert browser.error_at("Additional contacts").startswith("“nurse” is not valid")
     await browser.press(
-        "Add pharmacy", {"DEA number": "AB12", "NPI": "1234567890", "Further contacts": "Oak, Lee <Nurse@example.org>"}
+        "Add pharmacy",
+        {"DEA number": "AB12", "NPI": "1234567890", "Additional contacts": "Oak, Lee <Nurse@example.org>"},
     )
     assert browser.error_at("DEA number").startswith("Check the DEA number")
     assert browser.error_at("NPI").startswith("Check the NPI")
@@ -51,18 +52,18 @@ async def test_a_veterinarian_is_added_reports_and_loses_access_when_removed(por
     link = await portal.link("nurse@example.org", "entry_link")
     await (await nurse.open(link)).press(nurse.main.all("button")[0].text, {"Link from the email": link})
     own = Pharmacy(dea, "", "", portal.clock().astimezone(portal.site.settings.zone))
-    await (await nurse.open("/reports/new")).press("Send the report", {"Report file": own.file("1", own.record("1"))})
-    assert nurse.title == "Your report is accepted"
+    await (await nurse.open("/reports/new")).press("Upload file", {"ASAP file": own.file("1", own.record("1"))})
+    assert nurse.title == "Submission accepted"
 
     await portal.store.write(lambda tx: publishers.add(tx, "vet-sftp", [dea]))
-    await browser.follow("Change details")
-    await browser.press("Save changes", {"Phone number": "860-555-0199", "Further contacts": ""})
+    await browser.follow("Edit details")
+    await browser.press("Save changes", {"Phone number": "860-555-0199", "Additional contacts": ""})
     assert "860-555-0199" in browser.text
-    assert "This portal The login “vet-sftp”" in browser.text
+    assert "This portal Submitter account “vet-sftp”" in browser.text
     assert (await nurse.open("/reports")).status == 403
 
     await (await browser.open("/admin/pharmacies/new")).press("Add pharmacy", VET | {"DEA number": dea})
-    assert browser.error_at("DEA number").startswith("Another pharmacy has this")
+    assert browser.error_at("DEA number").startswith("This DEA number is or was assigned to another pharmacy")
     for words, is_found in (("elan clinic", True), (dea.lower(), True), ("vet@", True), ("elan drugs", False)):
         await (await browser.open("/admin/pharmacies")).press("Search", {"Name, email": words})
         assert (VET["Name"] in browser.text) == is_found
@@ -77,10 +78,12 @@ async def test_a_missing_report_ends_with_an_exemption_or_a_closing(portal, admi
     assert "business days late" in browser.text
 
     assert exempt.dea not in await today(browser)
-    await (await browser.follow(exempt.name)).follow("Exempt or close temporarily")
-    await browser.press("Exempt", {"Reason": "Dispenses only samples", "Last day": portal.today - timedelta(days=99)})
-    assert browser.error_at("Last day") == "The last day cannot be before the first day."
-    await browser.press("Exempt", {"Last day": ("", "", "")})
+    await (await browser.follow(exempt.name)).follow("Add exemption or temporary closure")
+    await browser.press(
+        "Save exemption", {"Reason": "Dispenses only samples", "End date": portal.today - timedelta(days=99)}
+    )
+    assert browser.error_at("End date") == "The end date cannot be before the start date."
+    await browser.press("Save exemption", {"End date": ("", "", "")})
     await (await browser.follow("End exemption")).press("End exemption")
     assert "No end" not in browser.text
     assert exempt.name not in await today(browser)
@@ -88,23 +91,23 @@ async def test_a_missing_report_ends_with_an_exemption_or_a_closing(portal, admi
     await (await browser.follow(closed.name)).follow("Close pharmacy")
     await browser.press("Close pharmacy", {"Last day": portal.today})
     assert closed.name in await today(browser), "it still owes the days before"
-    await (await browser.follow(closed.name)).follow("Change closing")
-    await browser.press("Close pharmacy", {"Stop asking": True})
+    await (await browser.follow(closed.name)).follow("Edit closure")
+    await browser.press("Close pharmacy", {"Stop sending": True})
     assert "Missing reports" not in await today(browser)
-    assert "Nobody is late" in (await browser.open("/admin/pharmacies?state=late")).text
+    assert "No pharmacies are late" in (await browser.open("/admin/pharmacies?state=late")).text
 
     await (await browser.open(f"/admin/pharmacies/{closed.dea}/change")).press("Save changes")
     assert "Closed" in browser.text
-    await (await browser.follow("Change details")).press("Save changes", {"It is open again": True})
-    assert "Nothing overdue" in browser.text
+    await (await browser.follow("Edit details")).press("Save changes", {"Reopen this pharmacy": True})
+    assert "Up to date" in browser.text
 
 
 async def test_a_temporary_closing_owes_no_reports_and_exempts_no_fill(portal, admin):
     own, browser = await pharmacy(portal, submitters=("test",)), await portal.browser(admin)
     await browser.open(f"/admin/pharmacies/{own.dea}/exempt")
-    await browser.press("Exempt", {"Reason": "Temporarily closed"})
-    assert browser.error_at("Last day") == "Enter the last day on which it is closed."
-    await browser.press("Exempt", {"Last day": portal.today + timedelta(days=14)})
+    await browser.press("Save exemption", {"Reason": "Temporarily closed"})
+    assert browser.error_at("End date") == "Enter the end date of the temporary closure."
+    await browser.press("Save exemption", {"End date": portal.today + timedelta(days=14)})
     assert "Temporarily closed until" in browser.text
     await submit(portal, own, own.record("1"))
     assert await rows(portal.store, "SELECT marks FROM dispensations") == [("",)]
@@ -116,11 +119,11 @@ async def test_a_temporary_closing_owes_no_reports_and_exempts_no_fill(portal, a
 async def test_a_closing_that_is_yet_to_come_is_undone(portal, admin):
     own, browser = await pharmacy(portal), await portal.browser(admin)
     await browser.open(f"/admin/pharmacies/{own.dea}/close")
-    assert "closes for good" in browser.text
+    assert "closing permanently" in browser.text
     await browser.press("Close pharmacy", {"Last day": portal.today + timedelta(days=9)})
-    assert "Closes" in (await (await browser.follow("Change details")).press("Save changes")).text
-    await (await browser.follow("Undo closing")).press("Save changes")
-    assert ("Closes" in browser.text, "Nothing overdue" in browser.text) == (False, True)
+    assert "Closes" in (await (await browser.follow("Edit details")).press("Save changes")).text
+    await (await browser.follow("Undo closure")).press("Save changes")
+    assert ("Closes" in browser.text, "Up to date" in browser.text) == (False, True)
 
 
 async def test_uncorrected_records_are_closed_with_a_reason(portal, admin):
@@ -133,7 +136,7 @@ async def test_uncorrected_records_are_closed_with_a_reason(portal, admin):
     await browser.open(next(link.get("href") for link in browser.main.all("a") if "/files/" in link.get("href")))
     assert own.email in browser.text
     await browser.press("Close errors")
-    assert browser.error_at("Reason").startswith("Say why")
+    assert browser.error_at("Reason").startswith("Enter the reason")
     await browser.press("Close errors", {"Reason": "Called <i>Sam</i>: never picked up."})
     assert "Files with uncorrected records" not in await today(browser)
     await browser.open(f"/admin/pharmacies/{own.dea}")
@@ -157,18 +160,18 @@ async def test_refused_records_end_with_a_registration_and_the_sender_gets_a_con
         assert (await submit(portal, own, own.record("1"))).status == "accepted"
 
     await (await browser.follow("test")).press("Save contact", {"Email address": "files"})
-    assert browser.error_at("Email address").startswith("Enter an email address")
+    assert browser.error_at("Email address").startswith("Enter a valid email address")
     await browser.press("Save contact", {"Email address": "files@example.org"})
-    assert "Nothing waits for you" in await today(browser)
+    assert "You have no tasks" in await today(browser)
 
 
 async def test_only_a_known_sender_is_allowed(portal, admin):
     own, browser = await pharmacy(portal, submitters=("portal",)), await portal.browser(admin)
-    await (await browser.open(f"/admin/pharmacies/{own.dea}")).follow("Change senders")
-    await browser.press("Allow this login", {"Name of the login": "tset"})
-    assert browser.error_at("Name of the login").startswith("No login has this name")
-    await (await browser.press("Allow test")).press("Stop This portal")
-    assert "This portal May not report" in browser.text
+    await (await browser.open(f"/admin/pharmacies/{own.dea}")).follow("Manage submitters")
+    await browser.press("Add submitter", {"Submitter’s username": "tset"})
+    assert browser.error_at("Submitter’s username").startswith("No submitter has this username")
+    await (await browser.press("Authorize test")).press("Remove This portal")
+    assert "This portal Not authorized" in browser.text
     assert (await submit(portal, own, own.record("1"))).status == "accepted"
     for path in ("AB0000000", "%C3%A9/change", "senders/nobody", "senders/", "files/%C3%A9"):
         assert (await browser.open(f"/admin/pharmacies/{path}")).status == 404
@@ -177,9 +180,9 @@ async def test_only_a_known_sender_is_allowed(portal, admin):
 async def test_a_change_of_contacts_is_shown_and_never_adds_the_administrator(portal, admin):
     own = await pharmacy(portal)
     browser = await (await portal.browser(admin)).open(f"/admin/pharmacies/{own.dea}/change")
-    await browser.press("Save changes", {"Further contacts": admin.email})
-    assert "your own address" in browser.error_at("Further contacts")
-    await browser.press("Save changes", {"Email address": "new@example.org", "Further contacts": ""})
+    await browser.press("Save changes", {"Additional contacts": admin.email})
+    assert "your own address" in browser.error_at("Additional contacts")
+    await browser.press("Save changes", {"Email address": "new@example.org", "Additional contacts": ""})
     assert f"By {admin.email} Added: new@example.org Removed: {own.email}" in browser.text
     assert "was removed" in (await portal.mail(own.email, "submission.contacts_changed")).text
 

@@ -15,7 +15,7 @@ from tests.portal.test_signing_in import NEW, key_of
 from workers.portal import cached_pages, routing, session_cache
 from workers.portal.cookies import BrowserSecret
 
-TICKET = {"Subject": "No report", "What happened?": "It <b>does</b> not open.", "How serious": "Low"}
+TICKET = {"Subject": "No report", "What happened?": "It <b>does</b> not open.", "Priority": "Low"}
 ALERT = {"Concern": "Misuse", "What did you observe?": "Asked for early refills."}
 
 
@@ -45,7 +45,7 @@ async def test_no_page_answers_a_form_with_a_page(portal):
     ]
     for page in sorted(routing.all_pages(), key=lambda page: page.path == "/sign-out"):
         browser = admin if page.is_for_staff else doctor
-        marks = {"_token": browser.filled("Send")["data"]["_token"], "_form": "form"}
+        marks = {"_token": browser.filled("Submit ticket")["data"]["_token"], "_form": "form"}
         response = await browser.client.post(re.sub(r"{.*?}", "1", page.path), data=marks, follow_redirects=False)
         assert response.status_code == 303 or response.headers["content-type"] == "application/json", page.path
 
@@ -54,27 +54,27 @@ async def test_a_report_stays_open_for_its_session_and_is_unreadable_on_the_disk
     doctor = await treats_maria(portal)
     browser = await searched(portal, doctor)
     address, report = browser.response.url, browser.text
-    await browser.follow("Post an alert")
+    await browser.follow("Post a patient alert")
     assert (await browser.follow("Back to the report")).text == (await browser.open(address)).text == report
     assert (requests_stored(portal), browser.response.headers["cache-control"]) == (1, "no-store")
     assert kept_files(portal)
     assert not any(b"Quillfeather" in path.read_bytes() for path in kept_files(portal))
     elsewhere = await (await portal.browser(doctor)).open(address)
-    assert "no longer kept" in elsewhere.text
+    assert "has expired" in elsewhere.text
     assert "Quillfeather" not in (await browser.open(address.copy_with(path="/help"))).response.text
 
     await sign_out(browser)
     assert kept_files(portal) == []
     assert (await browser.open(address)).path == "/sign-in"
-    assert (await sign_in(browser, doctor)).title == "Search for a patient"
+    assert (await sign_in(browser, doctor)).title == "Patient search"
 
 
 async def test_a_kept_page_ends_with_its_session_even_if_anybody_may_open_the_address(portal):
     browser = await (await portal.browser(await portal.person())).open("/help")
-    await browser.press("Send", TICKET | {"Subject": ""})
+    await browser.press("Submit ticket", TICKET | {"Subject": ""})
     portal.clock.later(minutes=16)
     await browser.open(browser.response.url)
-    assert ("no longer kept" in browser.text, browser.value("What happened?")) == (True, "")
+    assert ("has expired" in browser.text, browser.value("What happened?")) == (True, "")
 
 
 def test_a_kept_page_needs_the_role_and_rights_for_which_it_was_made():
@@ -86,17 +86,17 @@ def test_a_kept_page_needs_the_role_and_rights_for_which_it_was_made():
 
 async def test_a_form_that_is_sent_again_after_back_is_no_double_click(portal):
     browser = await (await portal.browser(await portal.person())).open("/help")
-    with_error = (await browser.press("Send", TICKET | {"Subject": ""})).response.url
+    with_error = (await browser.press("Submit ticket", TICKET | {"Subject": ""})).response.url
     for subject in ("First", "Second"):
         assert (await browser.open(with_error)).value("What happened?") == TICKET["What happened?"]
-        assert (await browser.press("Send", {"Subject": subject})).errors == []
+        assert (await browser.press("Submit ticket", {"Subject": subject})).errors == []
     assert sorted(portal.counted.rows("SELECT subject FROM tickets")) == [("First",), ("Second",)]
 
 
 async def test_a_page_that_cannot_be_kept_is_still_shown(portal):
     portal.site.settings.documents.write_text("not a folder")
     browser = await (await portal.browser()).open("/help")
-    await browser.press("Send", TICKET)
+    await browser.press("Submit ticket", TICKET)
     assert (browser.status, browser.value("Subject")) == (422, "No report")
 
 
@@ -133,10 +133,10 @@ async def test_both_tabs_sign_in_and_a_tab_of_an_earlier_session_signs_out(porta
 async def test_a_ticket_keeps_its_text_when_another_tab_signs_out(portal):
     browser = await (await portal.browser(await portal.person())).open("/help")
     await sign_out(browser)
-    await browser.press("Send", TICKET)
-    assert "not sent" in (await browser.open(browser.response.url)).errors[0]
+    await browser.press("Submit ticket", TICKET)
+    assert "not submitted" in (await browser.open(browser.response.url)).errors[0]
     assert portal.counted.tickets() == []
-    await browser.press("Send", {"Email address": "bo@example.org"})
+    await browser.press("Submit ticket", {"Email address": "bo@example.org"})
     assert portal.counted.rows("SELECT description FROM tickets") == [(TICKET["What happened?"],)]
     assert (await browser.open("/help")).value("Subject") == ""
 
@@ -144,7 +144,7 @@ async def test_a_ticket_keeps_its_text_when_another_tab_signs_out(portal):
 @pytest.mark.parametrize("cause", ["sign-out", "time-out", "colleague"])
 async def test_an_alert_that_was_not_sent_waits_for_its_author_alone(portal, cause):
     doctor = await treats_maria(portal)
-    browser = await (await searched(portal, doctor)).follow("Post an alert")
+    browser = await (await searched(portal, doctor)).follow("Post a patient alert")
     address = browser.path
     if cause == "time-out":
         portal.clock.later(minutes=16)
@@ -152,15 +152,15 @@ async def test_an_alert_that_was_not_sent_waits_for_its_author_alone(portal, cau
         other_tab = await sign_out(browser)
     if cause == "colleague":
         await sign_in(other_tab, await portal.person())
-    assert "not sent" in (await browser.press("Post the alert", ALERT)).text
+    assert "not submitted" in (await browser.press("Post alert", ALERT)).text
     assert "early refills" not in browser.response.text
     if cause == "colleague":
         await sign_out(browser)
         await browser.open(address)
     await sign_in(browser, doctor)
-    assert "not sent" in browser.errors[0]
+    assert "not submitted" in browser.errors[0]
     assert "patient.alert_posted" not in portal.broker.kinds
-    assert "early refills" in (await browser.press("Post the alert")).text
+    assert "early refills" in (await browser.press("Post alert")).text
 
 
 async def test_new_terms_do_not_destroy_a_search(portal):
@@ -168,7 +168,7 @@ async def test_new_terms_do_not_destroy_a_search(portal):
     await portal.does(
         AccountTermsPublished, version="2", effective_on=portal.today, administrator=ADMINISTRATOR, text="New."
     )
-    assert "not sent" in (await browser.press("Search", MARIA)).text
+    assert "not submitted" in (await browser.press("Search", MARIA)).text
     await browser.press("Accept", {"I have read": True})
     assert (browser.value("Last name"), requests_stored(portal)) == ("Quillfeather", 0)
 
@@ -177,17 +177,17 @@ async def test_a_later_step_of_a_registration_keeps_its_answers_but_no_password(
     browser = await (await portal.browser()).open("/register/form?role=Admin")
     labels = {"Email address": "lee@example.org", "First name": "Lee", "Last name": "Oak", "Phone": "860-555-0100"}
     await browser.press("Continue", labels | {"Employer’s name": "The program"})
-    assert (await browser.open(browser.response.url)).title == "Check your answers", browser.errors
+    assert (await browser.open(browser.response.url)).title == "Review your registration", browser.errors
     assert [node.get("value") for node in inputs(browser, "username")] == ["lee@example.org"]
     await sign_in(await tab(browser, "/sign-in"), await portal.person())
-    await browser.press("Submit registration", {"Password": NEW, "Password again": NEW})
-    assert (browser.title, NEW in browser.response.text) == ("Your form was not sent", False)
+    await browser.press("Submit registration", {"Password": NEW, "Confirm password": NEW})
+    assert (browser.title, NEW in browser.response.text) == ("Your form was not submitted", False)
     assert "lee@example.org" in (await browser.press("Try again")).text
 
 
 async def test_a_forged_form_is_neither_sent_nor_offered(portal):
     browser, other = [await (await portal.browser(await portal.person())).open("/help") for _ in range(2)]
-    assert (await browser.send(other.filled("Send", TICKET))).status == 400
+    assert (await browser.send(other.filled("Submit ticket", TICKET))).status == 400
     assert ((await browser.open("/help")).value("Subject"), portal.counted.tickets()) == ("", [])
 
 
@@ -195,9 +195,9 @@ async def test_back_does_not_show_the_key_of_an_app_that_is_in_use(portal):
     browser = await (await portal.browser(await portal.person())).open("/account/factor")
     seed = key_of(browser)
     wrong = generate_code(seed, portal.clock() - timedelta(days=1))
-    with_error = (await browser.press("Add the app", {"Code": wrong})).response.url
-    await browser.press("Add the app", {"Code": generate_code(seed, portal.clock())})
-    assert (await browser.open(with_error)).title == "Your authenticator app"
+    with_error = (await browser.press("Verify and finish", {"Verification code": wrong})).response.url
+    await browser.press("Verify and finish", {"Verification code": generate_code(seed, portal.clock())})
+    assert (await browser.open(with_error)).title == "Multi-factor authentication (MFA)"
 
 
 async def test_password_managers_and_phones_know_what_a_field_is_for(portal):
@@ -210,7 +210,7 @@ async def test_password_managers_and_phones_know_what_a_field_is_for(portal):
     assert "bday" not in (await browser.open("/search")).response.text
     await browser.open("/account/factor")
     assert inputs(browser, "one-time-code")[0].get("inputmode") == "numeric"
-    await browser.press("Add the app", {"Code": generate_code(key_of(browser), portal.clock())})
+    await browser.press("Verify and finish", {"Verification code": generate_code(key_of(browser), portal.clock())})
     recovery_code = browser.main.all("li")[0].text
     await sign_in(await sign_out(browser), doctor)
     await browser.open("/sign-in/code?next=/account")

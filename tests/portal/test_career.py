@@ -16,7 +16,7 @@ async def from_today(browser, person):
 
 
 async def nothing_waits(browser):
-    return "Nothing waits" in (await browser.open("/admin/today")).text
+    return "You have no tasks" in (await browser.open("/admin/today")).text
 
 
 async def test_a_resident_graduates_and_adds_a_number(portal):
@@ -27,12 +27,12 @@ async def test_a_resident_graduates_and_adds_a_number(portal):
     )
     own, staff = await portal.browser(resident), await portal.browser(await portal.person(ADMIN))
     await own.open("/account")
-    await own.follow("Ask for a new role")
+    await own.follow("Request a role change")
     assert "Admin" not in own.text
     await own.press("Continue", {"New role": PRESCRIBER})
-    await own.press("Send request", {"DEA number": "AB1234567", "NPI": new["npi"], "CSP number": new["csp_number"]})
+    await own.press("Submit request", {"DEA number": "AB1234567", "NPI": new["npi"], "CSP number": new["csp_number"]})
     assert (bool(own.error_at("DEA number")), own.value("NPI")) == (True, new["npi"])
-    await own.press("Send request", {"DEA number": new["dea_number"]})
+    await own.press("Submit request", {"DEA number": new["dea_number"]})
     assert f"Role {RESIDENT}" in (await own.open("/account")).text
 
     await from_today(staff, resident)
@@ -46,8 +46,8 @@ async def test_a_resident_graduates_and_adds_a_number(portal):
 
     await own.open("/account")
     await own.follow("Add a DEA number")
-    assert (await own.press("Send request", {"DEA number": new["dea_number"]})).error_at("DEA number")
-    await own.press("Send request", {"DEA number": further})
+    assert (await own.press("Submit request", {"DEA number": new["dea_number"]})).error_at("DEA number")
+    await own.press("Submit request", {"DEA number": further})
     await staff.open("/admin/changes")
     await staff.follow(resident.name)
     await staff.press("Approve", {"I have verified": True})
@@ -55,7 +55,7 @@ async def test_a_resident_graduates_and_adds_a_number(portal):
     await staff.open(f"/admin/accounts/{resident.id}")
     for shown in (
         f"DEA registration {new['dea_number']}",
-        f"Further DEA registration {further}",
+        f"Additional DEA registration {further}",
         f"Earlier role: {RESIDENT}",
     ):
         assert shown in staff.text
@@ -70,14 +70,14 @@ async def test_an_officer_brings_documents_for_a_role_that_needs_them(portal):
     assert "Role Local Law Enforcement Officer" in (await own.open("/account")).text
     await own.open("/account/role/details?role=VA+Dispenser")
     await own.press(
-        "Send request", {"Date of birth": (1, 31, 1980), "Employer’s name": "VA", "Employer’s address": "1 Main St"}
+        "Submit request", {"Date of birth": (1, 31, 1980), "Employer’s name": "VA", "Employer’s address": "1 Main St"}
     )
     assert "photo ID" in (await portal.mail(officer.email, "account.change_incomplete")).text
     assert await nothing_waits(staff)
     for _ in range(2):
         await own.press("Add document", {"File": PDF})
     await from_today(staff, officer)
-    await staff.press("Ask for a new one", {"What is wrong?": ["It cannot be read"]})
+    await staff.press("Request replacement", {"What is wrong with the document?": ["The document is not legible"]})
     assert "cannot be read" in (await portal.mail(officer.email, "account.change_incomplete")).text
     await own.open("/account/changes")
     await own.press("Add document", {"File": PDF})
@@ -98,26 +98,26 @@ async def test_a_user_without_password_and_mailbox_gets_back_in_with_two_adminis
     first, second, user = await portal.browser(admins[0]), await portal.browser(admins[1]), await portal.browser()
     await first.open(f"/admin/accounts/{doctor.id}")
     await first.follow("Change email address")
-    await first.press("Change email address", {"New email address": admins[0].email, "Why": "Called back."})
+    await first.press("Change email address", {"New email address": admins[0].email, "Reason": "Called back."})
     assert first.error_at("New email address")
     await first.press("Change email address", {"New email address": "new@example.org"})
     await portal.mail(doctor.email, "account.email_change_started")
-    assert "I have verified" not in (await second.open(f"/admin/changes/{doctor.id}")).text
+    assert "I have personally verified" not in (await second.open(f"/admin/changes/{doctor.id}")).text
     link = await portal.link("new@example.org")
-    for expected in ("must still approve", "already used"):
+    for expected in ("must still approve", "already been used"):
         await user.open(link)
-        assert expected in (await user.press("Confirm this address", {"Link from the email": link})).text
+        assert expected in (await user.press("Confirm email address", {"Link from the email": link})).text
     assert await nothing_waits(first)
-    assert "Waiting for another administrator" in (await first.open("/admin/changes")).text
-    assert f"Present address {doctor.email}" in (await first.follow(doctor.name)).text
-    assert "I have verified" not in first.text
+    assert "Pending another administrator" in (await first.open("/admin/changes")).text
+    assert f"Current email address {doctor.email}" in (await first.follow(doctor.name)).text
+    assert "I have personally verified" not in first.text
     assert "No other administrator" not in first.text
-    assert "Waiting for us" in (await second.open("/admin/changes")).text
+    assert "Ready for review" in (await second.open("/admin/changes")).text
     await from_today(second, doctor)
-    await second.press("Approve", {"I have verified": True})
+    await second.press("Approve", {"I have personally verified": True})
     await portal.mail(doctor.email, "account.email_changed")
     await user.open(await portal.link("new@example.org", "account.change_decided"))
-    await user.press("Send the link", {"Email address": "new@example.org"})
+    await user.press("Send link", {"Email address": "new@example.org"})
     await portal.mail("new@example.org", "account.password_reset")
     assert await nothing_waits(second)
 
@@ -125,16 +125,16 @@ async def test_a_user_without_password_and_mailbox_gets_back_in_with_two_adminis
 async def test_a_reported_name_is_confirmed(portal):
     doctor, staff = await portal.person(), await portal.browser(await portal.person(ADMIN))
     await portal.does(AccountProfileChanged, account_id=doctor.id, last_name="Birch")
-    assert f"with the registered name, {doctor.name}" in (await staff.open(f"/admin/accounts/{doctor.id}")).text
+    assert f"against the registered name, {doctor.name}" in (await staff.open(f"/admin/accounts/{doctor.id}")).text
     await (await staff.follow("Confirm new name")).press("Confirm new name", {"Reason": "Saw the new license."})
-    assert "The new name is confirmed" in staff.text
+    assert "The new name has been confirmed" in staff.text
     assert ("Registered as" in staff.text, "Confirm new name" in staff.text) == (False, False)
 
 
 async def test_a_user_learns_why_a_correction_ended_a_request_and_nothing_of_a_rejected_one(portal):
     doctor, first, second = await portal.person(), await portal.person(ADMIN), await portal.person(ADMIN)
     own = await (await portal.browser(doctor)).open("/account/role/details?role=Dentist")
-    await own.press("Send request")
+    await own.press("Submit request")
     about = {"account_id": doctor.id, "reason": "A typo."}
     for decision in ("reject", "approve"):
         started = await portal.does(AccountCorrected, **about, administrator=first.email, npi=made_up().form["npi"])
@@ -151,14 +151,14 @@ async def test_a_user_stops_a_change_of_address(portal):
     doctor = await portal.person()
     own, staff = await portal.browser(doctor), await portal.browser(await portal.person(ADMIN))
     await staff.open(f"/admin/accounts/{doctor.id}/address")
-    await staff.press("Change email address", {"New email address": "new@example.org", "Why": "No reason."})
-    assert "No other administrator can approve" in (await staff.follow("Open the request")).text
-    assert "contact address does not change" in staff.text
+    await staff.press("Change email address", {"New email address": "new@example.org", "Reason": "No reason."})
+    assert "No other administrator is eligible to approve" in (await staff.follow("Review the request")).text
+    assert "does not update pharmacy contacts" in staff.text
     await own.open("/account")
-    await own.follow("See what it waits for")
-    await own.press("Stop this change")
+    await own.follow("View the outstanding requirements")
+    await own.press("Cancel this change")
     await own.open(link := await portal.link("new@example.org"))
-    assert (await own.press("Confirm this address", {"Link from the email": link})).errors
+    assert (await own.press("Confirm email address", {"Link from the email": link})).errors
 
 
 async def test_the_account_page_ends_the_rows_about_agencies_and_shared_numbers(portal):
@@ -184,15 +184,15 @@ async def test_the_account_page_ends_the_rows_about_agencies_and_shared_numbers(
 
     await copy_to(copier)
     assert owner.name in (await from_today(staff, copier)).text
-    assert "second administrator" in (await staff.follow("Correct numbers")).text
-    assert (await staff.press("Send for approval", {"NPI": "", "Reason": "A typo."})).error_at("NPI")
-    await staff.press("Send for approval", {"NPI": copier.form["npi"]})
-    assert all(words in staff.text for words in (f"(was {npi})", "No other administrator can approve"))
-    assert "I have verified" not in staff.text
+    assert "second administrator" in (await staff.follow("Correct credential numbers")).text
+    assert (await staff.press("Submit for approval", {"NPI": "", "Reason": "A typo."})).error_at("NPI")
+    await staff.press("Submit for approval", {"NPI": copier.form["npi"]})
+    assert all(words in staff.text for words in (f"(was {npi})", "No other administrator is eligible to approve"))
+    assert "I have personally verified" not in staff.text
     second = await portal.browser(await portal.person(ADMIN))
     assert "correction of numbers" in (await second.open("/admin/today")).text
     assert "A typo." in (await second.open(f"/admin/changes/{copier.id}")).text
-    await second.press("Approve", {"I have verified": True})
+    await second.press("Approve", {"I have personally verified": True})
     assert f"(was {npi})" in (await staff.open(f"/admin/accounts/{copier.id}")).text
     assert "A typo." in (await portal.mail(copier.email, "account.corrected")).text
     assert await nothing_waits(staff)
@@ -200,8 +200,8 @@ async def test_the_account_page_ends_the_rows_about_agencies_and_shared_numbers(
     await portal.does(AccountDeactivated, account_id=owner.id, administrator=ADMINISTRATOR, ground="other")
     await copy_to(successor)
     await from_today(staff, successor)
-    await staff.follow("Confirm numbers")
-    await staff.press("Confirm numbers", {"Reason": "Checked in the registry."})
+    await staff.follow("Confirm credential numbers")
+    await staff.press("Confirm credential numbers", {"Reason": "Checked in the registry."})
     await staff.follow("Correct name")
     assert (await staff.press("Correct name", {"Last name": "Okafor", "Reason": "Married."})).title == "Robin Okafor"
     assert await nothing_waits(staff)
@@ -217,7 +217,7 @@ async def test_the_pages_of_a_role_request_show_the_license_that_the_licensing_s
     assert 'value="1060606"' in own.response.text
     form = made_up().form
     numbers = {"DEA number": form["dea_number"], "NPI": form["npi"], "CSP number": form["csp_number"]}
-    await own.press("Send request", numbers)
+    await own.press("Submit request", numbers)
     await portal.does(CredentialChanged, **license_report, number="1070707")
     staff = await from_today(await portal.browser(await portal.person(ADMIN)), resident)
     assert "License number 1070707 stays" in staff.text

@@ -60,7 +60,7 @@ async def test_one_form_gives_the_report_and_only_the_page_names_the_patient(por
     assert "quill" not in f"{outside} {[one.get('href') for one in browser.page.all('a')]}".lower()
     assert f"'nonce-{browser.page.all('style')[0].get('nonce')}'" in response.headers["content-security-policy"]
     click["data"] |= {"patient.first_name": ["Sam"], "patient.last_name": ["Nobody"]}  # after the browser's back button
-    assert (await browser.send(click)).title == "Nobody found"
+    assert (await browser.send(click)).title == "No matching patient"
     await browser.follow("Search again")
     assert browser.value("Last name") == "Nobody"
 
@@ -69,8 +69,8 @@ async def test_each_answer_says_that_received_files_wait(portal, doctor):
     await let_a_file_wait(portal.store)
     for first_name, title in (
         ("Maria", "Maria Quillfeather"),
-        ("Mariah", "Which patient is it?"),
-        ("Zed", "Nobody found"),
+        ("Mariah", "Select the patient"),
+        ("Zed", "No matching patient"),
     ):
         browser = await searched(
             portal, doctor, asking(first_name, "Nobody" if first_name == "Zed" else "Quillfeather")
@@ -83,7 +83,7 @@ async def test_each_answer_says_that_received_files_wait(portal, doctor):
     ("label", "answer"),
     [
         ("First name", "--"), ("Last name", "x" * 300), ("Date of birth", date(2999, 1, 1)), ("Date of birth", (2, 30, 1980)),
-        ("This is a current patient", False), ("First day", date(1990, 1, 1)), ("First day", date(2999, 1, 1)),
+        ("This is a current patient", False), ("Report start date", date(1990, 1, 1)), ("Report start date", date(2999, 1, 1)),
     ],
 )  # fmt: skip
 async def test_a_mistake_stands_at_its_field(portal, label, answer):
@@ -91,7 +91,7 @@ async def test_a_mistake_stands_at_its_field(portal, label, answer):
     (summary,) = browser.errors
     assert label.casefold() in summary.casefold() and summary.endswith(browser.error_at(label))
     assert browser.value("Middle name") == "<b>Ann"
-    assert "open" in browser.page.all("details")[0].attributes
+    assert "open" in browser.main.all("details")[0].attributes
     assert requests_stored(portal) == 0
 
 
@@ -105,10 +105,10 @@ async def test_a_request_of_another_sender_is_finished_here(portal, doctor):
     browser = await portal.browser()
     await browser.open("/requests/ehr:1")
     await browser.press("Sign in", {"Email address": doctor.email, "Password": doctor.password})
-    assert browser.title == "Which patient is it?"
+    assert browser.title == "Select the patient"
     assert not re.search("oxycodone|alprazolam", browser.response.text, re.IGNORECASE)
-    assert (await browser.press("Show the report")).errors == ["Choose the patient."]
-    click = browser.filled("Show the report", {"Patient": "Maria"})
+    assert (await browser.press("View report")).errors == ["Select a patient."]
+    click = browser.filled("View report", {"Patient": "Maria"})
     await browser.send(click)
     await browser.send(click)
     assert "Oxycodone" in browser.text
@@ -117,22 +117,22 @@ async def test_a_request_of_another_sender_is_finished_here(portal, doctor):
     click["data"][add.get("name")] = [add.get("value")]
     assert "Opioid with benzodiazepine" in (await browser.send(click)).text
     await browser.open("/requests/ehr:1")
-    assert (await browser.press("Open the report again")).error_at("Why")
-    await browser.press("Open the report again", {"Why": "For the chart", "Which report": "The first"})
-    assert "as it was on" in browser.text
+    assert (await browser.press("View saved report")).error_at("Reason")
+    await browser.press("View saved report", {"Reason": "For the chart", "Which report": "Original"})
+    assert "saved report from" in browser.text
     assert "Alprazolam" not in browser.text
 
 
 async def test_a_list_that_has_expired_leads_to_a_new_search(portal, doctor):
     await fills(portal, doctor, "Marie", "Quillfeather", product_id=OPIOID)
     browser = await searched(portal, doctor, asking("Mari", "Quillfeather"))
-    click = browser.filled("Show the report", {"Patient": "Maria"})
+    click = browser.filled("View report", {"Patient": "Maria"})
     for _ in range(portal.processor.programme.policy.history_choice_minutes // 10 + 1):
         portal.clock.later(minutes=10)
         await browser.open("/stay")
-    assert (await browser.send(click)).errors == ["This list is no longer valid. Search again."]
+    assert (await browser.send(click)).errors == ["These search results have expired. Please search again."]
     await browser.follow("Search again")
-    assert (await browser.press("Search", {"This is a current patient": True})).title == "Which patient is it?"
+    assert (await browser.press("Search", {"This is a current patient": True})).title == "Select the patient"
 
 
 async def test_a_veterinarian_gets_the_animal_and_not_its_owner(portal, doctor):
@@ -143,30 +143,30 @@ async def test_a_veterinarian_gets_the_animal_and_not_its_owner(portal, doctor):
     browser = await searched(portal, vet, owner | {"Animal's name": "Rex"})
     assert browser.title.startswith("Rex")
     assert "Oxycodone" not in browser.text
-    await browser.follow("Post an alert")
-    await browser.press("Post the alert", {"Concern": "Diversion", "What did": "Lost twice."})
+    await browser.follow("Post a patient alert")
+    await browser.press("Post alert", {"Concern": "Diversion", "What did": "Lost twice."})
     assert "Lost twice." in browser.text
 
 
 async def test_an_alert_is_posted_and_withdrawn_and_a_mix_reported(portal, doctor):
     browser = await searched(portal, await portal.person("Pharmacist"))
-    await browser.follow("Report mixed-up patients")
-    await browser.press("Send", {"What did you notice": "Fill 1 is her sister's."})
-    assert "An administrator will look" in browser.text
-    await browser.follow("Post an alert")
-    await browser.press("Post the alert", {"Concern": "Misuse", "What did": "<script>x</script>"})
+    await browser.follow("Report a patient mix-up")
+    await browser.press("Submit", {"What did you notice": "Fill 1 is her sister's."})
+    assert "An administrator will review" in browser.text
+    await browser.follow("Post a patient alert")
+    await browser.press("Post alert", {"Concern": "Misuse", "What did": "<script>x</script>"})
     assert "Maria Quillfeather" in browser.text
     assert "<script>x</script>" in browser.text
     assert "<script>x" in (await (await portal.browser(await portal.person(ADMIN))).open("/alerts/posted")).text
     await browser.follow("Withdraw")
     assert (await (await portal.browser(doctor)).open(browser.path)).status == 404
-    assert "Withdrawn" in (await browser.press("Withdraw the alert")).text
+    assert "Withdrawn" in (await browser.press("Withdraw alert")).text
 
 
 async def test_a_prescriber_lists_own_fills_and_reads_earlier_requests_in_pages(portal, doctor):
     browser = await portal.browser(doctor)
     await browser.open("/activity")
-    await browser.press("Show the fills")
+    await browser.press("View prescriptions")
     assert "Maria Quillfeather" in browser.text
     patient = {"first_name": "No", "last_name": "Body", "date_of_birth": BORN_ON}
     for number in range(50):
@@ -177,8 +177,8 @@ async def test_a_prescriber_lists_own_fills_and_reads_earlier_requests_in_pages(
     await browser.open("/requests")
     await browser.press("Next page")
     assert "Body" not in browser.text
-    await browser.follow("All fills of a prescriber")
-    assert "Oxycodone" in (await browser.press("Open the report again", {"Why": "Audit"})).text
+    await browser.follow("Prescriber activity")
+    assert "Oxycodone" in (await browser.press("View saved report", {"Reason": "Audit"})).text
 
 
 async def test_a_delegate_reviews_for_the_supervisor_and_reads_alerts(tmp_path):
@@ -188,11 +188,11 @@ async def test_a_delegate_reviews_for_the_supervisor_and_reads_alerts(tmp_path):
         await portal.catch_up()
         browser = await portal.browser(await portal.person(DELEGATE, supervisor=doctor))
         await browser.open("/to-do")
-        await browser.follow(f"Review patients for {doctor.name}")
+        await browser.follow(f"Complete PMP reviews for {doctor.name}")
         assert "Overdue" in browser.text
-        assert f"on behalf of {doctor.name}" in (await browser.press("Open the report")).text
+        assert f"on behalf of {doctor.name}" in (await browser.press("View report")).text
         own = await portal.browser(doctor)
-        assert "No review is due" in (await own.open("/reviews")).text
+        assert "No reviews are due" in (await own.open("/reviews")).text
         assert "for you" in (await own.open("/requests")).text
 
 
@@ -200,8 +200,8 @@ async def test_a_clinical_alert_leads_to_the_report(tmp_path):
     async with portal_in(tmp_path, programme={"alert_daily_mme": 50}) as portal:
         browser = await portal.browser(await treats_maria(portal, quantity="180"))
         await browser.open("/to-do")
-        assert "Daily MME" in (await browser.follow("Read the alerts")).text
-        assert "90 MME a day" in (await browser.press("Open the report")).text
+        assert "Daily MME" in (await browser.follow("View clinical alerts")).text
+        assert "90 MME a day" in (await browser.press("View report")).text
 
 
 async def test_a_search_never_counts_for_another_supervisor_than_the_chosen_one(portal, doctor):
@@ -215,13 +215,13 @@ async def test_a_search_never_counts_for_another_supervisor_than_the_chosen_one(
     assert requests_stored(portal) == 0
 
 
-@pytest.mark.parametrize(("answer", "afterward"), [("Yes", "You have approved"), ("No", "You refused")])
+@pytest.mark.parametrize(("answer", "afterward"), [("Yes", "You have approved"), ("No", "You declined")])
 async def test_the_supervisors_e_mail_opens_its_page_also_after_the_decision(portal, answer, afterward):
     doctor = await portal.person()
     applicant = await portal.applicant(DELEGATE, supervisor=doctor)
     link, browser = await portal.link(doctor.email, "supervisor_asked"), await portal.browser(doctor)
     assert applicant.email in (await browser.open(link)).text
-    await browser.press("Send my decision", {"Does this person": answer})
+    await browser.press("Submit decision", {"Does this person": answer})
     assert afterward in (await browser.open(link)).text
     assert (await (await portal.browser(await portal.person())).open(link)).status == 404
 
@@ -232,21 +232,21 @@ async def test_a_supervisor_keeps_the_roster(portal):
     await portal.does(AccountDeactivated, account_id=left.id, administrator=ADMINISTRATOR, ground="on_request")
     browser, theirs = await portal.browser(doctor), await portal.browser(new)
     await browser.open("/delegates/add")
-    assert (await browser.press("Add the delegate", {"Delegate's": other.email})).error_at("Delegate's")
+    assert (await browser.press("Add delegate", {"Delegate's": other.email})).error_at("Delegate's")
     assert "Account closed" in (await browser.open("/delegates")).text
     stale = browser.filled("Confirm this list")
     await theirs.open("/delegates/add")
-    await theirs.press("Ask for approval", {"Supervisor's": doctor.email})
+    await theirs.press("Request approval", {"Supervisor's": doctor.email})
     await browser.open("/to-do")
-    await browser.follow(f"Approve or refuse {new.name}")
-    await browser.press("Send my decision", {"Does this person": "Yes"})
+    await browser.follow(f"Approve or decline {new.name}")
+    await browser.press("Submit decision", {"Does this person": "Yes"})
     assert "has changed" in (await browser.send(stale)).errors[0]
-    assert "Your list is confirmed" in (await browser.press("Confirm this list")).text
+    assert "Your delegate list has been confirmed" in (await browser.press("Confirm this list")).text
     await browser.follow(f"Remove {left.name}")
-    await browser.press("Remove the delegate")
+    await browser.press("Remove delegate")
     assert left.email not in browser.text
     await theirs.follow(f"Remove {doctor.name}")
-    await theirs.press("Remove the supervisor")
+    await theirs.press("Remove supervisor")
     assert "You have no delegates" in (await browser.open("/delegates")).text
 
 
@@ -256,13 +256,13 @@ async def test_an_investigator_collects_after_the_approval(portal, doctor):
     browser = await portal.browser(officer)
     await browser.open("/search")
     asked = {label: MARIA[label] for label in ("First name", "Last name", "Date of birth")}
-    await browser.press("Send the request", asked | {"Case number": "C-1"})
-    assert browser.title == "Waiting for approval"
+    await browser.press("Submit request", asked | {"Case number": "C-1"})
+    assert browser.title == "Pending approval"
     request_id = browser.path.rpartition("/")[2]
     await portal.does(HistoryRequestDecided, request_id=request_id, administrator=ADMINISTRATOR, decision="approve")
     await browser.open("/to-do")
-    await browser.follow("Collect the report")
-    assert "Oxycodone" in (await browser.press("Collect the report")).text
+    await browser.follow("Retrieve the report")
+    assert "Oxycodone" in (await browser.press("Retrieve report")).text
     assert "only for its case" in browser.text and "discuss" not in browser.text
     assert "MME" not in browser.text
 
@@ -270,10 +270,10 @@ async def test_an_investigator_collects_after_the_approval(portal, doctor):
 async def test_every_sort_of_user_has_a_to_do_page(portal):
     for person, words in (
         (await portal.applicant(), "Complete your registration"),
-        (await portal.person("Pharmacist"), "Nothing waits"),
-        (await portal.person("Medical Marijuana Registry"), "Nothing waits"),
-        (await portal.person(OFFICER, is_trained=False), "Book your training"),
-        (await portal.person(ADMIN), "today's list"),
+        (await portal.person("Pharmacist"), "You have no tasks"),
+        (await portal.person("Medical Marijuana Registry"), "You have no tasks"),
+        (await portal.person(OFFICER, is_trained=False), "Schedule your training"),
+        (await portal.person(ADMIN), "the dashboard"),
     ):
         browser = await (await portal.browser(person)).open("/to-do")
         assert (browser.status, words in browser.text, "could not check" in browser.text) == (200, True, False), words
@@ -284,12 +284,12 @@ async def test_an_administrator_and_an_examiner_give_what_their_roles_need(porta
     browser = await searched(portal, await portal.person(ADMIN), asked | {"Reason": "A complaint"})
     assert "Who looked" in browser.text
     await browser.open("/activity")
-    await browser.press("Show the fills", {"Prescriber's": doctor.form["dea_number"], "Reason": "An audit"})
+    await browser.press("View prescriptions", {"Prescriber's": doctor.form["dea_number"], "Reason": "An audit"})
     assert "Maria Quillfeather" in browser.text
     examiner = await portal.person("Medical Examiner")
     asked |= {"Case number": "D-1", "Date of death": portal.today}
     browser = await searched(portal, examiner, asked)
-    assert "no open case" in browser.error_at("Case number")
+    assert "do not have an open case" in browser.error_at("Case number")
     await portal.does(ReviewCaseOpened, account_id=examiner.id, case_number="D-1")
     assert "Oxycodone" in (await browser.press("Search")).text
 
@@ -299,7 +299,7 @@ async def test_a_pharmacys_contact_sees_missing_days_on_the_to_do_page(portal):
     pharmacy = {"dea": "AB1234563", "name": "Elm Pharmacy", "dispenser_kind": "pharmacy", "submitters": ["portal"]}
     await portal.does(DispenserRegistered, **pharmacy, contact_email=contact.email)
     portal.clock.later(days=7)
-    assert "Send the missing reports" in (await (await portal.browser(contact)).open("/to-do")).text
+    assert "Submit missing data" in (await (await portal.browser(contact)).open("/to-do")).text
 
 
 async def test_the_reports_styles_need_no_message(portal):
@@ -319,4 +319,4 @@ async def test_the_holder_of_a_link_has_a_to_do_page(portal, doctor):
         cookie_name(SESSION_COOKIE, portal.site.settings), secret, domain=browser.client.base_url.host
     )
     await browser.open("/to-do")
-    assert (browser.title, "could not check" in browser.text) == ("To do", False)
+    assert (browser.title, "could not check" in browser.text) == ("Tasks", False)

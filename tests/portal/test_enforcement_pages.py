@@ -13,35 +13,35 @@ BORN = date(1980, 1, 31)
 async def test_a_list_is_pasted_corrected_and_replaced(portal):
     admin = await (await portal.browser(await portal.person(ADMIN))).open("/admin/agencies/new")
     answers = {
-        "Name of the agency": "Añasco Police",
+        "Agency name": "Añasco Police",
         "Name of the highest": "Pat",
-        "Their title": "Chief",
+        "Official's title": "Chief",
         "This is": True,
     }
     for wrong in ("Lou", "lou@example.org", "Lou lou@example", "Lou lou@example.org, Al al@example.org"):
-        await admin.press("Save list", answers | {"People": f"Kim, kim@example.org\n\n{wrong}"})
-        assert admin.error_at("People").startswith("Line 3 ")
+        await admin.press("Save roster", answers | {"Roster members": f"Kim, kim@example.org\n\n{wrong}"})
+        assert admin.error_at("Roster members").startswith("Line 3 ")
     people = 'Kim\tLee\tkim@example.org\r\n"Roe, Lou" <Lou@example.org>;\r\n'
-    await admin.press("Save list", {"People": people, "Date of the list": portal.today + timedelta(days=1)})
-    assert admin.error_at("Date of the list")
-    await admin.press("Save list", {"Date of the list": portal.today})
-    await (await admin.follow("Añasco Police")).follow("Record a newer list")
-    assert admin.value("People") == "Kim Lee, kim@example.org\nRoe, Lou, lou@example.org"
+    await admin.press("Save roster", {"Roster members": people, "Roster date": portal.today + timedelta(days=1)})
+    assert admin.error_at("Roster date")
+    await admin.press("Save roster", {"Roster date": portal.today})
+    await (await admin.follow("Añasco Police")).follow("Update roster")
+    assert admin.value("Roster members") == "Kim Lee, kim@example.org\nRoe, Lou, lou@example.org"
     pasted = "kim@example.org\tKim Lee\nRoster\nBadge\tE-Mail\tLAST NAME\tFirst name\n7\tal@example.org\tPoe\tAl"
-    await admin.press("Save list", {"People": pasted, "This is": True})
+    await admin.press("Save roster", {"Roster members": pasted, "This is": True})
     assert "Al Poe al@example.org Yes" in admin.text
     assert "kim@example.org Yes" in admin.text
-    assert "lou@example.org Left out" in admin.text
+    assert "lou@example.org Not on roster" in admin.text
     most = "\n".join(f"Officer Number {number}, officer.{number}@police.example.org" for number in range(2001))
-    await (await admin.follow("Record a newer list")).press("Save list", {"People": most, "This is": True})
-    assert "2000" in admin.error_at("People").replace(",", "")
-    await admin.press("Save list", {"People": ""})
-    assert "kim@example.org Left out" in admin.text
+    await (await admin.follow("Update roster")).press("Save roster", {"Roster members": most, "This is": True})
+    assert "2000" in admin.error_at("Roster members").replace(",", "")
+    await admin.press("Save roster", {"Roster members": ""})
+    assert "kim@example.org Not on roster" in admin.text
 
 
 async def test_a_case_is_opened_once_and_closed_after_a_confirmation(portal):
     officer = await (await portal.browser(await portal.person(OFFICER, is_trained=False))).open("/cases")
-    assert "You need the 30-minute training" in officer.text
+    assert "You must complete a 30-minute training" in officer.text
     for _ in range(2):
         await officer.press("Open case", {"Case number": "26/<1>"})
     assert "already" in officer.error_at("Case number")
@@ -58,9 +58,9 @@ async def test_repeated_requests_without_a_case_reach_the_administrators(portal)
     officer = await (await portal.browser(person)).open("/search")
     for _ in range(3):
         answers = {"Case number": "26-1", "First name": "Alex", "Last name": "Example", "Date of birth": BORN}
-        assert (await officer.press("Send the request", answers)).error_at("Case number")
+        assert (await officer.press("Submit request", answers)).error_at("Case number")
     admin = await (await (await portal.browser(await portal.person(ADMIN))).open("/admin/conduct")).follow("C2")
-    assert f"About {person.name} Reported by The system" in admin.text
+    assert f"User involved {person.name} Filed by System (automatic)" in admin.text
 
 
 async def test_the_first_decision_on_a_request_stands(portal):
@@ -72,13 +72,13 @@ async def test_the_first_decision_on_a_request_stands(portal):
         await (await (await portal.browser(admin)).open("/admin/requests")).follow(officer.name) for _ in range(2)
     ]
     assert "Patient Alex Example Date of birth January 31, 1980" in first.text
-    await first.press("Save decision", {"Your decision": "Deny", "Last day": BORN})
-    assert first.error_at("Last day") == "The last day cannot be before the first."
-    await first.press("Save decision", {"Last day": portal.today})
+    await first.press("Save decision", {"Your decision": "Deny", "End date": BORN})
+    assert first.error_at("End date") == "The end date cannot be before the start date."
+    await first.press("Save decision", {"End date": portal.today})
     assert "You denied the request" in first.text
-    assert "No request waits" in first.text
+    assert "There are no pending requests" in first.text
     assert "was not saved" in (await second.press("Save decision", {"Your decision": "Approve"})).errors[0]
-    assert "does not wait" in (await second.open(second.path)).text
+    assert "is not pending" in (await second.open(second.path)).text
     assert (await second.open("/admin/requests/R-2")).status == 404
 
 
@@ -87,9 +87,10 @@ async def test_the_registry_learns_only_whether_a_card_is_valid(portal):
     await portal.does(CardRosterReceived, as_of=portal.clock(), cards=[card])
     registry = await (await portal.browser(await portal.person("Medical Marijuana Registry"))).open("/")
     assert (
-        "is valid today" in (await registry.press("Check card", {"Card number": "mmp 1234", "Cardholder": BORN})).text
+        "is valid today"
+        in (await registry.press("Verify card", {"Medical marijuana card number": "mmp 1234", "Cardholder": BORN})).text
     )
-    assert "No valid card" in (await registry.press("Check card", {"Cardholder": date(1980, 1, 30)})).text
-    await registry.press("Check card", {"Card number": "#1"})
-    assert registry.error_at("Card number")
+    assert "No valid card" in (await registry.press("Verify card", {"Cardholder": date(1980, 1, 30)})).text
+    await registry.press("Verify card", {"Medical marijuana card number": "#1"})
+    assert registry.error_at("Medical marijuana card number")
     assert "valid" not in registry.text

@@ -31,7 +31,7 @@ async def test_the_page_shows_stored_figures_and_hides_small_ones(tmp_path):
 
         await admin.open("/admin/figures")
         assert admin.text.count("Not yet") == 5
-        assert "Patients with an opioid 12 Hidden No figure No figure" in admin.text
+        assert "Patients with an opioid 12 Hidden No data No data" in admin.text
         assert not re.search(f"<title>{before}: [1-9]", admin.response.text), "only zeros have a dot"
         download = await admin.client.get(f"/admin/figures/{before}")
         assert "opioid_patients,hidden,0" in download.text.splitlines()
@@ -40,7 +40,7 @@ async def test_the_page_shows_stored_figures_and_hides_small_ones(tmp_path):
 async def test_the_page_names_the_setting_that_turns_it_on(portal):
     admin = await portal.browser(await portal.person(ADMIN))
     await admin.open("/admin/today")
-    assert "figures_page = true" in (await admin.follow("Figures")).text
+    assert "figures_page = true" in (await admin.follow("Statistics")).text
 
 
 def test_a_chart_has_a_gap_for_each_figure_that_is_not_shown():

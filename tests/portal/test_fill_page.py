@@ -15,8 +15,8 @@ from tests.portal.people import ADMIN, ADMINISTRATOR
 from tests.portal.pharmacies import dogs_tramadol, pharmacy, reported
 from workers.portal.wording import format_date
 
-ENTER, CORRECT, WITHDRAW = "Report the fill", "Send the correction", "Withdraw the fill"
-STORED, CORRECTED, WITHDRAWN = "We stored the fill", "We corrected the fill", "We withdrew the fill"
+ENTER, CORRECT, WITHDRAW = "Submit prescription", "Submit correction", "Void record"
+STORED, CORRECTED, WITHDRAWN = "Prescription accepted", "Record corrected", "Record voided"
 
 
 class Practice:
@@ -83,11 +83,11 @@ async def test_a_dogs_fill_is_in_its_history_and_not_in_the_owners(portal, pract
 
 
 async def test_a_persons_name_arrives_whole_and_the_next_fill_keeps_only_the_prescriber(practice):
-    person = {"The patient is": "A person", "Animal's name": ""}
+    person = {"Patient type": "Human", "Animal's name": ""}
     person |= {"Owner's first name": "Zoë^", "Owner's last name": "A*B~C\\D\nÑ"}  # Only a script changes the labels.
     page = await practice.enter(person)
     assert practice.stored("patient_first_name, patient_last_name, species") == [("Zoë^", "A*B~C\\D Ñ", "01")]
-    await page.press("Add another")
+    await page.press("Enter another")
     assert page.value("DEA number") == practice.vet.form["dea_number"]
     assert (page.value("Owner's last name"), page.value("Prescription number"), page.errors) == ("", "", [])
 
@@ -97,7 +97,7 @@ async def test_a_fill_that_could_not_be_sent_comes_back_with_its_answers(portal,
     await portal.does(
         AccountTermsPublished, version="2", effective_on=portal.today, administrator=ADMINISTRATOR, text="New."
     )
-    assert "not sent" in (await browser.press(ENTER, practice.answers)).text
+    assert "not submitted" in (await browser.press(ENTER, practice.answers)).text
     await browser.press("Accept", {"I have read": True})
     assert (browser.value("Owner's last name"), practice.stored()) == ("Larch", [])
     assert (await browser.press(ENTER)).title == STORED
@@ -107,7 +107,7 @@ async def test_each_form_of_an_ndc_is_read_and_none_is_guessed(practice):
     forms = ("0093-0058-01", "00093-058-01", "00093-0058-1", "00093005801", "NDC 0093\u20130058 01")
     for number, ndc in enumerate(forms):
         page = await practice.enter({"NDC": ndc, "Prescription number": str(number)})
-        assert (page.title, "Please note" in page.text) == (STORED, False)
+        assert (page.title, "Warnings" in page.text) == (STORED, False)
     assert "with its hyphens" in (await practice.enter({"NDC": "0093005801"})).error_at("NDC")
     assert practice.stored("product_id") == [("00093005801",)] * len(forms)
 
@@ -117,7 +117,7 @@ async def test_each_fault_is_at_its_field_and_leaves_nothing_behind(portal, prac
         "Owner's date of birth": portal.today + timedelta(days=1),
         "Quantity": "thirty",
         "Days' supply": "0",
-        "Refills allowed": "x",
+        "Refills authorized": "x",
         "DEA number": "AB1234567",
     }
     page = await practice.enter(wrong)
@@ -125,7 +125,7 @@ async def test_each_fault_is_at_its_field_and_leaves_nothing_behind(portal, prac
     assert len(page.errors) == len(wrong)
     assert not any(word in error for error in page.errors for word in ("software", "file"))
     assert page.value("Quantity") == "thirty"
-    assert "animal's name" in (await practice.enter({"The patient is": "A person"})).error_at("The patient is")
+    assert "animal's name" in (await practice.enter({"Patient type": "Human"})).error_at("Patient type")
     assert (await practice.enter({"Animal's name": ""})).error_at("Animal's name")
     assert (await practice.enter({"Owner's first name": "Zero", "Owner's last name": "Report"})).errors
     for table in ("dispensations", "open_errors", "submissions"):
@@ -138,7 +138,7 @@ async def test_changes_take_effect_in_the_order_of_sending_whenever_their_forms_
     withdrawal = practice.browser.filled(WITHDRAW, reported(practice.answers | {"Quantity": "20"}))
     portal.clock.later(minutes=3)
     page = await practice.enter()
-    await page.press("Correct this fill")
+    await page.press("Correct this record")
     assert (await page.press(CORRECT, {"Days' supply": "5", "Quantity": "30.0"})).title == CORRECTED
     assert practice.stored("quantity, days_supply, revision") == [("30", 5, 2)]
     assert (await practice.correct({"Quantity": "20"})).title == CORRECTED
@@ -165,8 +165,8 @@ async def test_a_change_that_cannot_be_made_whole_changes_nothing(practice):
             {"Reported quantity": quantity} | ({"Quantity": "20"} if change == practice.correct else {})
         )
         assert [error[:15] for error in page.errors] == ["We have no fill"]
-        assert (page.error_at("Reported prescription number"), "Use these answers" in page.text) == ("", False)
-        assert (await page.follow("the fills that you reported")).path == "/reports"
+        assert (page.error_at("Reported prescription number"), "Use this entry" in page.text) == ("", False)
+        assert (await page.follow("your previous submissions")).path == "/reports"
     assert practice.stored() == [("30", 10)] * 2
     assert practice.portal.counted.number("SELECT count(*) FROM submissions") == 2
 
@@ -180,7 +180,7 @@ async def test_a_double_click_stores_one_fill_and_a_second_entry_is_offered_as_a
     assert portal.counted.number("SELECT count(*) FROM submissions") == 1
     assert "already have" in (await practice.enter({"Days' supply": "5"})).error_at("Prescription number")
     assert practice.stored() == [("30", 10)]
-    await page.press("Use these answers as a correction")
+    await page.press("Use this entry as a correction")
     assert (await page.press(CORRECT)).title == CORRECTED
     assert practice.stored() == [("30", 5)]
 
@@ -188,17 +188,17 @@ async def test_a_double_click_stores_one_fill_and_a_second_entry_is_offered_as_a
 async def test_a_veterinarian_finds_the_form_and_reports_for_each_of_her_practices(portal):
     practice = await unregistered(portal)
     await practice.browser.open("/")
-    assert "Ask to be registered" in (await practice.browser.follow("Report a drug that I dispensed")).text
+    assert "Register to report" in (await practice.browser.follow("Report a dispensation")).text
     numbers = {"npi": "1234567893", "ncpdp": "1234563", "dea": practice.vet.form["dea_number"]}
     for kind, number in numbers.items():
         await practice.register(f"Clinic {kind}", **{kind: number})
     portal.clock.later(days=9)
     practice = Practice(portal, practice.vet, await portal.browser(practice.vet))
-    assert (await practice.enter()).error_at("Dispensed at")
+    assert (await practice.enter()).error_at("Pharmacy or practice")
     for kind in numbers:
-        assert f"Clinic {kind} has no report" in (await practice.browser.open("/reports")).text
-        assert (await practice.enter({"Dispensed at": f"Clinic {kind}"})).title == STORED
-    assert "has no report" not in (await practice.browser.open("/reports")).text
+        assert f"Clinic {kind} has not reported for" in (await practice.browser.open("/reports")).text
+        assert (await practice.enter({"Pharmacy or practice": f"Clinic {kind}"})).title == STORED
+    assert "has not reported for" not in (await practice.browser.open("/reports")).text
     assert sorted(practice.stored("dispenser")) == sorted((number,) for number in numbers.values())
 
 
@@ -207,9 +207,9 @@ async def test_an_open_error_fills_in_the_form_that_ends_it(portal):
     own, page = await pharmacy(portal, email=practice.vet.email), practice.browser
     await page.open("/reports/new")
     file = own.file("1", own.record("7001", DSP10="0"), own.record("7002", DSP10="0"))
-    await page.press("Send the report", {"Report file": file})
+    await page.press("Upload file", {"ASAP file": file})
     await page.open("/reports")
-    await page.press("Enter it in the form for prescription 7001")
+    await page.press("Re-enter this prescription for prescription 7001")
     assert (page.value("Prescription number"), page.value("Owner's last name")) == ("7001", "")
     assert "7001" not in str(page.response.url)
     rest = {
@@ -217,9 +217,9 @@ async def test_an_open_error_fills_in_the_form_that_ends_it(portal):
     }
     assert (await page.press(ENTER, rest)).title == STORED
     await page.open("/reports")
-    await page.press("It was not dispensed for prescription 7002")
-    await page.press("Close the error")
-    assert ("No record waits for a correction" in page.text, page.errors) == (True, [])
+    await page.press("Mark as not dispensed for prescription 7002")
+    await page.press("Close error")
+    assert ("There are no records to correct" in page.text, page.errors) == (True, [])
 
 
 @pytest.mark.parametrize(("days", "words"), [("10", "We stored the fill of prescription V-17"), ("0", "supply")])
@@ -239,13 +239,13 @@ async def test_a_slow_workers_result_comes_by_e_mail_and_on_request(portal, prac
         slow.setattr(type(portal.processor), "process", keep_files)
         slow.setattr(portal.broker, "ask", wait_for_no_file)
         await page.press(ENTER, practice.answers | {"Days' supply": days})
-    assert (page.title, practice.stored()) == ("Your fill is received, but not checked yet", [])
+    assert (page.title, practice.stored()) == ("Submission received, validation pending", [])
     portal.clock.later(minutes=2)
     await portal.processor.process(*queue)
     text = (await portal.mail(practice.vet.email, "submission.fill_report")).text
     assert [one for one in (words, "Larch", "file", "software") if one in text] == [words]
     assert ("/reports/fill" in text) == (days == "0")
-    await page.press("Check again")
+    await page.press("Check status")
     assert (page.title == STORED, len(practice.stored()), len(page.errors)) == (
         (True, 1, 0) if days == "10" else (False, 0, 1)
     )
@@ -253,7 +253,7 @@ async def test_a_slow_workers_result_comes_by_e_mail_and_on_request(portal, prac
 
 async def test_a_warning_about_a_fill_names_no_file_or_software(portal, practice):
     page = await (await practice.browser.open("/reports/fill")).press(ENTER, practice.answers | {"ZIP code": "123"})
-    found = (await page.open("/reports")).text.partition("What we found")[2]
+    found = (await page.open("/reports")).text.partition("Errors and warnings")[2]
     for text in (found, " ".join((await portal.mail(practice.vet.email, "Your fill is stored")).text.split())):
         assert [words for words in ("not one of the US", "file", "software") if words in text] == ["not one of the US"]
 
@@ -265,7 +265,7 @@ async def know_tramadol(portal):
 
 async def zero_report(page, first, last):
     await page.open("/reports/zero")
-    return await page.press("Send the zero report", {"First day": first, "Last day": last, "No controlled": True})
+    return await page.press("Submit zero report", {"Start date": first, "End date": last, "No controlled": True})
 
 
 async def test_the_form_stops_a_zero_report_for_a_day_with_a_fill_and_a_senders_is_accepted(portal, practice):
@@ -273,9 +273,9 @@ async def test_the_form_stops_a_zero_report_for_a_day_with_a_fill_and_a_senders_
     practice.answers |= {"Date written": filled, "Date filled": filled}
     page = await practice.enter()
     assert f"You reported a fill on {format_date(filled)}" in (await zero_report(page, first, last)).error_at(
-        "Last day"
+        "End date"
     )
-    assert (await zero_report(page, filled, filled)).error_at("First day")
+    assert (await zero_report(page, filled, filled)).error_at("Start date")
     assert portal.counted.number("SELECT count(*) FROM zero_reports") == 0
     assert f"Nothing dispensed on {format_date(last)}" in (await zero_report(page, last, last)).text
     dea = practice.vet.form["dea_number"]
@@ -290,10 +290,13 @@ async def test_the_form_stops_a_zero_report_for_a_day_with_a_fill_and_a_senders_
 
 async def test_her_reports_show_each_fills_key_and_fill_it_in_for_her_alone(portal, practice):
     await know_tramadol(portal)
-    page = await practice.enter({"Fill number": "1", "Refills allowed": "2", "Partial fill number": "2"})
+    page = await practice.enter({"Fill number": "1", "Refills authorized": "2", "Partial fill number": "2"})
     assert "Patient Rex Drug Tramadol" in page.text
     await page.open("/reports")
-    assert f"Prescription V-17, filled {format_date(portal.today)}, fill number 1, part 2, quantity 30." in page.text
+    assert (
+        f"Prescription V-17, filled {format_date(portal.today)}, fill number 1, partial fill 2, quantity 30."
+        in page.text
+    )
     assert [word for word in ("Rex", "Larch", "0093", "with a warning") if word in page.response.text] == []
     other = await unregistered(portal)
     await other.register("Oak Animal Clinic")
@@ -303,22 +306,22 @@ async def test_her_reports_show_each_fills_key_and_fill_it_in_for_her_alone(port
     rest = {
         label: text for label, text in practice.answers.items() if label not in ("Prescription number", "Date filled")
     }
-    assert (await page.press(CORRECT, rest | {"Quantity": "20", "Refills allowed": "2"})).title == CORRECTED
+    assert (await page.press(CORRECT, rest | {"Quantity": "20", "Refills authorized": "2"})).title == CORRECTED
     assert practice.stored("prescription_number, fill_number, partial_fill, quantity") == [("V-17", 1, 2, "20")]
-    await page.press("Withdraw this fill")
+    await page.press("Void this record")
     withdrawal = page.filled(WITHDRAW)
-    assert "A later report has replaced" in (await page.open("/reports")).text
-    await page.press("Withdraw prescription V-17")
+    assert "replaced by a later submission" in (await page.open("/reports")).text
+    await page.press("Void prescription V-17")
     assert (await page.press(WITHDRAW)).title == WITHDRAWN
     assert "withdrawn already" in (await page.send(withdrawal)).errors[0]
     await page.open("/reports")
-    assert ("Removed: prescription V-17" in page.text, "Withdraw prescription" in page.text) == (True, False)
+    assert ("Voided: prescription V-17" in page.text, "Void prescription" in page.text) == (True, False)
 
 
 async def test_a_fill_with_a_mistyped_ndc_asks_for_a_look_until_it_is_corrected(portal, practice):
     await know_tramadol(portal)
     page = await practice.enter({"NDC": "0093-9958-01"})
-    assert "Stored with a warning" in (await page.open("/reports")).text
+    assert "Accepted with a warning" in (await page.open("/reports")).text
     await practice.correct({})
     assert "with a warning" not in (await page.open("/reports")).text
 
@@ -332,7 +335,7 @@ async def test_the_pages_say_when_to_report_and_how_far_she_has(portal, practice
         text = (await page.open(path)).text
         assert ("every 7 days" in text, "business day" in text) == (True, False)
         assert (
-            f"up to {format_date(portal.today)}. The next report is due by {format_date(portal.today + timedelta(days=7))}"
+            f"through {format_date(portal.today)}. The next submission is due by {format_date(portal.today + timedelta(days=7))}"
             in text
         )
     await pharmacy(portal, email=practice.vet.email)
@@ -341,13 +344,13 @@ async def test_the_pages_say_when_to_report_and_how_far_she_has(portal, practice
 
 async def test_a_practice_asks_to_be_registered_in_a_form_of_its_own(portal):
     page = await (await portal.browser()).open("/help")
-    await page.follow("Ask to be registered")
+    await page.follow("Register to report")
     answers = {
-        "Name of the pharmacy": "Elm Animal Clinic", "Kind of dispenser": "Veterinarian", "DEA number": "AB1234567",
+        "Pharmacy or practice name": "Elm Animal Clinic", "Dispenser type": "Veterinarian", "DEA number": "AB1234567",
         "Your name": "Ann Elm", "Phone number": "860 555 0100", "Email address": "ann@elm.example.org",
     }  # fmt: skip
-    assert (await page.press("Ask to be registered", answers)).error_at("DEA number")
-    assert "Your request is ticket" in (await page.press("Ask to be registered", {"DEA number": "ab 1234563"})).text
+    assert (await page.press("Submit request", answers)).error_at("DEA number")
+    assert "Your ticket number is" in (await page.press("Submit request", {"DEA number": "ab 1234563"})).text
     ((subject, description),) = portal.counted.rows("SELECT subject, description FROM tickets")
     assert subject == "Register Elm Animal Clinic"
     assert description.endswith("Kind: Veterinarian\nDEA number: AB1234563")
@@ -356,15 +359,15 @@ async def test_a_practice_asks_to_be_registered_in_a_form_of_its_own(portal):
 async def test_each_way_in_leads_to_reporting_without_an_account(portal):
     page = await portal.browser()
     for path in ("/", "/register", "/register/form?role=Veterinarian"):
-        assert (await (await page.open(path)).follow("report what")).path == "/reports/how"
-    await (await page.open("/forgot-password")).press("Send the link", {"Email address": "ann@elm.example.org"})
+        assert (await (await page.open(path)).follow("report dispensations")).path == "/reports/how"
+    await (await page.open("/forgot-password")).press("Send link", {"Email address": "ann@elm.example.org"})
     assert (await page.follow("Get a one-time link")).path == "/enter"
 
 
 async def test_an_empty_form_asks_in_plain_words(practice):
-    page = await (await practice.browser.open("/reports/fill")).press(ENTER, {"The patient is": []})
-    assert page.error_at("The patient is") == "Choose whether the patient is a person or an animal."
-    assert "If you cannot make one, call" in page.text
+    page = await (await practice.browser.open("/reports/fill")).press(ENTER, {"Patient type": []})
+    assert page.error_at("Patient type") == "Select the patient type: human or animal."
+    assert "If you cannot create one, call" in page.text
     assert (
         (await practice.enter({"DEA number": ""}))
         .error_at("DEA number")
@@ -383,7 +386,7 @@ async def test_a_veterinarians_form_starts_with_what_is_known(practice):
     assert page.value("State") == "CT"
     assert page.value("Prescriber's last name") == practice.vet.form["last_name"]
     assert page.value("DEA number") == practice.vet.form["dea_number"]
-    known = ("The patient is", "Prescriber's first name", "Prescriber's last name", "DEA number")
+    known = ("Patient type", "Prescriber's first name", "Prescriber's last name", "DEA number")
     remaining = {label: answer for label, answer in practice.answers.items() if label not in known}
     assert (await page.press(ENTER, remaining)).title == STORED
 
@@ -410,7 +413,7 @@ async def test_only_a_prescriber_is_filled_in_as_the_prescriber(portal, role, is
 async def test_the_state_comes_from_a_list_and_the_report_prints_the_address(portal, practice, address, printed):
     page = await practice.enter(address)
     assert page.title == STORED
-    assert "Please note" not in page.text
+    assert "Warnings" not in page.text
     search = {"Owner's first name": "Jo", "Owner's last name": "Larch", "Owner's date of birth": BORN_ON}
     search |= {label: answer for label, answer in asking("Jo", "Larch").items() if "current" in label}
     report = await history(portal, practice.vet, search)
@@ -445,7 +448,7 @@ async def test_each_entry_names_who_entered_it_to_every_contact(portal, practice
 
 async def upload_records(page, own, transaction, *records):
     await page.open("/reports/new")
-    await page.press("Send the report", {"Report file": own.file(transaction, *records)})
+    await page.press("Upload file", {"ASAP file": own.file(transaction, *records)})
     await page.open("/reports")
 
 
@@ -455,11 +458,11 @@ async def test_an_error_of_a_fill_that_was_not_dispensed_closes_with_one_confirm
     page = practice.browser
     await upload_records(page, own, "1", own.record("8006", **fault), own.record("8007", **fault))
     mail_count = len(await portal.mails(own.email))
-    await page.press("It was not dispensed for prescription 8006")
+    await page.press("Mark as not dispensed for prescription 8006")
     assert "accepted record" not in page.text
-    click = page.filled("Close the error")
+    click = page.filled("Close error")
     for _ in range(2):
-        assert "This error is closed." in (await page.send(click)).text
+        assert "The error has been closed." in (await page.send(click)).text
     assert "for prescription 8006" not in page.text
     assert "for prescription 8007" in page.text
     assert len(await portal.mails(own.email)) == mail_count
@@ -474,25 +477,25 @@ async def test_a_rejected_revision_that_was_not_dispensed_offers_to_void_the_sto
     page = practice.browser
     await upload_records(page, own, "1", own.record("8006"))
     await upload_records(page, own, "2", own.record("8006", "01", DSP09="none"))
-    await page.press("It was not dispensed")
-    await page.press("Withdraw the accepted record")
+    await page.press("Mark as not dispensed")
+    await page.press("Void the accepted record")
     assert (await page.press(WITHDRAW)).title == WITHDRAWN
     assert practice.stored() == []
-    assert "No record waits for a correction" in (await page.open("/reports")).text
+    assert "There are no records to correct" in (await page.open("/reports")).text
 
 
 @pytest.mark.parametrize(("kind", "dea"), [("Veterinarian", "AB1234563"), ("Other prescriber", "")])
 async def test_a_request_to_be_registered_fills_in_the_administrators_form(portal, kind, dea):
     requester = await (await portal.browser()).open("/reports/register")
     answers = {
-        "Name of the pharmacy": "Elm & Oak Clinic",
-        "Kind of dispenser": kind,
+        "Pharmacy or practice name": "Elm & Oak Clinic",
+        "Dispenser type": kind,
         "DEA number": dea,
         "Your name": "Ann Elm",
         "Phone number": "860-555-0100",
         "Email address": "ann@elm.example.org",
     }
-    await requester.press("Ask to be registered", answers)
+    await requester.press("Submit request", answers)
     office = await (await portal.browser(await portal.person(ADMIN))).open("/admin/tickets")
     ticket_link = next(link for link in office.main.all("a") if link.get("href").startswith("/admin/tickets/"))
     await office.open(ticket_link.get("href"))
@@ -500,7 +503,7 @@ async def test_a_request_to_be_registered_fills_in_the_administrators_form(porta
     assert office.value("DEA number") == dea
     await office.press("Add pharmacy", {"NPI": "1234567893"})
     assert office.title == "Elm & Oak Clinic"
-    for answer in ("Veterinarian" if dea else "Dispensing doctor", "ann@elm.example.org", "860-555-0100"):
+    for answer in ("Veterinarian" if dea else "Dispensing practitioner", "ann@elm.example.org", "860-555-0100"):
         assert answer in office.text
 
 

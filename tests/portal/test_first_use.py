@@ -58,8 +58,8 @@ async def test_no_row_of_today_or_the_daily_e_mail_is_a_bare_id(portal):
     await portal.catch_up()
     own = await page_of(portal, doctor, "/search")
     await own.press("Search", asking("Maria", "Quill"))
-    assert "Other prescribers and pharmacists will not" in (await own.follow("Post an alert")).text
-    await own.press("Post the alert", {"Concern": "Misuse", "What did": "Lost three times."})
+    assert "Other prescribers and pharmacists will not" in (await own.follow("Post a patient alert")).text
+    await own.press("Post alert", {"Concern": "Misuse", "What did": "Lost three times."})
 
     staff = await page_of(portal, admin, "/admin/today")
     for row in (f"No <b>access ({number})", f"{doctor.name}: new job; is on leave", f"Alert: by {doctor.name}"):
@@ -84,8 +84,8 @@ async def test_no_row_of_today_or_the_daily_e_mail_is_a_bare_id(portal):
 async def test_the_administrator_reads_what_the_e_mail_will_say(portal):
     doctor = await portal.person()
     staff = await page_of(portal, await portal.person(ADMIN), f"/admin/accounts/{doctor.id}/deactivate")
-    promised = re.search("Is no longer eligible The email says: “(.*?)”", staff.text)[1]
-    await staff.press("Deactivate account", {"Reason": "Is no longer eligible"})
+    promised = re.search("No longer eligible The email will say: “(.*?)”", staff.text)[1]
+    await staff.press("Deactivate account", {"Reason": "No longer eligible"})
     assert promised in (await portal.mail(doctor.email, "account.deactivated")).text
 
 
@@ -104,12 +104,12 @@ async def test_made_up_links_leave_nothing_waiting(portal):
     browser, link = await portal.browser(), {"Link from the email": "x" * 43}
     new = {"New password": "Autumn-leaves-7!", "Confirm new password": "Autumn-leaves-7!"}
     for page, button, answers in (
-        ("reset", "Set the password", link | new), ("confirm-address", "Confirm this address", link),
-        ("enter", "Continue", link), ("verify", "Confirm my address", link),
+        ("reset", "Set password", link | new), ("confirm-address", "Confirm email address", link),
+        ("enter", "Continue", link), ("verify", "Confirm email address", link),
     ):  # fmt: skip
         await browser.open(f"/{page}/{'0' * 24}")
         assert (await browser.press(button, answers)).status in (410, 422), page
-    assert "do not know this link" in (await browser.press("Send me a new link")).errors[0]
+    assert "link was not recognized" in (await browser.press("Send me a new link")).errors[0]
     assert portal.counted.rows("SELECT count(*) FROM deferred") == [(0,)]
 
 
@@ -119,9 +119,9 @@ async def test_an_approval_cannot_widen_the_period(portal):
     patient = {"first_name": "Alex", "last_name": "Example", "date_of_birth": BORN_ON}
     await portal.does(HistoryRequested, request_id="R-1", requester=officer.id, case_number="26-1", patient=patient)
     staff = await page_of(portal, await portal.person(ADMIN), "/admin/requests/R-1")
-    await staff.press("Save decision", {"Your decision": "Approve", "First day": date(2016, 1, 1)})
-    assert "within the request" in staff.error_at("First day")
-    assert "You approved" in (await staff.press("Save decision", {"First day": portal.today - timedelta(days=9)})).text
+    await staff.press("Save decision", {"Your decision": "Approve", "Start date": date(2016, 1, 1)})
+    assert "within the requested range" in staff.error_at("Start date")
+    assert "You approved" in (await staff.press("Save decision", {"Start date": portal.today - timedelta(days=9)})).text
 
 
 @pytest.mark.parametrize(("role", "has_reviews"), [("Dentist", True), ("Pharmacist", False), ("Veterinarian", False)])
@@ -145,7 +145,7 @@ async def test_a_one_time_link_leads_to_the_page_that_was_wanted(portal):
     number = await ticket(portal, "low")
     browser = await page_of(portal, None, f"/tickets/{number}")
     await browser.follow("Get a one-time link")
-    await browser.press("Send the link", {"Email address": "pat@example.org"})
+    await browser.press("Send link", {"Email address": "pat@example.org"})
     link = await portal.link("pat@example.org", "entry_link")
     await browser.open(link)
     assert (await browser.press("Continue", {"Link from the email": link})).path == f"/tickets/{number}"
@@ -190,15 +190,15 @@ async def test_only_who_proves_the_password_learns_that_the_account_is_closed(po
 
 async def test_without_a_list_of_cards_no_card_is_called_invalid(portal):
     registry = await page_of(portal, await portal.person("Medical Marijuana Registry"), "/cards")
-    await registry.press("Check card", {"Card number": "MMP-1", "Cardholder": BORN_ON})
-    assert "cannot be checked" in registry.text and "No valid card" not in registry.text
+    await registry.press("Verify card", {"Medical marijuana card number": "MMP-1", "Cardholder": BORN_ON})
+    assert "could not be verified" in registry.text and "No valid card" not in registry.text
 
 
 async def test_a_user_who_forgot_the_address_tries_one_after_another(portal):
     doctor, browser = await portal.person(), await page_of(portal, None, "/sign-in")
     await browser.follow("Reset your password")
-    await browser.press("Send the link", {"Email address": "old@example.org"})
-    await browser.follow("try another address")
-    await browser.press("Send the link", {"Email address": doctor.email})
+    await browser.press("Send link", {"Email address": "old@example.org"})
+    await browser.follow("try that address")
+    await browser.press("Send link", {"Email address": doctor.email})
     assert "/reset/" in await portal.link(doctor.email, "password_reset")
     assert await portal.mails("old@example.org") == []

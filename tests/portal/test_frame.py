@@ -57,12 +57,12 @@ async def test_errors_stand_at_their_fields_and_the_text_stays(portal):
     await browser.press("Send", ANSWERS | {"Your name": "", "Since": ("2", "30", "2026"), "PIN": "hush-hush"})
     assert (browser.status, len(browser.errors)) == (422, 2)
     assert browser.error_at("Your name") == "Enter your name."
-    assert "real date" in browser.error_at("Since")
+    assert "valid date" in browser.error_at("Since")
     assert browser.value("What happened") == ANSWERS["What happened"]
     assert "<b>" not in browser.response.text
     assert "hush-hush" not in browser.response.text
     await browser.press("Send", {"Your name": "Bo", "Address": "bo.example.org", "Since": date(2026, 2, 28)})
-    assert browser.errors == [browser.error_at("Address")] == ["Enter an email address like name@example.org"]
+    assert browser.errors == [browser.error_at("Address")] == ["Enter a valid email address, such as name@example.org."]
     await browser.press("Send", {"Address": "bo@example.org"})
     assert "We have your ticket." in browser.text
     assert "We have your ticket." not in (await browser.open("/example")).text
@@ -130,7 +130,7 @@ async def test_a_large_file_is_refused_before_it_is_read(portal):
             yield body[start : start + 2**16]
 
     await browser.send({"method": "POST", "url": "/example", "content": parts(), "headers": whole.headers})
-    assert "at most 2 KB" in browser.error_at("Picture")
+    assert "maximum size is 2 KB" in browser.error_at("Picture")
     assert browser.value("What happened") == ANSWERS["What happened"]
     assert max(read) < 2**20
 

@@ -10,32 +10,32 @@ from tests.portal.in_process import portal_in
 from tests.portal.people import ADMIN, ADMINISTRATOR
 
 MARKUP = "<script>alert(1)</script>"
-PROBLEM = {"Subject": MARKUP, "What happened?": f"It fails. {MARKUP}", "How serious is it?": "High"}
+PROBLEM = {"Subject": MARKUP, "What happened?": f"It fails. {MARKUP}", "Priority": "High"}
 
 
 async def with_ticket(portal):
     """Return a user's browser on the page of a new ticket."""
-    return await (await (await portal.browser(await portal.person())).open("/help")).press("Send to", PROBLEM)
+    return await (await (await portal.browser(await portal.person())).open("/help")).press("Submit ticket", PROBLEM)
 
 
 async def test_a_visitor_keeps_the_text_and_a_double_click_opens_one_ticket(portal):
     visitor = await (await portal.browser()).open("/help")
     await visitor.press(
-        "Send to", PROBLEM | {"Your name": "Robin", "Email address": "robin", "Phone number": "call me"}
+        "Submit ticket", PROBLEM | {"Your name": "Robin", "Email address": "robin", "Phone number": "call me"}
     )
     assert visitor.error_at("Email address")
     assert visitor.error_at("Phone number")
     assert visitor.value("What happened?") == PROBLEM["What happened?"]
-    click = visitor.filled("Send to", {"Email address": "robin@example.org", "Phone number": ""})
+    click = visitor.filled("Submit ticket", {"Email address": "robin@example.org", "Phone number": ""})
     (number,) = {re.search(r"T\d{4}-\d+", (await visitor.send(click)).text)[0] for _ in range(2)}
     assert number in (await portal.mail("robin@example.org", "ticket.opened")).subject
 
 
 async def test_a_new_ticket_leads_to_the_register_and_leaves_today_with_its_answer(portal):
     user = await (await portal.browser(await portal.person())).open("/help")
-    await user.press("Send to", PROBLEM | {"How serious is it?": "Low"})
+    await user.press("Submit ticket", PROBLEM | {"Priority": "Low"})
     staff = await (await portal.browser(await portal.person(ADMIN))).open("/admin/today")
-    await (await staff.follow(MARKUP)).press("Send answer", {"Your answer": "We will add you."})
+    await (await staff.follow(MARKUP)).press("Send response", {"Your response": "We will add you."})
     assert (await staff.follow("Add a pharmacy or practice")).path == "/admin/pharmacies/new"
     assert "needs an answer" not in (await staff.open("/admin/today")).text
 
@@ -44,32 +44,32 @@ async def test_staff_take_every_step_and_the_requester_reads_only_what_is_meant_
     user = await with_ticket(portal)
     staff = await (await portal.browser(await portal.person(ADMIN))).open("/admin/tickets?state=urgent")
     await staff.follow(MARKUP)
-    await staff.press("Save priority", {"New priority": "High", "Why does it change?": "Internal"})
-    assert (staff.error_at("New priority"), staff.value("Why does it change?")) == (
-        "The ticket has this priority already.",
+    await staff.press("Save priority", {"New priority": "High", "Reason for the change": "Internal"})
+    assert (staff.error_at("New priority"), staff.value("Reason for the change")) == (
+        "The ticket already has this priority.",
         "Internal",
     )
     for button, answers in {
         "Save priority": {"New priority": "Low"},
-        "Assign ticket": {"Who works on it?": "internal@example.org"},
-        "Escalate ticket": {"Who takes it over?": "The state", "Why is it escalated?": "Internal"},
-        "Send answer": {"Your answer": f"Try again. {MARKUP}"},
-        "Resolve ticket": {"How was it solved?": "Restarted"},
+        "Assign ticket": {"Assignee's email address": "internal@example.org"},
+        "Escalate ticket": {"Escalation contact": "State IT", "Reason for escalating": "Internal"},
+        "Send response": {"Your response": f"Try again. {MARKUP}"},
+        "Resolve ticket": {"Resolution": "Restarted"},
     }.items():
         assert (await staff.press(button, answers)).errors == []
-    assert "Escalated: The state's IT bureau" in staff.text
+    assert "Escalated: State IT bureau" in staff.text
     await user.open(user.path)
     assert f"Try again. {MARKUP}" in user.text
     assert "internal" not in user.text.lower()
     assert MARKUP not in user.response.text + staff.response.text
     await user.press("Send reply", {"Your reply": "Still broken"})
     assert "New reply" in (await staff.open("/admin/tickets")).text
-    await (await staff.follow(MARKUP)).press("Resolve ticket", {"How was it solved?": "Repaired"})
+    await (await staff.follow(MARKUP)).press("Resolve ticket", {"Resolution": "Repaired"})
     click = staff.filled("Close ticket")
     assert [(await staff.send(click)).errors for _ in range(2)] == [[], []]
     await staff.open("/admin/tickets")
     await staff.press("Find", {"Ticket number": user.path.rpartition("/")[2]})
-    await (await staff.follow(MARKUP)).press("Reopen ticket", {"Why is it reopened?": "It is back"})
+    await (await staff.follow(MARKUP)).press("Reopen ticket", {"Reason for reopening": "It is back"})
     assert "It is back" in (await user.open(user.path)).text
 
 
@@ -79,7 +79,7 @@ async def test_a_reply_that_comes_too_late_is_not_lost(portal):
     await portal.does(TicketResolved, ticket_id=ticket_id, actor=ADMINISTRATOR, resolution="Done")
     await portal.does(TicketClosed, ticket_id=ticket_id, actor=ADMINISTRATOR)
     await user.press("Send reply", {"Your reply": "One more thing"})
-    assert "no more replies" in user.errors[0]
+    assert "no longer accepting replies" in user.errors[0]
     assert user.value("Your reply") == "One more thing"
 
 
@@ -94,31 +94,31 @@ async def test_others_cannot_open_a_ticket_and_listed_staff_see_only_the_help_de
         await portal.does(
             AccountRevoked, account_id=member.id, administrator=ADMINISTRATOR, ground="policy_breach", reason="Left"
         )
-        assert (await staff.press("Send answer", {"Your answer": "Hello"})).path == "/sign-in"
+        assert (await staff.press("Send response", {"Your response": "Hello"})).path == "/sign-in"
 
 
 @pytest.mark.parametrize("search", ["x" * 500, "%", "nobody@example.org"])
 async def test_a_search_for_no_ticket_says_so(portal, search):
     staff = await (await portal.browser(await portal.person(ADMIN))).open("/admin/tickets?state=nonsense")
     await staff.press("Find", {"Ticket number": search})
-    assert staff.error_at("Ticket number") or "No ticket has this number" in staff.text
+    assert staff.error_at("Ticket number") or "No tickets were found" in staff.text
 
 
 async def test_a_report_is_anonymous_hidden_from_its_subject_and_readable_after_the_outcome(portal):
     accused, colleague = await portal.person(ADMIN), await portal.person(ADMIN)
     reporter = await (await portal.browser(await portal.person())).open("/misuse")
     report = {"What do you want": "Suspected misuse", "What happened?": MARKUP, "Email address of": accused.email}
-    assert "Your reference is C" in (await reporter.press("Send report", report)).text
+    assert "Your reference number is C" in (await reporter.press("Submit complaint", report)).text
     link = await portal.link(ADMINISTRATOR, "conduct.reported")
     assert (await (await portal.browser(accused)).open(link)).status == 404
     admin = await (await portal.browser(colleague)).open(link)
-    assert f"About {accused.name} Reported by No name given" in admin.text
-    await admin.press("Send referral", {"Name of the agency": "Board", "Email address of": "board@example.org"})
+    assert f"User involved {accused.name} Filed by Anonymous" in admin.text
+    await admin.press("Send referral", {"Agency name": "Board", "Agency email address": "board@example.org"})
     assert MARKUP not in (await portal.mail("board@example.org", "conduct.referred")).text
-    await admin.press("Close case", {"What did you find?": "Unfounded"})
+    await admin.press("Close complaint", {"Finding": "Unfounded"})
     assert admin.error_at("I understand")
-    await admin.press("Close case", {"I understand": True})
+    await admin.press("Close complaint", {"I understand": True})
     await admin.press("Save note", {"Your note": "Told the board"})
     await (await (await admin.open("/admin/conduct")).follow("Closed")).follow("C2")
     assert all(words in admin.text for words in ("Outcome Unfounded", "Referred to Board", "Told the board", MARKUP))
-    assert "Close case" not in admin.text
+    assert "Close complaint" not in admin.text

@@ -67,7 +67,7 @@ class Clinic:
         return self.portal.counted.number(f"SELECT count(*) FROM {table}")
 
     def assert_nothing_searched(self, page, why, *, requests=0):
-        assert (page.title, page.status >= 400) == ("Nothing was searched", True), why
+        assert (page.title, page.status >= 400) == ("No PMP search was performed", True), why
         assert why in page.text
         assert [link.get("href") for link in page.main.all("a")] == ["/search"]
         assert self.ehr.url in ancestors(page)
@@ -121,7 +121,7 @@ async def test_a_launch_shows_the_report_once_and_counts_as_a_review(clinic_on_e
     caplog.set_level(logging.INFO)
     callback = await clinic.callback(page)
     elsewhere = await clinic.portal.browser()
-    clinic.assert_nothing_searched(await elsewhere.open(callback), "from another browser")
+    clinic.assert_nothing_searched(await elsewhere.open(callback), "in a different browser")
     assert "/token" not in clinic.ehr.paths
 
     await page.open(callback)
@@ -135,16 +135,16 @@ async def test_a_launch_shows_the_report_once_and_counts_as_a_review(clinic_on_e
     assert "Patient/" not in "".join(logged)
 
     assert fill_count(await page.open(report)) == 2
-    clinic.assert_nothing_searched(await page.open(callback), "works only once", requests=1)
+    clinic.assert_nothing_searched(await page.open(callback), "can be used only once", requests=1)
     assert (await elsewhere.open(report)).status == 403
     assert clinic.count("reviews") == 1
 
     await clinic.portal.does(
         AccountSuspended, account_id=clinic.doctor.id, administrator=ADMINISTRATOR, ground="other", reason="A test."
     )
-    assert "has closed" in (await page.open(report)).text
-    clinic.assert_nothing_searched(await page.open(callback), "works only once", requests=1)
-    clinic.assert_nothing_searched(await clinic.launch(), "No active account", requests=1)
+    assert "session has ended" in (await page.open(report)).text
+    clinic.assert_nothing_searched(await page.open(callback), "can be used only once", requests=1)
+    clinic.assert_nothing_searched(await clinic.launch(), "No active PMP account", requests=1)
 
 
 async def test_rule_123_the_workers_hold_a_launch_to_its_user_and_request(clinic_on_each_store):
@@ -189,8 +189,8 @@ async def test_only_an_active_user_who_treats_and_has_accepted_the_terms_gets_a_
     clinic, portal = clinic_on_each_store, clinic_on_each_store.portal
     colleague, delegate = await portal.person(), await portal.person(DELEGATE, supervisor=clinic.doctor)
     for user, why in [
-        (practitioner(made_up()), "No active account"),
-        (practitioner(clinic.doctor, colleague), "more than one account"),
+        (practitioner(made_up()), "No active PMP account"),
+        (practitioner(clinic.doctor, colleague), "more than one PMP account"),
         (practitioner(await portal.person(OFFICER)), "Only users who treat"),
     ]:
         clinic.assert_nothing_searched(await clinic.launch(user=user), why)
@@ -218,19 +218,19 @@ async def test_each_choice_of_two_open_charts_reaches_its_own_patient_through_an
     first.client.cookies.update(second.client.cookies)  # both began before the browser had a cookie
     second.client = first.client
     for page, callback in zip((first, second), callbacks, strict=True):
-        assert (await page.open(callback)).title == "Which patient is it?"
+        assert (await page.open(callback)).title == "Select the patient"
     choice = first.response.url
-    assert (await first.press("Show the report")).errors == ["Choose the patient."]
-    form = first.filled("Show the report", {"Patient": "Sam Aspen"})
+    assert (await first.press("View report")).errors == ["Select a patient."]
+    form = first.filled("View report", {"Patient": "Sam Aspen"})
     assert (await second.send(form | {"url": second.path})).status == 400
     await second.open(second.path)
-    assert fill_count(await second.press("Show the report", {"Patient": "Sam Brookfield"})) == 1
+    assert fill_count(await second.press("View report", {"Patient": "Sam Brookfield"})) == 1
     assert [fill_count(await first.send(form)) for _click in range(2)] == [2, 2]
     # Two reports were opened. Each misspelled name counts too, with and without a sex, in case it is a new patient.
     assert clinic.count("reviews") == 2 + 2 * 2
 
     await first.open(choice)  # Back
-    assert fill_count(await first.follow("Show the report")) == 2
+    assert fill_count(await first.follow("View report")) == 2
     await clinic.launch(browser=first)
     assert len(first.client.cookies) == 2
 
@@ -244,7 +244,7 @@ async def test_a_similar_person_is_added_and_nobody_found_is_no_failure(clinic):
     assert (fill_count(page), fill_count(await page.send(form))) == (2, 3)
 
     page = await clinic.launch(patient("Zimmermann", born_on="1988-11-30"))
-    assert (page.status, page.title) == (200, "Nobody found")
+    assert (page.status, page.title) == (200, "No matching patient")
     assert "Sam Zimmermann" in page.text
 
 
@@ -263,12 +263,12 @@ async def test_the_cookie_opens_no_other_page_and_the_session_ends(clinic):
 
     clinic.portal.broker.is_away = True
     assert ((await page.open(report)).status, fill_count(page)) == (503, 0)
-    clinic.assert_nothing_searched(await clinic.launch(), "cannot reach", requests=1)
+    clinic.assert_nothing_searched(await clinic.launch(), "temporarily unavailable", requests=1)
     clinic.portal.broker.is_away = False
     late = await clinic.callback(page)
     clinic.portal.clock.later(minutes=16)
-    assert "has closed" in (await page.open(report)).text
-    clinic.assert_nothing_searched(await page.open(late), "too old", requests=1)
+    assert "session has ended" in (await page.open(report)).text
+    clinic.assert_nothing_searched(await page.open(late), "has expired", requests=1)
 
 
 async def test_a_chart_that_lacks_something_is_not_searched(clinic):
@@ -277,7 +277,7 @@ async def test_a_chart_that_lacks_something_is_not_searched(clinic):
         (patient("Aspen", born_on="1950-01"), None, "date of birth"),
         (patient("Aspen", born_on="2999-01-01"), None, "date of birth"),
         (patient(), None, "first and last name"),
-        (None, practitioner(), "no NPI"),
+        (None, practitioner(), "does not include an NPI"),
         (patient("Aspen") | {"id": "another"}, None, "not the one"),
         (patient("Aspen") | {"resourceType": "RelatedPerson"}, None, "not the one"),
         (patient("Aspen") | {"text": "x" * 256 * 1024}, None, "256 KiB"),
@@ -289,8 +289,8 @@ async def test_no_report_follows_from_a_wrong_answer_of_the_ehr(clinic, monkeypa
     ehr, page = clinic.ehr, await clinic.portal.browser()
     async with mock_ehr() as stranger:
         for what, changed, why in [
-            ("error", "invalid_scope", "answered invalid_scope"),
-            ("error", "call 555-0100", "did not sign you in"),
+            ("error", "invalid_scope", "returned invalid_scope"),
+            ("error", "call 555-0100", "did not authorize your sign-in"),
             ("signing_key", key("another"), "No published key"),
             ("claims", {"aud": "another"}, "Check aud"),
             ("claims", {"aud": "another", "azp": "pmp"}, "Check aud"),
@@ -309,19 +309,19 @@ async def test_no_report_follows_from_a_wrong_answer_of_the_ehr(clinic, monkeypa
             ("answers", {"/token": Response(status_code=401)}, "status 401"),
             ("answers", {"/token": RedirectResponse(f"{stranger.url}/token")}, "status 307"),
             ("answers", {"/keys": Response("<html>")}, "no usable JSON"),
-            ("configuration", {"authorization_endpoint": "/authorize"}, "without https"),
+            ("configuration", {"authorization_endpoint": "/authorize"}, "does not use HTTPS"),
         ]:
             ehr.behave()
             setattr(ehr, what, changed)
             clinic.assert_nothing_searched(await clinic.launch(browser=page), why)
             assert "call 555" not in page.text
         ehr.behave()
-        clinic.assert_nothing_searched(await page.open(f"/launch?iss={stranger.fhir_url}&launch=1"), "not set up")
+        clinic.assert_nothing_searched(await page.open(f"/launch?iss={stranger.fhir_url}&launch=1"), "not been set up")
         assert stranger.paths == []
-    clinic.assert_nothing_searched(await page.open(f"/launch?iss={ehr.fhir_url}"), "which chart")
+    clinic.assert_nothing_searched(await page.open(f"/launch?iss={ehr.fhir_url}"), "did not identify the patient")
     callback = await clinic.callback(page)
-    clinic.assert_nothing_searched(await page.open(f"{callback}0"), "another browser")
-    assert "another browser" in (await page.open(callback.replace("/back/mercy", "/back/other"))).text
+    clinic.assert_nothing_searched(await page.open(f"{callback}0"), "different browser")
+    assert "different browser" in (await page.open(callback.replace("/back/mercy", "/back/other"))).text
     assert ancestors(page) == OTHER["frame_origins"]
 
     async def never_ending():
@@ -437,7 +437,7 @@ async def test_a_failed_launch_logs_its_cause_without_tokens_or_patient_data(cli
         ({"secret": "another"}, "invalid_client"),
         ({"answers": {"/token": used_code}}, "invalid_grant"),
         ({"answers": {"/token": JSONResponse({"error": ["Aspen"]}, 400)}}, "status 400."),
-        ({"claims": {"iss": "https://login.example.org/new"}}, "issuer https://login.example.org/new,"),
+        ({"claims": {"iss": "https://login.example.org/new"}}, "issuer is https://login.example.org/new,"),
         ({"claims": {"iss": "https://login.example.org/?patient=Aspen"}}, "not a plain URL"),
         ({"claims": {"iss": None}}, "issuer is missing"),
     ]:

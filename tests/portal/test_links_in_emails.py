@@ -44,28 +44,28 @@ EXPECTED = {
     "reviews": (EVERYONES_OWN, "review"),
     "alerts": (EVERYONES_OWN, "alerts"),
     "how_to_report": (PUBLIC, "report"),
-    "new_report": (PRIVATE, "send a report"),
-    "new_fill": (EVERYONES_OWN, "report one fill"),
+    "new_report": (PRIVATE, "upload a file"),
+    "new_fill": (EVERYONES_OWN, "enter a prescription"),
     "ticket": (PRIVATE, ""),
     "admin_ticket": (PRIVATE, ""),
-    "admin_registration": (PRIVATE, "registration of robin"),
+    "admin_registration": (PRIVATE, "registration for robin"),
     "admin_conduct": (PRIVATE, ""),
-    "admin_today": (PRIVATE, "today"),
+    "admin_today": (PRIVATE, "dashboard"),
     "admin_account": (PRIVATE, "robin"),
     "admin_change": (PRIVATE, "changes for robin"),
     "admin_requests": (PRIVATE, "requests"),
-    "to_do": (EVERYONES_OWN, "to do"),
+    "to_do": (EVERYONES_OWN, "tasks"),
     "request": (PRIVATE, "denied"),
     "verify": (PUBLIC, "email address"),
     "reset": (PUBLIC, "password"),
     "confirm_address": (PUBLIC, "address"),
-    "enter": (PUBLIC, "without a password"),
+    "enter": (PUBLIC, "one-time link"),
 }
 """Who may open each page, and words of its heading. Without words, the page must show the number in its address."""
 NOT_IN_EMAILS = {"admin_patients", "admin_proposal", "admin_pharmacy", "admin_file", "admin_sender"}
 """The page Today links to these."""
 AFTER_THE_DECISION = dict.fromkeys(("documents", "question", "supervisors"), "registration") | {
-    "delegate_request": "nothing to decide"
+    "delegate_request": "no action needed"
 }
 ADMINISTRATOR, STRANGER = "chief@example.org", "stranger@example.org"
 

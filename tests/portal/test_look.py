@@ -36,7 +36,7 @@ def test_a_long_announcement_is_refused():
 
 async def test_the_menu_opens_the_group_of_the_page(portal):
     browser = await (await portal.browser(await portal.person(ADMIN))).open("/")
-    assert (marked(browser, "aria-current"), marked(browser, "open")) == (["Today"], [])
+    assert (marked(browser, "aria-current"), marked(browser, "open")) == (["Dashboard"], [])
     await browser.open("/admin/agencies/new")
     assert marked(browser, "aria-current") == ["Users", "Agencies"]
     assert [text.split()[0] for text in marked(browser, "open")] == ["Users"]
@@ -54,7 +54,7 @@ async def test_documents_stand_beside_the_form_and_a_verdict_stays_at_its_docume
     here = f"/admin/registrations/{person.id}"
     await admin.open(here)
     for name, content in ("Notarized", b"%PDF-1.7 a form"), ("Photo ID", b"\xff\xd8\xff<script>"):
-        await admin.press("Add document", {"Which document is it?": name, "File": ("scan.html", content)})
+        await admin.press("Add document", {"Document type": name, "File": ("scan.html", content)})
     assert "object-src 'self'" in admin.response.headers["content-security-policy"]
     assert "frame-ancestors 'none'" in admin.response.headers["content-security-policy"]
     previews = {
@@ -92,6 +92,6 @@ async def test_a_site_sets_its_own_search_limit(tmp_path):
         browser = await portal.browser(await portal.person())
         for _ in range(2):
             await (await browser.open("/search")).press("Search", asking("Sam", "Nobody"))
-            assert browser.title == "Nobody found"
+            assert browser.title == "No matching patient"
         await (await browser.open("/search")).press("Search", asking("Sam", "Nobody"))
         assert "2 in 10 minutes" in browser.errors[0]

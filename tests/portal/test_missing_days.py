@@ -21,14 +21,14 @@ async def test_an_administrator_ends_the_reminders_and_later_records_that_nothin
     home = f"/admin/pharmacies/{own.dea}"
 
     await browser.open(f"{home}/errors")
-    assert f"Missing days of {own.name}" in browser.text
+    assert f"Missing days for {own.name}" in browser.text
     await browser.press("Close errors", {"Reason": "The vendor is working on it."})
-    assert "It skipped" in (await browser.open(home)).text
+    assert "did not report for" in (await browser.open(home)).text
     assert "Open errors" not in browser.text
 
     await browser.open(f"{home}/nothing-dispensed")
     await browser.press("Record that nothing was dispensed", {"Who confirmed this?": "The owner. It was closed."})
-    assert "It skipped" not in browser.text
+    assert "did not report for" not in browser.text
     assert "Nothing was dispensed" in browser.text
 
 
@@ -37,10 +37,10 @@ async def test_a_failed_file_is_listed_for_its_pharmacy_until_an_administrator_c
     own = await pharmacy(portal, submitters=("test",), email=contact.email)
     await submit(portal, own.file("T1", own.record("7"))[1][:-40])
     page = await (await portal.browser(contact)).open("/reports")
-    assert "The whole file T1 failed" in page.text
+    assert "The entire file T1 was rejected" in page.text
     assert "This file is incomplete" in page.text
     browser = await portal.browser(await portal.person("Admin"))
-    assert "The whole file failed" in (await browser.open(f"/admin/pharmacies/{own.dea}")).text
+    assert "Entire file rejected" in (await browser.open(f"/admin/pharmacies/{own.dea}")).text
     await browser.open(f"/admin/pharmacies/{own.dea}/errors")
     await browser.press("Close errors", {"Reason": "It was a copy of an accepted file."})
-    assert "Nothing overdue" in (await browser.open(f"/admin/pharmacies/{own.dea}")).text
+    assert "Up to date" in (await browser.open(f"/admin/pharmacies/{own.dea}")).text

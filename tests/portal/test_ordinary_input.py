@@ -32,8 +32,8 @@ def test_a_date_is_read_in_its_usual_forms(boxes):
 
 
 @pytest.mark.parametrize(("boxes", "advice"), [
-    (("4/28/86",), "four digits"), (("4", "", "1986"), "a day"), (("Avril", "28", "1986"), "a month"),
-    (("9" * 5000,), "a month"), (("28/4/1986",), "month before the day"), (("2", "30", "1986"), "real date"),
+    (("4/28/86",), "four-digit year"), (("4", "", "1986"), "a day"), (("Avril", "28", "1986"), "a month"),
+    (("9" * 5000,), "a month"), (("28/4/1986",), "month before the day"), (("2", "30", "1986"), "valid date"),
     (("4", "28", "0986"), "Check the year"),
 ])  # fmt: skip
 def test_no_date_is_guessed(boxes, advice):
@@ -59,7 +59,7 @@ def test_every_field_for_an_address_takes_a_name_with_it():
 @pytest.mark.parametrize(("field", "error"), [
     (Text("a", "DEA number"), "Enter the DEA number."), (Text("a", "Email address"), "Enter the email address."),
     (Text("a", "What happened?"), "Answer the question “What happened?”"),
-    (Choice("a", "Your decision", options={}), "Choose your decision."),
+    (Choice("a", "Your decision", options={}), "Select your decision."),
     (Password("a", "Confirm new password"), "Confirm the new password."),
 ])  # fmt: skip
 def test_an_empty_field_gets_an_instruction(field, error):
@@ -67,9 +67,10 @@ def test_an_empty_field_gets_an_instruction(field, error):
 
 
 @pytest.mark.parametrize(("kind", "text", "beginning"), [
-    (Email, "dana", "Enter an email address like"), (Dea, "AB1", "Enter a DEA number like"), (Npi, "1", "Enter an NPI like"),
-    (Ncpdp, "1", "Enter an NCPDP number like"), (Phone, "call", "Enter a phone number like"),
-    (PersonName, "d@x.org", "Enter the name without"), (ShortLine, "a\u202eb", "Type this again"),
+    (Email, "dana", "Enter a valid email address, such as"), (Dea, "AB1", "Enter a valid DEA number, such as"),
+    (Npi, "1", "Enter a valid 10-digit NPI, such as"),
+    (Ncpdp, "1", "Enter a valid 7-digit NCPDP number, such as"), (Phone, "call", "Enter a valid phone number, such as"),
+    (PersonName, "d@x.org", "Enter the name without"), (ShortLine, "a\u202eb", "The pasted text contains hidden characters"),
     (ShortLine, "a" * 61, "The job title must have at most 60 characters."),
 ])  # fmt: skip
 def test_the_fault_of_a_value_becomes_advice(kind, text, beginning):
@@ -87,8 +88,11 @@ async def test_a_typing_error_in_a_search_is_no_task_and_opens_no_case(portal):
     for _ in range(3):
         await treating.press("Search", asking("Alex", "Example") | {"Date of birth": date(2975, 4, 28)})
         assert "Check the year" in treating.error_at("Date of birth")
-        await investigating.press("Send the request", patient | {"Case number": "26 0024/A"})
-        assert "no open case" in investigating.error_at("Case number")
+        await investigating.press("Submit request", patient | {"Case number": "26 0024/A"})
+        assert "do not have an open case" in investigating.error_at("Case number")
     assert "Refused patient searches" not in (await (await portal.browser(chief)).open("/admin/today")).text
     assert portal.counted.number("SELECT count(*) FROM conduct_cases") == 0
-    assert "We have your request" in (await investigating.press("Send the request", {"Case number": "26 0042/A"})).text
+    assert (
+        "Your request has been submitted"
+        in (await investigating.press("Submit request", {"Case number": "26 0042/A"})).text
+    )

@@ -12,7 +12,7 @@ from tests.portal.people import ADMIN, OFFICER
 from workers.portal.pages.administrators import cards
 from workers.scheduler.projection import TreatmentsProjection
 
-WHY = {"How do you know?": "The pharmacy <b>said</b> so."}
+WHY = {"Reason for your decision": "The pharmacy <b>said</b> so."}
 MIXES, PAIRS = "Reports that may show two people", "Patients who may be one person"
 
 
@@ -42,32 +42,32 @@ async def test_a_proposal_is_compared_merged_found_again_and_undone(portal):
     await compare_patients(portal)
     await (await admin.open("/admin/today")).follow("1 new, 1 waiting")
     assert "Quill" not in admin.text
-    await admin.follow("Proposal 1")
-    assert "Last name Quill Quill Agrees" in admin.text
+    await admin.follow("Match 1")
+    assert "Last name Quill Quill Same" in admin.text
     assert re.search("First name (Robert Bob|Bob Robert) Similar", admin.text)
-    assert re.search("Middle name (Lee not reported|not reported Lee) Not known", admin.text)
+    assert re.search("Middle name (Lee not reported|not reported Lee) Unknown", admin.text)
     looks = portal.counted.rows("SELECT on_behalf, record FROM audit WHERE act = 'patient.proposals_listed'")
     assert looks == [(person.email, "1")]
     [ids] = portal.counted.rows("SELECT patient_id, other_id FROM patient_proposals")
     assert [patient_id in admin.response.text for patient_id in ids] == [False, False]
 
     await colleague.open(admin.path)
-    assert (await admin.press("Decline the merge")).errors == ["Say how you know."]
-    declining = admin.filled("Decline the merge", WHY)
+    assert (await admin.press("Keep separate")).errors == ["Enter the reason for your decision."]
+    declining = admin.filled("Keep separate", WHY)
     for _ in range(2):
         assert not (await admin.send(declining)).errors
-    assert "was not saved" in (await colleague.press("Merge the records", {"How": "I guess."})).errors[0]
+    assert "was not saved" in (await colleague.press("Merge records", {"Reason": "I guess."})).errors[0]
     assert "Kept separate" in colleague.text
     assert PAIRS not in await today(colleague)
-    await admin.press("Merge the records", WHY)
-    assert "Proposal 1 Merged" in admin.text
+    await admin.press("Merge records", WHY)
+    assert "Match 1 Merged" in admin.text
     assert "<b>said</b>" in admin.text
 
-    assert "Proposal 1 Merged" in (await admin.open("/admin/patients/decided")).text
-    assert "No proposal" in (await admin.press("Find decisions", named("Kim"))).text
+    assert "Match 1 Merged" in (await admin.open("/admin/patients/decided")).text
+    assert "No possible matches or mix-ups" in (await admin.press("Find decisions", named("Kim"))).text
     for first_name in ("Bob", "Robert"):
-        assert "Proposal 1 Merged" in (await admin.press("Find decisions", named(first_name))).text
-    await (await admin.follow("Proposal 1")).press("Undo the merge", WHY)
+        assert "Match 1 Merged" in (await admin.press("Find decisions", named(first_name))).text
+    await (await admin.follow("Match 1")).press("Undo merge", WHY)
     assert "Kept separate" in admin.text
     for unknown in ("0", "2", "x", "9" * 30):
         assert (await admin.open(f"/admin/patients/{unknown}")).status == 404
@@ -79,24 +79,24 @@ async def test_mixed_up_patients_are_told_apart_and_joined_again(portal):
     for zip_code in ("06103", "06106", "06510"):
         await fills(portal, doctor, "Toby", "Quill", patient={"zip": zip_code})
     user = await (await (await portal.browser(doctor)).open("/search")).press("Search", asking("Toby", "Quill"))
-    await (await user.follow("Report mixed-up patients")).press("Send", {"What did you notice?": "Not all are his."})
+    await (await user.follow("Report a patient mix-up")).press("Submit", {"What did you notice?": "Not all are his."})
     await compare_patients(portal)
     await (await admin.open("/admin/today")).follow("Proposal 1")
     assert "Not all are his." in admin.text
-    assert "Differs: ZIP code" in admin.text
+    assert "Different: ZIP code" in admin.text
     assert not re.search("[0-9a-f]{32}", admin.text)
-    await admin.press("Close the report", WHY)
-    assert "Closed as one person" in admin.text
-    await admin.press("Tell them apart", WHY)
-    assert "Proposal 1 Told apart" in admin.text
+    await admin.press("Close as one patient", WHY)
+    assert "Confirmed as one patient" in admin.text
+    await admin.press("Separate records", WHY)
+    assert "Mix-up 1 Separated" in admin.text
 
-    await admin.press("Merge these records", WHY | {"Records of one": ["Record 1"]})
-    assert admin.error_at("Records of one")
-    await admin.press("Merge these records", {"Records of one": ["Record 1", "Record 2"]})
-    assert "Join the records again" not in admin.text
-    await (await admin.follow("proposal 2")).press("Undo the merge", WHY)
-    await (await admin.open("/admin/patients/1")).press("Join the records again", WHY)
-    assert "Closed as one person" in admin.text
+    await admin.press("Merge selected records", WHY | {"Records that belong": ["Record 1"]})
+    assert admin.error_at("Records that belong")
+    await admin.press("Merge selected records", {"Records that belong": ["Record 1", "Record 2"]})
+    assert "Recombine records" not in admin.text
+    await (await admin.follow("match 2")).press("Undo merge", WHY)
+    await (await admin.open("/admin/patients/1")).press("Recombine records", WHY)
+    assert "Confirmed as one patient" in admin.text
     assert MIXES not in await today(admin)
 
 
@@ -104,22 +104,22 @@ async def test_a_report_of_mixed_up_fills_leads_to_its_user_and_can_be_reopened(
     doctor, admin = await portal.person(), await administrator(portal)
     await fills(portal, doctor, "Toby", "Quill", days_ago=(5, 40))
     user = await (await (await portal.browser(doctor)).open("/search")).press("Search", asking("Toby", "Quill"))
-    await (await user.follow("Report mixed-up patients")).press("Send", {"What did you notice?": "Not fill 2."})
-    assert "no message about the outcome" in user.text
+    await (await user.follow("Report a patient mix-up")).press("Submit", {"What did you notice?": "Not fill 2."})
+    assert "not be notified of the outcome" in user.text
     await (await admin.open("/admin/patients/1")).follow(doctor.name)
     assert admin.path == f"/admin/accounts/{doctor.id}"
-    await (await admin.open("/admin/patients/1")).follow("Open the report that the user saw")
-    assert "Elm Street Pharmacy" in (await admin.press("Open the report again", {"Why": "Mixed up?"})).text
+    await (await admin.open("/admin/patients/1")).follow("View the patient report")
+    assert "Elm Street Pharmacy" in (await admin.press("View saved report", {"Reason": "Mixed up?"})).text
 
-    await (await admin.open("/admin/patients/1")).press("Close the report", WHY)
-    await admin.press("Reopen the report", WHY)
-    assert "Waits for a decision" in admin.text
+    await (await admin.open("/admin/patients/1")).press("Close as one patient", WHY)
+    await admin.press("Reopen for review", WHY)
+    assert "Pending review" in admin.text
     assert MIXES in await today(admin)
     await (await admin.open("/admin/patients/1")).press("Close as corrected", WHY)
     assert MIXES not in await today(admin)
 
-    await (await user.follow("Report mixed-up patients")).press("Send", {"What did you notice?": "Nor fill 1."})
-    assert re.search(r"Waits for a decision.*Not fill 2\.\s+Nor fill 1", (await admin.open("/admin/patients/1")).text)
+    await (await user.follow("Report a patient mix-up")).press("Submit", {"What did you notice?": "Nor fill 1."})
+    assert re.search(r"Pending review.*Not fill 2\.\s+Nor fill 1", (await admin.open("/admin/patients/1")).text)
 
 
 async def test_every_proposal_is_on_one_page_and_old_ones_stay_on_today(portal):
@@ -131,12 +131,12 @@ async def test_every_proposal_is_on_one_page_and_old_ones_stay_on_today(portal):
 
     await portal.store.write(propose)
     admin = await (await (await administrator(portal)).open("/admin/today")).follow("27 waiting")
-    listed = re.findall(r"Proposal (\d+)", admin.text)
-    listed += re.findall(r"Proposal (\d+)", (await admin.press("Next page")).text)[1:]
+    listed = re.findall(r"(?:Mix-up|Match) (\d+)", admin.text)
+    listed += re.findall(r"(?:Mix-up|Match) (\d+)", (await admin.press("Next page")).text)[1:]
     assert list(map(int, listed)) == [28, *sorted(range(1, 28), key=lambda no: (no % 5, no), reverse=True)]
     assert "nothing to compare" in (await admin.open("/admin/patients/1")).text
-    assert "Tell them apart" not in (await admin.open("/admin/patients/28")).text
-    await admin.press("Close the report", WHY)
+    assert "Separate records" not in (await admin.open("/admin/patients/28")).text
+    await admin.press("Close as one patient", WHY)
     assert MIXES not in await today(admin)
 
 
@@ -151,16 +151,16 @@ async def test_rule_104_the_copy_names_a_prescriber_and_no_open_investigation(po
     await portal.does(HistoryReportCollected, request_id="R-2", requester=officer.id)
 
     admin = await (await portal.browser(person)).open("/admin/copy")
-    await admin.press("Make the copy", named("Toby") | {"Which ID": "Passport"})
+    await admin.press("Create report", named("Toby") | {"Which ID": "Passport"})
     assert (bool(admin.error_at("Scan or photo")), admin.value("Last name")) == (True, "Quill")
     scan = {"Which ID": "Passport", "Scan or photo": ("id.heic", b"a picture of the passport")}
-    await admin.press("Make the copy", scan | {"First name": "Kim", "Last name": "Nobody"})
-    assert admin.title == "No copy was made"
-    await (await admin.follow("Change the search")).press(
-        "Make the copy", scan | {"First name": "Toby", "Last name": "Quil"}
+    await admin.press("Create report", scan | {"First name": "Kim", "Last name": "Nobody"})
+    assert admin.title == "No report was created"
+    await (await admin.follow("Edit your search")).press(
+        "Create report", scan | {"First name": "Toby", "Last name": "Quil"}
     )
-    await admin.press("Show the report", {"Patient": ["Toby Quill"]})
-    assert all(words in admin.text for words in ("patient's copy", "Make another copy"))
+    await admin.press("View report", {"Patient": ["Toby Quill"]})
+    assert all(words in admin.text for words in ("patient's copy", "Create another patient’s copy"))
     assert f"by {person.name}" in admin.text
     assert portal.counted.rows("SELECT marks FROM dispensations") == [("late",)]
     assert not re.search(f"reported late|New search|for {person.name}", admin.text, re.IGNORECASE)
@@ -179,39 +179,42 @@ async def test_an_ordinary_search_is_never_shown_as_a_copy(portal):
     patient = {"first_name": "Toby", "last_name": "Quil", "date_of_birth": BORN_ON}
     await portal.does(HistoryRequested, request_id="R-1", requester=person.id, reason="A complaint.", patient=patient)
     admin = await (await portal.browser(person)).open("/admin/copy/R-1")
-    assert (admin.path, "The patient will read" in admin.text) == ("/requests/R-1", False)
-    await admin.send(admin.filled("Show the report", {"Patient": ["Toby Quill"]}) | {"url": "/admin/copy/R-1"})
+    assert (admin.path, "released to the patient" in admin.text) == ("/requests/R-1", False)
+    await admin.send(admin.filled("View report", {"Patient": ["Toby Quill"]}) | {"url": "/admin/copy/R-1"})
     assert portal.counted.number("SELECT count(*) FROM history_releases") == 0
 
 
 async def test_a_list_of_cards_is_loaded_and_ends_none_unnoticed(portal, monkeypatch):
     monkeypatch.setattr(cards, "CARDS_PER_MESSAGE", 2)
     admin = await (await administrator(portal)).open("/admin/cards")
-    assert "No list is loaded" in admin.text
+    assert "until a list has been uploaded" in admin.text
 
     async def load(*last_days, **answers):
         portal.clock.later(minutes=2)
         rows = "".join(f"Lou Roe,MM-{no},1/31/1980,{day}\n" for no, day in enumerate(last_days))
         file = ("cards.csv", f"Name,Card number,DOB,Expires\n{rows}".encode())
-        await admin.press("Load the list", answers | {"The registry's list": file})
-        return admin.error_at("The registry's list")
+        await admin.press("Upload list", answers | {"Card list file": file})
+        return admin.error_at("Card list file")
 
     future, past = portal.today + timedelta(days=9), portal.today - timedelta(days=1)
     assert "Line 3, Expires" in await load(future, "soon")
-    assert "No list is loaded" in admin.text
+    assert "until a list has been uploaded" in admin.text
     assert not await load(future, future, future)
     assert re.search(
-        "3 valid, 0 expired or revoked. These .* ignored: Name.* File cards.csv Loaded .* Cards 3", admin.text
+        "3 valid, 0 expired or revoked. These .* ignored: Name.* File cards.csv Uploaded .* Cards 3", admin.text
     )
     assert "I have checked" not in admin.text
-    assert "Nothing was loaded. The list would end 2 of 2" in await load(past, past, past)
+    assert "No cards were imported. The list would end 2 of 2" in await load(past, past, past)
     assert "Only the first 2 cards" in await load(future, future, past)
-    assert "Only a part" in admin.text
+    assert "only partially imported" in admin.text
     assert not await load(future, future, past, **{"I have checked": True})
-    assert "3 cards: 2 valid, 1 expired or revoked. This list ended 1 card that had been valid" in admin.text
+    assert (
+        "3 cards: 2 valid, 1 expired or revoked. This list deactivated 1 card that had previously been valid"
+        in admin.text
+    )
     await load(future)
-    assert "lacks 1 valid card" in admin.text
-    assert (await admin.press("End these cards")).error_at("This list has every")
-    await admin.press("End these cards", {"This list has every": True})
-    assert "You ended 1 card" in admin.text
-    assert "End these cards" not in admin.text
+    assert "omits 1 valid card" in admin.text
+    assert (await admin.press("Deactivate omitted cards")).error_at("This list includes every")
+    await admin.press("Deactivate omitted cards", {"This list includes every": True})
+    assert "You deactivated 1 card" in admin.text
+    assert "Deactivate omitted cards" not in admin.text

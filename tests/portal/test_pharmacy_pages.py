@@ -20,21 +20,21 @@ async def contact(portal, **given):
 
 async def upload(browser, file):
     await browser.open("/reports/new")
-    return await browser.press("Send the report", {"Report file": file})
+    return await browser.press("Upload file", {"ASAP file": file})
 
 
 async def test_each_faulty_record_says_what_to_correct(portal):
     own, browser = await contact(portal)
     file = own.file("1", own.record("<b>7</b>", DSP09="none"), own.record("8", DSP05="soon"), own.record("9"))
     await upload(browser, file)
-    assert browser.title == "Some records need a correction"
+    assert browser.title == "Some records need to be corrected"
     for page in (browser.text, (await browser.open("/reports")).text):
         assert "Prescription <b>7</b>, filled" in page
         assert "quantity must be a number above zero" in page.lower()
         assert "Prescription 8 " in page
         assert "Prescription 9" not in page
         assert "ROBIN" not in page
-    assert "2 of 3 records had errors. Still to correct: 2." in browser.text
+    assert "2 of 3 records had errors. Records still to be corrected: 2." in browser.text
     assert "smaller file" not in browser.text
 
 
@@ -42,18 +42,18 @@ async def test_errors_beyond_the_reports_limit_are_explained_in_general(tmp_path
     async with portal_in(tmp_path, programme={"faults_listed_max": 1}) as portal:
         own, browser = await contact(portal)
         await upload(browser, own.file("1", own.record("7", DSP09="none"), own.record("8", DSP09="none")))
-        assert "first 1 of 2 problems" in browser.text
+        assert "first 1 of 2 errors and warnings" in browser.text
         await browser.open("/reports")
         assert "Prescription 8" in browser.text
-        assert "must be a number above zero, for example 30 or 2.5. Send this prescription again" in browser.text
+        assert "must be a number above zero, for example 30 or 2.5. To see which field caused the error" in browser.text
 
 
 async def test_a_file_that_is_no_report_is_explained_and_stays_in_the_list(portal):
     _, browser = await contact(portal)
     await upload(browser, ("scan.pdf", b"%PDF-1.7 \xff\x00"))
-    assert (browser.title, browser.errors) == ("Your file is not accepted", [])
+    assert (browser.title, browser.errors) == ("File rejected", [])
     assert "not a controlled-substance report" in browser.text
-    assert "scan.pdf Not accepted" in (await browser.open("/reports")).text
+    assert "scan.pdf Rejected" in (await browser.open("/reports")).text
 
 
 async def test_a_report_that_waits_for_its_turn_is_called_received(portal, monkeypatch):
@@ -70,24 +70,24 @@ async def test_a_report_that_waits_for_its_turn_is_called_received(portal, monke
 
     monkeypatch.setattr(portal.broker, "publish_body", keep_files)
     monkeypatch.setattr(portal.broker, "ask", wait_for_no_file)
-    await browser.press("Send the report", {"Report file": own.file("1", own.record("7"))})
-    assert (browser.title, browser.errors) == ("Your report is received, but not checked yet", [])
+    await browser.press("Upload file", {"ASAP file": own.file("1", own.record("7"))})
+    assert (browser.title, browser.errors) == ("Submission received, validation pending", [])
 
 
 async def test_a_file_past_the_limit_is_not_sent(tmp_path):
     async with portal_in(tmp_path, file_bytes_max=3072) as portal:
         _, browser = await contact(portal)
         await upload(browser, ("large.dat", b"x" * 2049))
-        assert "at most 2 KB" in browser.error_at("Report file")
+        assert "maximum size is 2 KB" in browser.error_at("ASAP file")
         assert "dispensation.file_uploaded" not in portal.broker.kinds
 
 
 async def test_a_double_click_stores_one_report(portal):
     own, browser = await contact(portal)
     await browser.open("/reports/new")
-    click = browser.filled("Send the report", {"Report file": own.file("1", own.record("7", DSP09="none"))})
+    click = browser.filled("Upload file", {"ASAP file": own.file("1", own.record("7", DSP09="none"))})
     for _ in range(2):
-        assert (await browser.send(click)).title == "Your report is not accepted"
+        assert (await browser.send(click)).title == "Submission rejected"
     assert portal.counted.number("SELECT count(*) FROM submissions") == 1
 
 
@@ -95,10 +95,10 @@ async def test_a_double_click_stores_one_report(portal):
 async def test_a_wrong_last_day_is_an_error_at_its_field(portal, last, error):
     _, browser = await contact(portal)
     await browser.open("/reports/zero")
-    days = {"First day": portal.today - timedelta(days=2), "Last day": portal.today + timedelta(days=last)}
-    await browser.press("Send the zero report", days | CONFIRMED)
-    assert error in browser.error_at("Last day")
-    assert browser.value("Day") == str(days["First day"].day)
+    days = {"Start date": portal.today - timedelta(days=2), "End date": portal.today + timedelta(days=last)}
+    await browser.press("Submit zero report", days | CONFIRMED)
+    assert error in browser.error_at("End date")
+    assert browser.value("Day") == str(days["Start date"].day)
 
 
 async def test_missing_days_are_shown_until_a_zero_report_covers_them(portal):
@@ -106,11 +106,11 @@ async def test_missing_days_are_shown_until_a_zero_report_covers_them(portal):
     own = await pharmacy(portal, email=person.email)
     portal.clock.later(days=7)
     browser = await portal.browser(person)
-    assert f"{own.name} has no report from" in (await browser.open("/reports")).text
-    await browser.follow("Report days with nothing dispensed")
-    await browser.press("Send the zero report", {"First day": first, "Last day": portal.today} | CONFIRMED)
-    assert "is accepted" in browser.text
-    assert "has no report from" not in browser.text
+    assert f"{own.name} has not reported for" in (await browser.open("/reports")).text
+    await browser.follow("Submit a zero report")
+    await browser.press("Submit zero report", {"Start date": first, "End date": portal.today} | CONFIRMED)
+    assert "has been accepted" in browser.text
+    assert "has not reported for" not in browser.text
 
 
 async def test_a_pharmacy_that_reports_through_another_sender_gets_no_form(portal):

@@ -20,7 +20,7 @@ async def form_of(portal, role):
 
 async def register(portal, answers, role=DELEGATE):
     browser = await (await form_of(portal, role)).press("Continue", answers)
-    return await browser.press("Submit", {"Password": PASSWORD, "Password again": PASSWORD, "I will use": True})
+    return await browser.press("Submit", {"Password": PASSWORD, "Confirm password": PASSWORD, "I will use": True})
 
 
 async def signed_in(portal):
@@ -30,7 +30,7 @@ async def signed_in(portal):
 
 async def confirm(portal):
     link = await portal.link(NEW, "Confirm your email address")
-    await (await (await portal.browser()).open(link)).press("Confirm my address", {"Link from the email": link})
+    await (await (await portal.browser()).open(link)).press("Confirm email address", {"Link from the email": link})
 
 
 async def test_rule_127_a_partly_filled_form_reads_the_same_for_a_user_and_a_stranger(portal):
@@ -54,8 +54,8 @@ async def test_rule_127_the_other_public_forms_read_the_same(portal):
     )  # fmt: skip
     for path, button, more in (
         ("/sign-in", "Sign in", {"Password": "Wrong-2026!"}),
-        ("/forgot-password", "Send the link", {}),
-        ("/enter", "Send the link", {}),
+        ("/forgot-password", "Send link", {}),
+        ("/enter", "Send link", {}),
     ):
         seen = set()
         for address in (doctor.email, "elm@example.org", NEW):
@@ -81,18 +81,18 @@ async def test_rule_127_numbers_and_supervisors_are_checked_after_the_address_is
     )
     own = await signed_in(portal)
     home = own.path
-    assert doctor.name not in (await own.follow("See or add supervisors")).text
-    assert "are saved" in (await (await own.open(f"{home}/details")).press("Save changes")).text
+    assert doctor.name not in (await own.follow("View or add supervisors")).text
+    assert "have been saved" in (await (await own.open(f"{home}/details")).press("Save changes")).text
 
     await confirm(portal)
     await portal.mail(doctor.email, "supervisor_asked")
     assert "typo@example.org" in (await portal.mail(NEW, "supervisors_unknown")).text
     assert "Another account has the NPI" in (await own.open(await portal.link(NEW, "information_wanted"))).text
-    await own.follow("correct your details")
-    assert "has this number" in (await own.press("Save changes")).error_at("NPI")
-    assert "Answer needed" not in (await own.press("Save changes", {"NPI": ""})).text
-    await own.follow("See or add supervisors")
-    assert "wait until" in (await own.press("Ask for approval", {"Supervisor’s": "typo@example.org"})).errors[0]
+    await own.follow("edit your information")
+    assert "already associated with an account" in (await own.press("Save changes")).error_at("NPI")
+    assert "Response needed" not in (await own.press("Save changes", {"NPI": ""})).text
+    await own.follow("View or add supervisors")
+    assert "try again after" in (await own.press("Request approval", {"Supervisor’s": "typo@example.org"})).errors[0]
 
 
 async def test_rule_127_an_agencys_list_is_not_shown_before_the_address_is_confirmed(portal):
@@ -103,6 +103,6 @@ async def test_rule_127_an_agencys_list_is_not_shown_before_the_address_is_confi
     answers = {label: DELEGATES_FORM[label] for label in ("Email address", "First name", "Last name", "Phone number")}
     await register(portal, answers | {"Agency": "Troop A", "Badge number": "7"}, f"Law Enforcement: {OFFICER}")
     own = await signed_in(portal)
-    assert "n the list" not in own.text
+    assert "n roster" not in own.text
     await confirm(portal)
-    assert "On the list" in (await own.open(own.path)).text
+    assert "On roster" in (await own.open(own.path)).text

@@ -24,7 +24,7 @@ CHECKED = {"I have verified this person’s identity and eligibility": True}
 
 
 def passwords(first=PASSWORD, again=PASSWORD):
-    return {"Password": first, "Password again": again, "I have read the terms of use and agree to them": True}
+    return {"Password": first, "Confirm password": again, "I have read the terms of use and agree to them": True}
 
 
 async def opened(portal, person, path):
@@ -41,14 +41,14 @@ async def test_a_delegate_registers_and_each_error_is_at_its_field(portal):
     browser = await opened(portal, None, "/register")
     await browser.press("Continue", {"Your role": DELEGATE})
     await browser.press("Continue", DETAILS | {"Supervisor’s email address": "Dana Maple"})
-    assert "like name@example.org" in browser.error_at("Supervisor’s email address")
+    assert "such as name@example.org" in browser.error_at("Supervisor’s email address")
     await browser.press("Continue", {"Supervisor’s email address": f"Dana Maple <{doctor.email}>"})
     assert "<b>Helper" in browser.text and "Be kind." in browser.text
-    await browser.press("Change your answers")
+    await browser.press("Edit your information")
     assert (browser.value("Employer’s name"), browser.errors) == ("Elm & Oak", [])
     await browser.press("Continue")
     await browser.press("Submit registration", passwords(again="Other-2026!"))
-    assert browser.error_at("Password again")
+    assert browser.error_at("Confirm password")
     assert PASSWORD not in browser.response.text
     await browser.press("Submit registration", passwords("short", "short"))
     assert "8 characters" in browser.error_at("Password")
@@ -63,16 +63,16 @@ async def test_an_expired_link_offers_a_new_one_and_a_used_one_leads_on(portal):
     person = await portal.applicant(is_verified=False)
     link = await portal.link(person.email, "Confirm")
     own = await opened(portal, person, f"/registrations/{person.id}/documents")
-    assert "Confirm your email address first" in own.text
+    assert "please confirm your email address" in own.text
     portal.clock.later(hours=49)
     browser = await opened(portal, None, link)
-    await browser.press("Confirm my address", {"Link from the email": link})
+    await browser.press("Confirm email address", {"Link from the email": link})
     assert "expired" in browser.error_at("Link from the email")
     await browser.press("Send me a new link")
     link = await portal.link(person.email, "email_verification")
-    for said in "is confirmed", "already":
+    for said in "has been confirmed", "already":
         await browser.open(link)
-        await browser.press("Confirm my address", {"Link from the email": link})
+        await browser.press("Confirm email address", {"Link from the email": link})
         assert said in browser.text
 
 
@@ -83,14 +83,14 @@ async def test_only_small_documents_of_known_types_are_kept(portal, monkeypatch)
         (b"<html>", "save it as a PDF"),
         (b"\0\0\0\x18ftypheic", "HEIC photo. On a phone"),
         (b"II*\0", "Print to PDF"),
-        (b"%PDF-" + bytes(16 * 2**20), "at most 15 MB. Take a screenshot"),
+        (b"%PDF-" + bytes(16 * 2**20), "maximum size is 15 MB. Upload a screenshot"),
     ):
         await browser.press("Upload", {"File": ("a.pdf", content)})
         assert said in browser.error_at("File")
     assert [path.name for path in folder.iterdir()] == [".pages"]
     monkeypatch.setattr(documents, "PER_REGISTRATION_MAX", 1)
     await browser.press("Upload", {"File": PDF})
-    assert "as many files as we can take" in browser.text
+    assert "reached the upload limit" in browser.text
     await browser.follow("Notarized identity form")
     assert (browser.response.content, browser.response.headers["content-disposition"][:10]) == (PDF[1], "attachment")
     address = browser.path
@@ -105,7 +105,7 @@ async def test_a_photo_of_12_mb_is_kept(portal):
     person = await portal.applicant()
     browser = await opened(portal, person, f"/registrations/{person.id}/documents")
     await browser.press("Upload", {"File": ("id.jpg", b"\xff\xd8\xff" + bytes(12 * 2**20))})
-    assert "We have your document" in browser.text
+    assert "Your document has been received" in browser.text
 
 
 async def test_an_investigator_who_abbreviates_her_agency_is_found_by_her_address(portal):
@@ -115,12 +115,12 @@ async def test_an_investigator_who_abbreviates_her_agency_is_found_by_her_addres
         official_title="Chief", sent_on=portal.today, persons=[{"name": person.name, "email": person.email}],
     )  # fmt: skip
     own = await opened(portal, person, f"/registrations/{person.id}")
-    assert "on the list of Hartford Police Department" in own.text and "Not on the list" not in own.text
+    assert "on the roster of Hartford Police Department" in own.text and "Not on roster" not in own.text
     staff = await opened(portal, chief, "/admin/registrations")
-    assert "wrote “Hartford Police Dept.”" in (await staff.follow(person.name)).text
+    assert "entered “Hartford Police Dept.”" in (await staff.follow(person.name)).text
     assert (await staff.press("Approve", CHECKED)).error_at("Applicant’s agency")
     await staff.press("Approve", {"Applicant’s agency": "Hartford Police Department"})
-    assert "Open the account" in staff.text and "Agency Hartford Police Department" in staff.text
+    assert "View account" in staff.text and "Agency Hartford Police Department" in staff.text
 
 
 async def test_a_refused_delegate_names_another_supervisor_and_withdraws(portal):
@@ -128,19 +128,19 @@ async def test_a_refused_delegate_names_another_supervisor_and_withdraws(portal)
     person = await portal.applicant(DELEGATE, supervisor=first)
     await portal.does(ApprovalSupervisorDecided, registration_id=person.id, supervisor=first.email, decision="refuse")
     browser = await opened(portal, person, await portal.link(person.email, "supervisors_refused"))
-    assert "Refused" in browser.text
-    await browser.press("Ask for approval", {"Supervisor’s email address": second.email})
+    assert "Declined" in browser.text
+    await browser.press("Request approval", {"Supervisor’s email address": second.email})
     await portal.mail(second.email, "supervisor_asked")
     await browser.follow("Withdraw your registration")
     await browser.press("Withdraw my registration")
-    assert "is withdrawn" in browser.text
+    assert "has been withdrawn" in browser.text
 
 
 async def test_old_links_show_the_approved_form(portal):
     person = await portal.person(OFFICER, is_trained=False)
     for step in "", "/documents", "/question", "/supervisors":
         browser = await opened(portal, person, f"/registrations/{person.id}{step}")
-        assert "We approved your registration" in browser.text and "training" in browser.text
+        assert "Your registration was approved" in browser.text and "training" in browser.text
 
 
 async def test_an_approval_is_about_the_form_that_was_read(portal):
@@ -153,9 +153,12 @@ async def test_an_approval_is_about_the_form_that_was_read(portal):
         RegistrationInformationSupplied, registration_id=person.id, applicant=person.form | {"npi": earlier.form["npi"]}
     )
     await browser.press("Approve", CHECKED)
-    assert earlier.name in browser.text and "just changed" in browser.text
-    await browser.press("Approve", CHECKED | {"The numbers of the closed account belong to this person": True})
-    assert "Open the account" in browser.text
+    assert earlier.name in browser.text and "just updated" in browser.text
+    await browser.press(
+        "Approve",
+        CHECKED | {"I have verified that the credential numbers on the closed account belong to this person": True},
+    )
+    assert "View account" in browser.text
 
 
 async def test_a_rejected_registration_is_still_found(portal):

@@ -26,32 +26,32 @@ async def test_a_report_of_misuse_is_investigated_and_leaves_today(portal):
     admin = await portal.browser(administrator)
     case = (await (await admin.open("/admin/today")).follow("Report C2")).path
 
-    await admin.follow("Searches by this user")
+    await admin.follow("Audit this user’s searches")
     assert "Quill" not in admin.text
     assert case.rpartition("/")[2] in admin.value("Reason")
-    await admin.press("Show the searches", {"Reason": "", "First day": portal.today + timedelta(days=1)})
-    assert all(admin.error_at(label) for label in ("Reason", "Last day"))
-    await admin.press("Show the searches", {"Reason": MARKUP, "First day": portal.today})
+    await admin.press("Run audit", {"Reason": "", "Start date": portal.today + timedelta(days=1)})
+    assert all(admin.error_at(label) for label in ("Reason", "End date"))
+    await admin.press("Run audit", {"Reason": MARKUP, "Start date": portal.today})
     assert all(words in admin.text for words in ("Toby Quill", f"Reason {MARKUP}", f"Printed by {administrator.name}"))
 
-    await (await admin.open(case)).follow("Who looked at a patient")
-    await admin.press("Show the searches", {"First name": "Tobi", "Last name": "Quill", "Date of birth": BORN_ON})
+    await (await admin.open(case)).follow("Audit searches for a patient")
+    await admin.press("Run audit", {"First name": "Tobi", "Last name": "Quill", "Date of birth": BORN_ON})
     assert doctor.name not in admin.text
-    await admin.press("See who looked at Toby")
+    await admin.press("View searches for Toby")
     assert (doctor.name in admin.text, admin.response.url.path) == (True, "/admin/searches/patient")
-    await admin.press("See who looked at Tobias")
+    await admin.press("View searches for Tobias")
     assert doctor.name not in admin.text
 
-    await (await admin.open(case)).press("Close case", {"What did you find?": "Substantiated", "I understand": True})
+    await (await admin.open(case)).press("Close complaint", {"Finding": "Substantiated", "I understand": True})
     today = (await admin.open("/admin/today")).text
     assert ("Open misconduct reports" in today, "Closed misconduct reports" in today) == (False, True)
 
     colleague = await (await portal.browser(await portal.person(ADMIN))).open("/admin/searches")
-    await (await colleague.follow("Searches by one user")).press("Find the user", {"Name": administrator.email})
-    await (await colleague.follow(administrator.name)).press("Show the searches", {"Reason": "Yearly check"})
+    await (await colleague.follow("User search audit")).press("Find user", {"Name": administrator.email})
+    await (await colleague.follow(administrator.name)).press("Run audit", {"Reason": "Yearly check"})
     assert f"Searches by {doctor.name}" in colleague.text
-    assert "cannot audit yourself" in (await admin.open(f"/admin/searches/by/{administrator.id}")).text
-    await (await admin.open("/admin/searches/by/NPI:1234567893")).press("Show the searches", {"Reason": "Refused"})
+    assert "cannot audit your own searches" in (await admin.open(f"/admin/searches/by/{administrator.id}")).text
+    await (await admin.open("/admin/searches/by/NPI:1234567893")).press("Run audit", {"Reason": "Refused"})
     assert "(no such account)" in admin.text
 
 
@@ -65,20 +65,20 @@ async def test_the_printouts_of_a_case_have_what_decides_it(portal):
     admin = await portal.browser(await portal.person(ADMIN))
     case = (await (await admin.open("/admin/today")).follow("Report C2")).path
     assert "data-print" in admin.response.text
-    assert "asks the agency to call" in admin.text
+    assert "ask the agency to call" in admin.text
 
-    await (await admin.follow("Searches by this user")).press("Show the searches")
+    await (await admin.follow("Audit this user’s searches")).press("Run audit")
     found = re.findall(
-        r"Attested a current patient Prescribed or dispensed for this patient: ([a-z ]+) (\w+)", admin.text
+        r"Attested that this is a current patient Prescribed or dispensed for this patient: ([a-z ]+) (\w+)", admin.text
     )
-    assert found == [("not known", "Kim"), ("no fill on record", "Maren"), ("yes", "Toby")]
+    assert found == [("unknown", "Kim"), ("no fill on record", "Maren"), ("yes", "Toby")]
     assert f"DEA {doctor.form['dea_number']}" in admin.text
-    assert (await admin.follow("Back to report")).path == case
+    assert (await admin.follow("Back to complaint")).path == case
 
-    await admin.follow("Who looked at a patient")
-    await admin.press("Show the searches", {"First name": "Maren", "Last name": "Quill", "Date of birth": BORN_ON})
+    await admin.follow("Audit searches for a patient")
+    await admin.press("Run audit", {"First name": "Maren", "Last name": "Quill", "Date of birth": BORN_ON})
     assert re.search(f"DEA {doctor.form['dea_number']}.* no fill on record", admin.text)
-    assert (await admin.follow("Back to report")).path == case
+    assert (await admin.follow("Back to complaint")).path == case
 
 
 async def test_an_administrator_sees_the_patient_of_another_only_to_decide(portal):

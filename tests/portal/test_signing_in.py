@@ -32,9 +32,9 @@ def codes_of(browser):
 async def test_each_refusal_says_what_to_do_and_keeps_the_address(portal):
     doctor, other = await portal.person(), await portal.person()
     said = [(await signed_in(portal, doctor, "Not-The-One1")) for _ in range(4)]
-    assert said[0].errors == ["The email address or the password is wrong."]
+    assert said[0].errors == ["The email address or password is incorrect."]
     assert said[0].value("Email address") == doctor.email
-    assert "Wait 10 minutes" in said[3].errors[0]
+    assert "try again in 10 minutes" in said[3].errors[0]
     await portal.does(AccountSuspended, account_id=other.id, administrator=ADMINISTRATOR, ground="other")
     assert "suspended" in (await signed_in(portal, other)).errors[0]
     portal.clock.later(days=85)
@@ -46,15 +46,15 @@ async def test_each_refusal_says_what_to_do_and_keeps_the_address(portal):
 async def test_an_applicant_resets_the_password_and_mistakes_keep_the_link(portal):
     applicant = await portal.applicant()
     browser = await (await portal.browser()).open("/forgot-password")
-    await browser.press("Send the link", {"Email address": applicant.email})
+    await browser.press("Send link", {"Email address": applicant.email})
     link = await portal.link(applicant.email, "Set a new password")
     await browser.open(link)
     await browser.press("Set", {"Link from": link, "New password": NEW, "Confirm": NEW + "x"})
-    assert "differ" in browser.error_at("Confirm")
+    assert "do not match" in browser.error_at("Confirm")
     await browser.press("Set", {"New password": "lighthouse", "Confirm": "lighthouse"})
     assert "an upper-case letter and a symbol" in browser.error_at("New password")
     click = browser.filled("Set", {"New password": NEW, "Confirm": NEW})
-    assert "Your password is changed" in (await browser.send(click)).text
+    assert "Your password has been changed" in (await browser.send(click)).text
     assert (await signed_in(portal, applicant, NEW)).path == f"/registrations/{applicant.id}"
 
 
@@ -65,14 +65,14 @@ async def test_a_one_time_link_opens_tickets_and_nothing_else(portal):
         subject="Locked out", description="I cannot sign in.",
     )  # fmt: skip
     browser = await (await portal.browser()).open("/enter")
-    await browser.press("Send the link", {"Email address": doctor.email})
+    await browser.press("Send link", {"Email address": doctor.email})
     link = await portal.link(doctor.email, "one-time link")
     await browser.open(link)
     await browser.open(link)
     assert (await browser.press("Continue", {"Link from": link})).path == "/tickets"
     assert [(await browser.open(path)).status for path in ("/account/password", "/account/factor")] == [403, 403]
     second = await (await portal.browser()).open(link)
-    assert (await second.press("Continue", {"Link from": link})).title == "This link no longer works"
+    assert (await second.press("Continue", {"Link from": link})).title == "This link is no longer valid"
 
 
 async def test_the_first_administrator_of_a_new_site_passes_both_gates(tmp_path):
@@ -82,45 +82,47 @@ async def test_the_first_administrator_of_a_new_site_passes_both_gates(tmp_path)
         browser = await signed_in(portal, first, at="/account/password")
         seed = key_of(browser)
         assert (browser.path, key_of(await browser.open(browser.response.url))) == ("/account/factor", seed)
-        await browser.press("Add the app", {"Code": "12345"})
-        assert ("wrong" in browser.error_at("Code"), key_of(browser)) == (True, seed)
-        click = browser.filled("Add the app", {"Code": generate_code(seed, portal.clock())})
+        await browser.press("Verify and finish", {"Verification code": "12345"})
+        assert ("incorrect" in browser.error_at("Verification code"), key_of(browser)) == (True, seed)
+        click = browser.filled("Verify and finish", {"Verification code": generate_code(seed, portal.clock())})
         codes = codes_of(await browser.send(click))
         assert (len(set(codes)), codes_of(await browser.send(click))) == (10, codes)
         await browser.follow("I have saved my codes")
-        assert "Check the box" in (await browser.press("Accept")).errors[0]
+        assert "check the box" in (await browser.press("Accept")).errors[0]
         assert (await browser.press("Accept", {"I have read": True})).path == "/account/password"
 
         other = await signed_in(portal, first, at="/account/password")
         assert other.path == "/sign-in/code"
-        assert (await other.press("Sign in", {"Code": codes[9]})).path == "/account/password"
+        assert (await other.press("Sign in", {"Verification code": codes[9]})).path == "/account/password"
 
 
 async def test_the_key_in_use_is_never_shown_again_and_a_new_one_needs_the_password(portal):
     doctor = await portal.person()
     browser = await (await portal.browser(doctor)).open("/account/factor")
-    seed, stale = key_of(browser), browser.filled("Add the app", {"Code": "1"})
-    await browser.press("Add the app", {"Code": generate_code(seed, portal.clock())})
-    assert (await browser.send(stale | {"url": "/account/factor?new"})).title == "Your authenticator app"
+    seed, stale = key_of(browser), browser.filled("Verify and finish", {"Verification code": "1"})
+    await browser.press("Verify and finish", {"Verification code": generate_code(seed, portal.clock())})
+    assert (await browser.send(stale | {"url": "/account/factor?new"})).title == "Multi-factor authentication (MFA)"
     new = key_of(await browser.follow("Set up the app again"))
     assert new != seed
-    await browser.press("Add the app", {"Code": generate_code(new, portal.clock()), "Current password": NEW})
-    assert (browser.error_at("Current password"), key_of(browser)) == ("This is not your current password.", new)
-    await browser.press("Add the app", {"Current password": doctor.password})
+    await browser.press(
+        "Verify and finish", {"Verification code": generate_code(new, portal.clock()), "Current password": NEW}
+    )
+    assert (browser.error_at("Current password"), key_of(browser)) == ("The current password is incorrect.", new)
+    await browser.press("Verify and finish", {"Current password": doctor.password})
     assert browser.title == "Save your recovery codes"
 
     half = await signed_in(portal, doctor)
-    late = half.filled("Sign in", {"Code": codes_of(browser)[0]})
+    late = half.filled("Sign in", {"Verification code": codes_of(browser)[0]})
     assert (await half.open("/account/password")).path == "/sign-in"
     portal.clock.later(minutes=11)
-    assert "Start again" in (await half.send(late)).text
+    assert "Please sign in again" in (await half.send(late)).text
 
 
 async def test_everybody_reads_every_version_of_the_terms_as_text(portal):
     browser = await portal.browser()
-    assert "no terms yet" in (await browser.open("/terms")).text
+    assert "No terms of use have been published yet" in (await browser.open("/terms")).text
     await publish(portal, "1", "<b>Old</b>", days=-1)
     await publish(portal, "2", None)
     assert "not available here" in (await browser.open("/terms")).text
-    assert "not in force today. Read the current terms <b>Old</b>" in (await browser.open("/terms/1")).text
+    assert "not currently in effect. Read the current terms <b>Old</b>" in (await browser.open("/terms/1")).text
     assert (await browser.open("/terms/3")).status == 404

@@ -39,7 +39,7 @@ async def refuse(portal, person):
 
 
 async def needs_you(browser):
-    return (await browser.open("/admin/today")).text.partition("Needs you")[2].partition("When you get")[0]
+    return (await browser.open("/admin/today")).text.partition("Tasks")[2].partition("Email notifications")[0]
 
 
 async def test_a_task_that_is_done_stays_away_until_something_new_happens(portal):
@@ -48,9 +48,9 @@ async def test_a_task_that_is_done_stays_away_until_something_new_happens(portal
     assert f"{doctor.name}: searched without an open case, once" in await needs_you(admin)
     assert f"/admin/searches/by/{doctor.id}" in admin.response.text
     await admin.follow("Mark as done")
-    assert (await admin.press("Mark as done")).error_at("What have you dealt with?")
-    await admin.press("Mark as done", {"What have you dealt with?": doctor.name})
-    assert "Nothing waits for you" in await needs_you(admin)
+    assert (await admin.press("Mark as done")).error_at("Which tasks have you completed?")
+    await admin.press("Mark as done", {"Which tasks have you completed?": doctor.name})
+    assert "You have no tasks" in await needs_you(admin)
 
     portal.clock.later(minutes=1)
     await refuse(portal, doctor)
@@ -61,7 +61,7 @@ async def test_unusual_use_is_said_in_plain_words(portal):
     doctor, admin = await portal.person(), await portal.browser(await portal.person(ADMIN))
     patient = {"first_name": "Kim", "last_name": doctor.form["last_name"], "date_of_birth": BORN_ON}
     await portal.does(HistoryRequested, request_id="R-1", requester=doctor.id, is_current_patient=True, patient=patient)
-    assert f"{doctor.name}: looked up somebody with their own last name, once" in await needs_you(admin)
+    assert f"{doctor.name}: searched for someone who shares their last name, once" in await needs_you(admin)
 
 
 async def test_what_happens_while_the_page_is_open_is_not_marked(portal):
@@ -70,15 +70,15 @@ async def test_what_happens_while_the_page_is_open_is_not_marked(portal):
     await admin.open("/admin/today/queries-refused")
     portal.clock.later(minutes=1)
     await refuse(portal, doctor)
-    await admin.press("Mark as done", {"What have you dealt with?": doctor.name})
-    assert "the list has changed" in admin.error_at("What have you dealt with?")
+    await admin.press("Mark as done", {"Which tasks have you completed?": doctor.name})
+    assert "the list has since changed" in admin.error_at("Which tasks have you completed?")
 
 
 async def test_nobody_ends_a_task_about_themselves(portal):
     person = await portal.person(ADMIN)
     await refuse(portal, person)
     admin = await (await portal.browser(person)).open("/admin/today/queries-refused")
-    await admin.press("Mark as done", {"What have you dealt with?": person.name})
+    await admin.press("Mark as done", {"Which tasks have you completed?": person.name})
     assert "Another administrator" in admin.errors[0]
     assert person.name in await needs_you(admin)
 
@@ -110,8 +110,10 @@ async def test_a_cause_that_lasts_is_back_after_30_days(portal):
         at = portal.clock() + timedelta(days=days)
         await portal.store.write(lambda tx, at=at: failures.record(tx, "sweep retention", "OSError", at))
     admin = await (await portal.browser(person)).open("/admin/today")
-    assert "Some automatic work keeps failing" in admin.text
-    await (await admin.follow("Mark as done")).press("Mark as done", {"What have you dealt with?": "sweep retention"})
+    assert "Some background processes are failing" in admin.text
+    await (await admin.follow("Mark as done")).press(
+        "Mark as done", {"Which tasks have you completed?": "sweep retention"}
+    )
     portal.clock.later(days=29)
     assert "retention" not in await needs_you(await portal.browser(person))
     portal.clock.later(days=2)

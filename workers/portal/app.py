@@ -43,23 +43,32 @@ from workers.server_common.styles import stylesheet_route
 log = structlog.get_logger("pmp.portal")
 
 _ERROR_TEXTS: Final = {
-    400: ("We could not read your form", "Go back, open the page again, and send the form once more."),
+    400: ("We could not process your form", "Please go back, reload the page and submit the form again."),
     403: (
-        "You cannot open this page",
-        "It is for other users. If it came in an email, sign in with the address that got it.",
+        "You do not have access to this page",
+        "If you followed a link in an email, please sign in with the email address that received it.",
     ),
-    404: ("Page not found", "Check the address. If it came in an email, copy the whole link."),
-    413: ("Your form is too long", "Go back, shorten the text, and send it again."),
+    404: (
+        "Page not found",
+        "Please check the web address. If you copied it from an email, make sure you copied the entire link.",
+    ),
+    413: ("Your form is too long", "Please go back, shorten the text and submit the form again."),
     429: (
-        "Wait a minute",
-        "Too many forms came from your network. Your answers are kept on this page. Try again in a minute.",
+        "Too many requests",
+        "Too many forms have been submitted from your network. Your entries have been kept on this page. Please try "
+        "again in a minute.",
     ),
-    500: ("Something went wrong", "It is not your fault. Try again later. If it happens again, contact us."),
-    503: ("The service is not available", "We cannot reach our system right now. Try again in a few minutes."),
+    500: (
+        "Something went wrong",
+        "An unexpected error occurred. Please try again later, and contact us if the problem continues.",
+    ),
+    503: ("Service unavailable", "The system is temporarily unavailable. Please try again in a few minutes."),
 }
 """The title and the text of the error page, by HTTP status."""
-_PAGE_EXPIRED: Final = "The page that you had here is no longer kept. If you still need it, start again."
-_FORM_SAVED: Final = "Your form was not sent. We keep your text for an hour, and show it when you are back on its page."
+_PAGE_EXPIRED: Final = "The page you were viewing has expired. If you still need it, please start over."
+_FORM_SAVED: Final = (
+    "Your form was not submitted. Your entries will be restored if you return to the form within an hour."
+)
 
 
 def portal_app(site: Site) -> Starlette:
@@ -104,12 +113,14 @@ async def _handle_request(site: Site, rate_limit: RateLimit, page: Page, request
         response = _render_error(context, 404)
     except Refused as refused:  # The workers rejected a message, or could not process it.
         status = 403 if refused.answer.status == "refused" else 503
-        response = _render_error(context, status, ("This is not possible", wording.describe_refusal(refused.answer)))
+        response = _render_error(
+            context, status, ("We could not complete your request", wording.describe_refusal(refused.answer))
+        )
     except Malformed:  # The message is larger than the workers or RabbitMQ accept.
         response = _render_error(context, 413)
     except (Transient, Misconfigured, NotAuthorised) as error:
         log.warning("workers_not_reached", error=type(error).__name__, reason=str(error))
-        title_and_text = ("Your form was not sent", wording.UNAVAILABLE_MESSAGE) if context.posted.texts else None
+        title_and_text = ("Your form was not submitted", wording.UNAVAILABLE_MESSAGE) if context.posted.texts else None
         response = _render_error(context, 503, title_and_text)
     except Exception as error:  # noqa: BLE001 - the user gets a page, and the log gets no values
         log.error("request_failed", error=type(error).__name__, where=stack_locations(error))
@@ -196,7 +207,7 @@ async def _save_unsent_form(context: RequestContext, page: Page) -> Response:
     if (redirect := _redirect_to_prerequisite(context, page, notice)) is not None:
         return redirect
     if notice == _FORM_SAVED:  # No prerequisite is in the way, so the form was saved for another user.
-        notice = f"You are no longer signed in as the person who filled in the form. {notice}"
+        notice = f"You are no longer signed in as the user who filled out the form. {notice}"
     elif not page.admits(context.visitor):
         raise NotAllowed
     return context.redirect(cached_pages.page_address(context), notice)
@@ -231,7 +242,7 @@ async def _restore_unsent_form(context: RequestContext, page: Page) -> Response:
         context.status = 422
         context.forms = []
         inputs = [("_token", context.form_token), *context.unsent.without_secrets()]
-        response = context.render("problem.html", "Your form was not sent", text=NOT_SENT, kept=inputs)
+        response = context.render("problem.html", "Your form was not submitted", text=NOT_SENT, kept=inputs)
     await unsent_forms.delete_form(context)
     return await cached_pages.cache_and_redirect(context, response)
 
@@ -253,9 +264,12 @@ def _redirect_to_prerequisite(context: RequestContext, page: Page, notice: str =
     if (prerequisite := _find_prerequisite(context, page)) is None:
         return None
     if context.visitor is None and (context.secret.is_session or context.form_author):
-        ended = "Your session has ended. Sign in again."
+        ended = "Your session has ended. Please sign in again."
         if context.request.url.path.startswith("/registrations/"):
-            ended += " A decision on your registration also ends it. If we approved you, your password is the same."
+            ended += (
+                " You are also signed out when a decision is made on your registration. If you were approved, use "
+                "the same password."
+            )
         notice = f"{ended} {notice}".strip()
     query = urlencode({"next": cached_pages.page_address(context)}, safe="/")
     return context.redirect(f"{prerequisite}?{query}", notice)

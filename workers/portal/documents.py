@@ -18,15 +18,16 @@ PER_REGISTRATION_MAX: Final = 20
 EXTENSIONS: Final = {"application/pdf": "pdf", "image/jpeg": "jpg", "image/png": "png"}
 _SIGNATURES: Final = {b"%PDF-": "application/pdf", b"\xff\xd8\xff": "image/jpeg", b"\x89PNG\r\n\x1a\n": "image/png"}
 _CONVERT: Final = (
-    "On a Mac, open it in Preview, choose File, Export, and pick {0}. On Windows, open it in Photos, choose {1}."
+    "On a Mac, open it in Preview, choose File > Export, and select {0}. On Windows, open it in Photos and choose {1}."
 )
-_HEIC_ADVICE: Final = "This is a HEIC photo. On a phone, open it, take a screenshot, and upload that. "
-_TIFF_ADVICE: Final = "This is a TIFF file, as from a fax. "
+_HEIC_ADVICE: Final = "This is a HEIC photo. On a phone, open the photo, take a screenshot and upload the screenshot. "
+_TIFF_ADVICE: Final = "This is a TIFF file, a format often used for faxes. "
 _ADVICE: Final = {
-    re.compile(rb".{4}ftyp(?:hei[cx]|mif1)", re.DOTALL): _HEIC_ADVICE
-    + _CONVERT.format("JPEG", "Save as, and pick JPG"),
-    re.compile(rb"II\*\0|MM\0\*"): _TIFF_ADVICE + _CONVERT.format("PDF", "Print, and pick Microsoft Print to PDF"),
-    re.compile(rb""): "Open it, choose Print, and save it as a PDF. Or take a photo of the paper.",  # Any other file.
+    re.compile(rb".{4}ftyp(?:hei[cx]|mif1)", re.DOTALL): _HEIC_ADVICE + _CONVERT.format("JPEG", "Save as > JPG"),
+    re.compile(rb"II\*\0|MM\0\*"): _TIFF_ADVICE + _CONVERT.format("PDF", "Print > Microsoft Print to PDF"),
+    re.compile(
+        rb""
+    ): "Open the file, choose Print and save it as a PDF, or take a photo of the document.",  # Any other file.
 }
 """How to convert a file so that every browser can show it, by its first bytes. The portal never decodes uploads."""
 
@@ -72,7 +73,7 @@ def check_folder(folder: Path) -> FolderHealth:
     except OSError as error:
         message = f"The folder {folder} (PMP_PORTAL_DOCUMENTS) cannot be used: {error.strerror}."
         return FolderHealth(can_keep=False, other_fault=message)
-    return FolderHealth(can_keep=False, disk_fault=f"The disk of {description} is full: {folder}")
+    return FolderHealth(can_keep=False, disk_fault=f"The disk for {description} is full: {folder}")
 
 
 def load_document(folder: Path, sha256: str) -> bytes | None:

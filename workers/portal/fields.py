@@ -20,8 +20,8 @@ _PASSWORD_BYTES_MAX = 1024
 """An encrypted secret in a message cannot be much longer."""
 _DATE_PARTS = ("month", "day", "year")
 _IF_ONE_NAME = {
-    "first_name": "If there is only one name, enter FNU (“first name unknown”) here.",
-    "last_name": "If there is only one name, enter it here.",
+    "first_name": "If the person has only one name, enter FNU (“first name unknown”) here.",
+    "last_name": "If the person has only one name, enter it here.",
 }
 
 
@@ -110,7 +110,7 @@ class Hidden(Field):
     @property
     def if_missing(self) -> str:
         """Return the error for a form that was changed."""
-        return "This form is incomplete. Open the page again."
+        return "This form is incomplete. Please reload the page."
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -143,7 +143,7 @@ class LinkSecret(Field):
     @property
     def if_missing(self) -> str:
         """Return the error for a missing link."""
-        return "Copy the whole link from the email, and paste it here."
+        return "Copy the entire link from the email and paste it here."
 
     def read(self, posted: FormData) -> Any:
         """Return the secret alone."""
@@ -165,7 +165,7 @@ class Choice(Field):
     @property
     def if_missing(self) -> str:
         """Return the error if nothing is chosen."""
-        return describe_missing_value(self.label, "Choose")
+        return describe_missing_value(self.label, "Select")
 
     def read(self, posted: FormData) -> Any:
         """Return what was chosen. Anything that was not offered counts as nothing."""
@@ -189,7 +189,7 @@ class Checkbox(Field):
     @property
     def if_missing(self) -> str:
         """Return the error if the box is empty."""
-        return f"Check the box “{self.label}” to go on."
+        return f"To continue, check the box labeled “{self.label}”."
 
     def read(self, posted: FormData) -> Any:
         """Return True, or None."""
@@ -219,14 +219,14 @@ class Date(Field):
             if parsed := parse_date_parts(text):
                 break
         else:
-            raise Mistake("Enter a month, a day and a year of four digits, like 4 28 1986.")
+            raise Mistake("Enter a month, a day and a four-digit year, such as 4 28 1986.")
         year, month, day = parsed
         if year < FIRST_YEAR:
-            raise Mistake("Enter a real date. Check the year.")
+            raise Mistake("Enter a valid date. Check the year.")
         try:
             return date(year, month, day)
         except ValueError:
-            raise Mistake("Enter a real date, with the month before the day.") from None
+            raise Mistake("Enter a valid date, with the month before the day.") from None
 
     def inputs(self, value: Any) -> list[tuple[str, str]]:
         """Return the three parts."""
@@ -254,10 +254,10 @@ class File(Field):
         upload = posted.files.get(self.name)
         if posted.is_too_large or (upload is not None and len(upload.content) > self.bytes_max):
             raise Mistake(
-                f"The file is too large. Choose one of at most {format_size(self.bytes_max)}. {self.if_too_large}".strip()
+                f"The file is too large. The maximum size is {format_size(self.bytes_max)}. {self.if_too_large}".strip()
             )
         if upload is not None and not upload.content:
-            raise Mistake("The file is empty. Choose another one.")
+            raise Mistake("The file is empty. Choose a different file.")
         return upload
 
 

@@ -21,7 +21,7 @@ from workers.portal.fields import Field, Group, Mistake
 from workers.portal.request_context import RequestContext
 from workers.portal.sending import Refused
 
-NOT_SENT = "Your form was not sent, because your session had ended or changed. Check it, and send it again."
+NOT_SENT = "Your form was not submitted because your session ended or changed. Please review it and submit it again."
 
 
 class Form:
@@ -70,7 +70,11 @@ class Form:
         elif visit.unsent.get("_form") == name:  # The input was saved when the user's session ended.
             self.typed = visit.unsent.texts
             has_lost_input = any(field.widget in ("password", "file") for field in self.fields.values())
-            self.fail(f"{NOT_SENT} We do not keep passwords and files." if has_lost_input else NOT_SENT)
+            self.fail(
+                f"{NOT_SENT} Passwords and files are not saved, so you will need to provide them again."
+                if has_lost_input
+                else NOT_SENT
+            )
         else:
             self.show(initial or {})
 
@@ -158,7 +162,7 @@ class Form:
         try:
             return await self._context.read_list(name, search=self.values.get("search"), **fields)
         except Invalid:
-            self.fail("Search for at most 200 characters on one line.", "search")
+            self.fail("Enter a single line of up to 200 characters.", "search")
         except Refused as refused:
             self.show_refusal(refused.answer)
         return None
@@ -217,7 +221,7 @@ class Form:
         elif text[:1].isupper():
             self.fail(wording.strip_rule_numbers(text))
         else:
-            self.fail("Check your answers. Something is missing or not possible.")
+            self.fail("Some information is missing or invalid. Please review your entries.")
 
 
 def _flatten_groups(parts: tuple[Field | Group, ...]) -> Iterator[Field]:

@@ -8,41 +8,41 @@ from typing import Final
 from messages.session import Right, SignedIn
 
 _LINKS: Final[tuple[tuple[str, str, Right], ...]] = (
-    ("Today", "/admin/today", "administer"),
+    ("Dashboard", "/admin/today", "administer"),
     ("Registrations", "/admin/registrations", "administer"),
     ("Accounts", "/admin/accounts", "administer"),
     ("Account changes", "/admin/changes", "administer"),
     ("Agencies", "/admin/agencies", "administer"),
     ("Terms of use", "/admin/terms", "administer"),
     ("Patient search", "/search", "administer"),
-    ("Merge or separate", "/admin/patients", "administer"),
+    ("Patient matching", "/admin/patients", "administer"),
     ("Patient’s copy", "/admin/copy", "administer"),
-    ("Alerts about patients", "/alerts/posted", "administer"),
-    ("Marijuana cards", "/admin/cards", "administer"),
+    ("Patient alerts", "/alerts/posted", "administer"),
+    ("Medical marijuana cards", "/admin/cards", "administer"),
     ("Pharmacies", "/admin/pharmacies", "administer"),
-    ("Who looked", "/admin/searches", "administer"),
-    ("Investigators’ requests", "/admin/requests", "administer"),
-    ("Reports of misuse", "/admin/conduct", "administer"),
-    ("Figures", "/admin/figures", "administer"),
+    ("Search audit", "/admin/searches", "administer"),
+    ("Law enforcement requests", "/admin/requests", "administer"),
+    ("Complaints", "/admin/conduct", "administer"),
+    ("Statistics", "/admin/figures", "administer"),
     ("Help desk", "/admin/tickets", "support"),
-    ("Search", "/search", "search"),
-    ("My requests", "/requests", "search"),
+    ("Patient search", "/search", "search"),
+    ("Request history", "/requests", "search"),
     ("Cases", "/cases", "cases"),
-    ("Search", "/search", "cases"),
-    ("My requests", "/requests", "cases"),
-    ("Reviews", "/reviews", "reviews"),
-    ("Alerts", "/alerts", "reviews"),
+    ("Patient search", "/search", "cases"),
+    ("Request history", "/requests", "cases"),
+    ("Reviews due", "/reviews", "reviews"),
+    ("Clinical alerts", "/alerts", "reviews"),
     ("Delegates", "/delegates", "supervise"),
     ("Supervisors", "/delegates", "delegate"),
-    ("Check a card", "/cards", "cards"),
-    ("Dispensing reports", "/reports", "pharmacy"),
-    ("Report one fill", "/reports/fill", "pharmacy"),
+    ("Verify a card", "/cards", "cards"),
+    ("Submissions", "/reports", "pharmacy"),
+    ("Enter a prescription", "/reports/fill", "pharmacy"),
 )
 """The label, path and required permission of each link. A user's first link is the home page."""
 _GROUPS: Final = {
     "Users": ("Registrations", "Accounts", "Account changes", "Agencies", "Terms of use"),
-    "Patients": ("Patient search", "Merge or separate", "Patient’s copy", "Alerts about patients", "Marijuana cards"),
-    "Oversight": ("Who looked", "Investigators’ requests", "Reports of misuse", "Figures"),
+    "Patients": ("Patient search", "Patient matching", "Patient’s copy", "Patient alerts", "Medical marijuana cards"),
+    "Oversight": ("Search audit", "Law enforcement requests", "Complaints", "Statistics"),
 }
 """The submenus, because an administrator has too many links for one row."""
 _GROUP_OF: Final = {label: group for group, labels in _GROUPS.items() for label in labels}
@@ -57,9 +57,9 @@ def list_menu_links(user: SignedIn | None) -> list[tuple[str, str]]:
     if is_applicant and "registration" in user.rights:
         links.insert(0, ("My registration", f"/registrations/{user.id}"))
     if "search" in user.rights and "reviews" not in user.rights:
-        links.append(("Alerts I posted", "/alerts/posted"))
+        links.append(("Patient alerts", "/alerts/posted"))
     if {"search", "supervise", "cases"} & set(user.rights):
-        links.append(("To do", "/to-do"))
+        links.append(("Tasks", "/to-do"))
     if "tickets" in user.rights:
         links.append(("My tickets", "/tickets"))
     return links
@@ -67,9 +67,11 @@ def list_menu_links(user: SignedIn | None) -> list[tuple[str, str]]:
 
 def group_links(links: Sequence[tuple[str, str]]) -> dict[str, list[tuple[str, str]]]:
     """Return the links under the entries of the menu's first row. A link without a group is an entry of its own."""
+    # Other users share some labels with administrators, but their links fit into one row.
+    group_of = _GROUP_OF if any(path == "/admin/today" for _, path in links) else {}
     entries: dict[str, list[tuple[str, str]]] = {}
     for label, path in links:
-        entries.setdefault(_GROUP_OF.get(label, label), []).append((label, path))
+        entries.setdefault(group_of.get(label, label), []).append((label, path))
     return entries
 
 

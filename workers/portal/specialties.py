@@ -19,5 +19,5 @@ _COMMON: Final = (
     "Plastic surgery", "Podiatry", "Psychiatry", "Rheumatology", "Sleep medicine", "Urgent care", "Urology",
 )  # fmt: skip
 SPECIALTY: Final = Text(
-    "specialty", "Specialty", hint="Start typing, and choose from the list if yours is there.", suggestions=_COMMON
+    "specialty", "Specialty", hint="Start typing and select from the list, or enter your own.", suggestions=_COMMON
 )

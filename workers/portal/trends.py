@@ -56,10 +56,10 @@ def build_trend(measure: ListedMeasure, quarters: Sequence[ListedQuarter]) -> Tr
 
 
 def format_measure(cell: str | None, measure: ListedMeasure) -> str:
-    """Return a cell as people read it: "7,725", "87.5%", "Hidden" or "No figure"."""
+    """Return a cell as people read it: "7,725", "87.5%", "Hidden" or "No data"."""
     value = _parse_number(cell)
     if value is None:
-        return (cell or "no figure").capitalize()
+        return (cell or "no data").capitalize()
     return f"{value:,}{'%' if measure.unit == 'percent' else ''}"
 
 

@@ -7,27 +7,29 @@ from datetime import date, datetime, tzinfo
 from typing import Final
 
 from messages.answer import Answer
+from messages.values import date_display
 from messages.values.typed import PHONE_ADVICE
 
 UNAVAILABLE_MESSAGE: Final = (
-    "We cannot reach our system right now. Your answers are kept on this page. Try again in a few minutes."
+    "The system is temporarily unavailable. Your entries have been kept on this page. Please try again in a few "
+    "minutes."
 )
 """The message for a form that could not be sent because the back end is unavailable."""
-_FAILED: Final = "Something went wrong on our side. The people who run the system can see it. Try again later."
+_FAILED: Final = "A system error occurred and has been logged for our technical staff. Please try again later."
 _REJECTION_BY_CODE: Final = {
-    "message_id_reused": "This form was already sent. Check whether it took effect before you send it again.",
-    "not_authorised": "You cannot do this here. Contact the program office.",
-    "too_many_requests": "You have tried this too often. Wait a while, then try again.",
+    "message_id_reused": "This form has already been submitted. Please check whether it was processed before resubmitting it.",
+    "not_authorised": "You do not have permission to perform this action. Please contact the program office.",
+    "too_many_requests": "There have been too many attempts. Please try again later.",
 }
-_EMAIL_ADVICE: Final = "Enter an email address like name@example.org"
+_EMAIL_ADVICE: Final = "Enter a valid email address, such as name@example.org."
 _ADVICE_BY_ERROR_TEXT: Final = {
     "is not an email address": _EMAIL_ADVICE,
-    "is not a valid DEA number": "Enter a DEA number like AB1234563. Check each letter and digit.",
-    "is not a valid NPI": "Enter an NPI like 1234567893. Check each of its ten digits.",
-    "is not a valid NCPDP number": "Enter an NCPDP number like 1234563. Check each of its seven digits.",
+    "is not a valid DEA number": "Enter a valid DEA number, such as AB1234563. Check each letter and digit.",
+    "is not a valid NPI": "Enter a valid 10-digit NPI, such as 1234567893. Check each digit.",
+    "is not a valid NCPDP number": "Enter a valid 7-digit NCPDP number, such as 1234563. Check each digit.",
     "is not a person's name": "Enter the name without a web or email address.",
-    "contains control characters": "Type this again instead of pasting it. The pasted text has hidden characters.",
-    PHONE_ADVICE: "Enter a phone number like 860-555-0123 or 860-555-0123 ext. 12",
+    "contains control characters": "The pasted text contains hidden characters. Please type it instead.",
+    PHONE_ADVICE: "Enter a valid phone number, such as 860-555-0123 or 860-555-0123 ext. 12.",
 }
 """Advice by the beginning of a validation error's text. These errors share their codes, so only the text differs."""
 _NEEDS_NO_ARTICLE: Final = frozenset({"a", "an", "the", "your", "their", "how", "what", "who", "why", "when", "where"})
@@ -36,13 +38,12 @@ _RULE_REFERENCE = re.compile(r" ?\((?:rules?|checks?) [^)]*\)")
 
 def format_date(value: date) -> str:
     """Return a date as in "April 28, 1986"."""
-    return f"{value:%B} {value.day}, {value.year}"
+    return date_display.format_date(value)
 
 
 def format_timestamp(value: datetime, zone: tzinfo) -> str:
     """Return a time in the program's zone, as in "April 28, 2026, 3:05 PM EDT"."""
-    local = value.astimezone(zone)
-    return f"{format_date(local)}, {local.hour % 12 or 12}:{local:%M %p %Z}"
+    return date_display.format_datetime(value, zone)
 
 
 def format_size(number: int) -> str:
@@ -61,7 +62,7 @@ def describe_refusal(answer: Answer) -> str:
         return _REJECTION_BY_CODE[answer.code]
     if answer.status == "waiting":
         return (
-            "We have your request, but it must wait. You need not send it again. "
+            "Your request has been received but cannot be processed yet. You do not need to resubmit it. "
             f"{strip_rule_numbers(answer.text or '')}"
         ).strip()
     return _FAILED if answer.status == "failed" or not answer.text else strip_rule_numbers(answer.text)
@@ -97,6 +98,6 @@ def describe_field_error(label: str, code: str, text: str) -> str:
 
 def _to_noun_phrase(label: str) -> str:
     """Return a label with its article. An abbreviation keeps its capitals: "the DEA number"."""
-    label = label.removeprefix("Or ") or "answer"
+    label = label or "answer"
     noun = label if label[1:2].isupper() else label[0].lower() + label[1:]
     return noun if noun.partition(" ")[0] in _NEEDS_NO_ARTICLE else f"the {noun}"

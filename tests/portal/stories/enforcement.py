@@ -18,10 +18,14 @@ async def test_8_an_investigator_is_told_each_missing_step(site):
     await expect(page.locator("main")).to_contain_text("highest-ranking official")
 
     await admin.goto("/admin/agencies/new")
-    await fill(admin, {"Name of the agency": officer.form["agency_name"], "People": f"{officer.name}, {officer.email}"})
-    await fill(admin, {"Name of the highest": "Lee Chief", "Their title": "Colonel", "This is the whole list": True})
+    await fill(
+        admin, {"Agency name": officer.form["agency_name"], "Roster members": f"{officer.name}, {officer.email}"}
+    )
+    await fill(
+        admin, {"Name of the highest": "Lee Chief", "Official's title": "Colonel", "This is the complete roster": True}
+    )
     await check(admin)
-    await press(admin, "Save list")
+    await press(admin, "Save roster")
     await check(admin)
     await site.does(
         ApprovalAdministratorDecided, registration_id=officer.id, administrator=ADMINISTRATOR, decision="approve"
@@ -32,35 +36,35 @@ async def test_8_an_investigator_is_told_each_missing_step(site):
         await fill(
             page, {"Case number": "26-0042", "First name": "Alex", "Last name": last_name, "Date of birth": BORN_ON}
         )
-        await press(page, "Send the request")
+        await press(page, "Submit request")
 
     page = await site.browser(officer)
     await ask()
-    await expect(page.get_by_role("alert")).to_contain_text("You need the training")
+    await expect(page.get_by_role("alert")).to_contain_text("You must complete training")
     await press(admin, officer.form["agency_name"])
     await check(admin)
-    await press(admin, "Record it")
-    await fill(admin, {"Day of the training": site.today})
+    await press(admin, "Record training")
+    await fill(admin, {"Training date": site.today})
     await press(admin, "Record training")
 
     await ask()
-    await expect(page.get_by_role("alert")).to_contain_text("no open case")
+    await expect(page.get_by_role("alert")).to_contain_text("do not have an open case")
     await press(page, "Cases")
     await fill(page, {"Case number": "26-0042"})
     await press(page, "Open case")
     await check(page)
     await ask()
     await expect(page.locator("main")).to_contain_text("An administrator must approve")
-    await expect(page.get_by_role("button", name="Collect the report")).to_have_count(0)
+    await expect(page.get_by_role("button", name="Retrieve report")).to_have_count(0)
 
-    await open_from_menu(admin, "Investigators’ requests")
+    await open_from_menu(admin, "Law enforcement requests")
     await check(admin)
     await press(admin, officer.name)
     await check(admin)
     await fill(admin, {"Your decision": "Approve"})
     await press(admin, "Save decision")
     await page.goto(await site.link(officer.email, "history.decided"))
-    await press(page, "Collect the report")
+    await press(page, "Retrieve report")
     await expect(page.locator("main")).to_contain_text(doctor.form["dea_number"])
 
 
@@ -69,7 +73,7 @@ async def test_the_registry_checks_a_card(site):
     await site.does(CardRosterReceived, as_of=site.site.clock(), cards=[card])
     page = await site.browser(await site.person("Medical Marijuana Registry"))
     await page.goto("/")
-    await fill(page, {"Card number": "MMP-0000", "Cardholder": BORN_ON})
-    await press(page, "Check card")
+    await fill(page, {"Medical marijuana card number": "MMP-0000", "Cardholder": BORN_ON})
+    await press(page, "Verify card")
     await expect(page.get_by_role("status")).to_contain_text("No valid card")
     await check(page)

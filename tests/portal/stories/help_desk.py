@@ -26,11 +26,9 @@ async def test_10_a_locked_out_user_gets_an_answer(site):
     await page.goto("/sign-in")
     await press(page, "Get help")
     await check(page)
-    await fill(
-        page, {"Subject": subject, "What happened?": "It says that I am locked out.", "How serious is it?": "High"}
-    )
+    await fill(page, {"Subject": subject, "What happened?": "It says that I am locked out.", "Priority": "High"})
     await fill(page, {"Your name": user.name, "Email address": user.email})
-    await press(page, "Send to the help desk")
+    await press(page, "Submit ticket")
     await check(page)
 
     staff, late = await site.browser(helper), await site.browser(leaver)
@@ -41,13 +39,16 @@ async def test_10_a_locked_out_user_gets_an_answer(site):
     await site.does(
         AccountRevoked, account_id=leaver.id, administrator=ADMINISTRATOR, ground="policy_breach", reason="Left"
     )
-    await fill(late, {"Your answer": "Send me your password."})
-    await press(late, "Send answer")
+    await fill(late, {"Your response": "Send me your password."})
+    await press(late, "Send response")
     await expect(late.get_by_role("heading", level=1)).to_have_text("Sign in")
-    await fill(staff, {"Your answer": "Reset your password. That ends the lock."})
-    await press(staff, "Send answer")
+    await fill(staff, {"Your response": "Reset your password. That ends the lock."})
+    await press(staff, "Send response")
     await take_step(
-        staff, "Escalate", {"Who takes": "The system's vendor", "Why is it escalated?": "Third time"}, "Escalate ticket"
+        staff,
+        "Escalate",
+        {"Escalation contact": "System vendor", "Reason for escalating": "Third time"},
+        "Escalate ticket",
     )
     await check(staff)
 
@@ -68,8 +69,8 @@ async def test_10_a_locked_out_user_gets_an_answer(site):
     await fill(page, {"Your reply": "It works again."})
     await press(page, "Send reply")
 
-    await take_step(staff, "Resolve", {"How was it solved?": "The password was reset."}, "Resolve ticket")
+    await take_step(staff, "Resolve", {"Resolution": "The password was reset."}, "Resolve ticket")
     await expect(staff.locator("main")).to_contain_text("It works again.")
     await press(staff, "Close ticket")
     await page.reload()
-    await expect(page.locator("main")).to_contain_text("The help desk closed it")
+    await expect(page.locator("main")).to_contain_text("Closed by the help desk")

@@ -40,7 +40,7 @@ async def test_two_charts_show_their_reports_in_frames_without_third_party_cooki
         aspen, brookfield = page.main_frame.child_frames
         assert not await aspen.evaluate(_KEEPS_COOKIES)
         await fill(brookfield, {"Patient": "Sam Brookfield"})
-        await brookfield.get_by_role("button", name="Show the report").click()
+        await brookfield.get_by_role("button", name="View report").click()
         await expect(brookfield.locator("article h1")).to_contain_text("Brookfield")
         async with aspen.expect_navigation():
             await aspen.evaluate("location.reload()")
@@ -57,6 +57,6 @@ async def test_two_charts_show_their_reports_in_frames_without_third_party_cooki
         await expect(page.locator("article h1")).to_contain_text("Aspen")
         portal.clock.later(minutes=16)
         await page.clock.fast_forward("16:00")
-        await expect(page.locator("main")).to_contain_text("This page has closed")
+        await expect(page.locator("main")).to_contain_text("This session has ended")
         await page.clock.resume()
         await check(page)

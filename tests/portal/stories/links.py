@@ -39,14 +39,14 @@ async def test_story_11_without_rabbitmq_a_form_says_so_and_keeps_its_text(site)
         )
         page = await site.browser(user)
         await page.goto(f"{url}/help")
-        await fill(page, {"Subject": "Printing", "What happened?": text, "How serious is it?": "Low"})
+        await fill(page, {"Subject": "Printing", "What happened?": text, "Priority": "Low"})
         line.is_away = True
         line.cut_all()
-        await press(page, "Send to the help desk")
-        await expect(page.locator("main")).to_contain_text("cannot reach our system")
+        await press(page, "Submit ticket")
+        await expect(page.locator("main")).to_contain_text("temporarily unavailable")
         assert text in [await one.input_value() for one in await page.get_by_role("textbox").all()]
         await check(page)
         line.is_away = False
         await press(page, "Try again")
-        await expect(page.locator("main")).to_contain_text("We have your ticket")
+        await expect(page.locator("main")).to_contain_text("Your ticket has been submitted")
         await expect(page.locator("main")).to_contain_text(text)

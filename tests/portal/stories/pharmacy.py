@@ -23,8 +23,8 @@ async def entered(site, own):
 
 
 async def send(page, file):
-    await fill(page, {"Report file": file})
-    await press(page, "Send the report")
+    await fill(page, {"ASAP file": file})
+    await press(page, "Upload file")
 
 
 async def test_story_9_a_pharmacy_corrects_a_record_that_no_other_can_see_or_void(site):
@@ -38,26 +38,26 @@ async def test_story_9_a_pharmacy_corrects_a_record_that_no_other_can_see_or_voi
     second = await entered(site, other)
     await send(second, own.file("2", own.record("7001", "02")))
     await expect(second.get_by_role("alert")).to_contain_text("You are not the contact")
-    await press(second, "Dispensing reports")
-    await expect(second.locator("main")).to_contain_text("No file or zero report has been checked")
+    await press(second, "Submissions")
+    await expect(second.locator("main")).to_contain_text("No submissions have been processed")
     await expect(second.locator("main")).not_to_contain_text("7002")
 
     await page.goto(await site.link(own.email, "submission.status_report"))
-    await press(page, "See what to correct")
+    await press(page, "Review the errors")
     await expect(page.get_by_text("Prescription 7002").first).to_be_visible()
     await check(page)
-    await press(page, "Send a report")
+    await press(page, "Upload a file")
     await send(page, own.file("2", own.record("7002")))
-    await expect(page.get_by_role("heading", level=1)).to_have_text("Your report is accepted")
+    await expect(page.get_by_role("heading", level=1)).to_have_text("Submission accepted")
 
-    await press(page, "Dispensing reports")
-    await press(page, "Report days with nothing dispensed")
+    await press(page, "Submissions")
+    await press(page, "Submit a zero report")
     idle_on = own.now.date() - timedelta(days=1)
-    await fill(page, {"First day": idle_on, "Last day": idle_on, "No controlled substance": True})
+    await fill(page, {"Start date": idle_on, "End date": idle_on, "No controlled substances": True})
     await check(page)
-    await press(page, "Send the zero report")
-    await expect(page.get_by_role("status")).to_contain_text("is accepted")
-    await expect(page.locator("main")).to_contain_text("No record waits for a correction")
+    await press(page, "Submit zero report")
+    await expect(page.get_by_role("status")).to_contain_text("has been accepted")
+    await expect(page.locator("main")).to_contain_text("There are no records to correct")
     assert (await site.mail(own.email, "submission.zero_report")).subject == "Zero report accepted"
 
 
@@ -65,7 +65,7 @@ async def test_a_veterinarian_with_only_the_address_enters_corrects_and_withdraw
     own, page = await pharmacy(site, kind="veterinarian"), await site.browser()
     answers, heading = dogs_tramadol(made_up("Veterinarian"), site.today), page.get_by_role("heading", level=1)
     await page.goto("/")
-    await press(page, "Report a drug that you dispensed")
+    await press(page, "Learn how to report dispensations")
     await check(page)
     await press(page, "get a one-time link")
     await fill(page, {"Email address": own.email})
@@ -74,31 +74,31 @@ async def test_a_veterinarian_with_only_the_address_enters_corrects_and_withdraw
     await press(page, "Continue")
 
     await fill(page, answers | {"NDC": "0093005801"})
-    await press(page, "Report the fill")
+    await press(page, "Submit prescription")
     await expect(page.get_by_role("alert")).to_contain_text("with its hyphens")
     await check(page)
     await fill(page, {"NDC": answers["NDC"]})
-    await press(page, "Report the fill")
-    await expect(heading).to_have_text("We stored the fill")
+    await press(page, "Submit prescription")
+    await expect(heading).to_have_text("Prescription accepted")
     await check(page)
 
-    await press(page, "Correct this fill")
+    await press(page, "Correct this record")
     await page.go_back()
     await page.reload()
-    await expect(heading).to_have_text("We stored the fill")
+    await expect(heading).to_have_text("Prescription accepted")
     await page.go_forward()
     await fill(page, {"Quantity": "20"})
-    await press(page, "Send the correction")
-    await expect(heading).to_have_text("We corrected the fill")
+    await press(page, "Submit correction")
+    await expect(heading).to_have_text("Record corrected")
 
-    await press(page, "Add another fill")
+    await press(page, "Enter another prescription")
     await page.reload()
     await expect(page.get_by_label("DEA number")).to_have_value(answers["DEA number"])
-    await press(page, "Withdraw a fill")
+    await press(page, "Void a record")
     await fill(page, reported(answers | {"Quantity": "20"}))
     await check(page)
-    await press(page, "Withdraw the fill")
-    await expect(heading).to_have_text("We withdrew the fill")
+    await press(page, "Void record")
+    await expect(heading).to_have_text("Record voided")
     for outcome in ("stored", "corrected", "withdrawn"):
         await site.mail(own.email, f"Your fill is {outcome}")
 
@@ -111,12 +111,12 @@ async def test_the_form_for_one_fill_asks_only_what_applies(site):
     await expect(page.get_by_label("Partial fill number")).to_be_hidden()
     await check(page)
 
-    await fill(page, {"The patient is": "An animal", "Animal's name": "Rex", "State": "Outside the US"})
+    await fill(page, {"Patient type": "Animal", "Animal's name": "Rex", "State": "Outside the US"})
     await expect(page.get_by_label("Owner's last name")).to_be_visible()
     await expect(page.get_by_label("Country")).to_be_visible()
     await expect(page.get_by_label("Medicare")).to_be_hidden()
 
-    await fill(page, {"The patient is": "A person"})
+    await fill(page, {"Patient type": "Human"})
     await expect(page.get_by_label("Last name", exact=True)).to_be_visible()
     await expect(page.get_by_label("Medicare")).to_be_visible()
     await expect(page.get_by_label("Animal's name")).to_be_visible()  # It still has an answer.

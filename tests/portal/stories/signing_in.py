@@ -20,11 +20,11 @@ async def sign_in(page, person, password):
 async def ask_for_reset(page, address):
     await page.goto("/forgot-password")
     await fill(page, {"Email address": address})
-    await press(page, "Send the link")
+    await press(page, "Send link")
     return (await page.inner_text("main")).replace(address, "")
 
 
-async def set_password(page, password, button="Set the password", **more):
+async def set_password(page, password, button="Set password", **more):
     await fill(page, more | {"New password": password, "Confirm new password": password})
     await press(page, button)
 
@@ -51,11 +51,11 @@ async def test_4_a_user_resets_and_changes_the_password_and_accepts_new_terms(si
     link, plain = await site.link(doctor.email, "Set a new password"), await site.browser(java_script_enabled=False)
     await plain.goto(link)
     await set_password(plain, NEW, **{"Link from the email": link})
-    await shows(plain, "Your password is changed")
+    await shows(plain, "Your password has been changed")
     await page.goto(link)
     await check(page)
     await set_password(page, NEWER)
-    await shows(page, "This link no longer works")
+    await shows(page, "This link is no longer valid")
 
     await page.goto("/account/password")
     await sign_in(page, doctor, NEW)
@@ -64,10 +64,10 @@ async def test_4_a_user_resets_and_changes_the_password_and_accepts_new_terms(si
     await fill(page, {"I have read": True})
     await press(page, "Accept")
 
-    await set_password(page, NEWER, "Change the password", **{"Current password": doctor.password})
-    await shows(page, "This is not your current password")
+    await set_password(page, NEWER, "Change password", **{"Current password": doctor.password})
+    await shows(page, "The current password is incorrect")
     await check(page)
-    await set_password(page, NEWER, "Change the password", **{"Current password": NEW})
+    await set_password(page, NEWER, "Change password", **{"Current password": NEW})
     await sign_in(page, doctor, NEWER)
     await expect(page.get_by_role("button", name="Sign out")).to_be_visible()
 
@@ -80,7 +80,7 @@ async def test_12_a_user_adds_a_second_factor(site):
     seed = (await page.inner_text("#key")).replace(" ", "")
 
     async def enter(code, button="Sign in"):
-        await fill(page, {"Code": code})
+        await fill(page, {"Verification code": code})
         await press(page, button)
 
     async def sign_in_again(password):
@@ -88,14 +88,14 @@ async def test_12_a_user_adds_a_second_factor(site):
         await sign_in(page, doctor, password)
 
     used = generate_code(seed, site.site.clock())
-    await enter(used, "Add the app")
+    await enter(used, "Verify and finish")
     recovery_codes = await page.locator("#codes li").all_inner_texts()
     await check(page)
     await press(page, "I have saved my codes")
 
     await sign_in_again(doctor.password)
     await enter(used)
-    await shows(page, "it was used before")
+    await shows(page, "has already been used")
     await check(page)
     await enter(recovery_codes[0])
     await page.goto("/account/factor")
@@ -107,6 +107,6 @@ async def test_12_a_user_adds_a_second_factor(site):
     await set_password(page, NEW)
     await sign_in(page, doctor, NEW)
     await enter(recovery_codes[0])
-    await shows(page, "it was used before")
+    await shows(page, "has already been used")
     await enter(generate_code(seed, site.site.clock() + timedelta(seconds=30)))
     await expect(page.get_by_role("button", name="Sign out")).to_be_visible()

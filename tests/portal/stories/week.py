@@ -32,7 +32,7 @@ async def test_an_administrators_week_ends_with_nothing_that_needs_them(own_site
         await page.goto("/sign-in")
         await fill(page, {"Email address": admin.email, "Password": admin.password})
         await press(page, "Sign in")
-        await expect(page.get_by_role("heading", level=1)).to_have_text("Today")
+        await expect(page.get_by_role("heading", level=1)).to_have_text("Dashboard")
 
     await _users(site, page, come_in)
     await _days_pass(site, 1)
@@ -44,7 +44,7 @@ async def test_an_administrators_week_ends_with_nothing_that_needs_them(own_site
     await _days_pass(site, 1)
     await _calls(site, page, come_in)
 
-    await expect(page.get_by_text("Nothing waits for you")).to_be_visible()
+    await expect(page.get_by_text("You have no tasks")).to_be_visible()
     await check(page)
 
 
@@ -69,7 +69,7 @@ async def _users(site, page, come_in):
         await applicant.press("Upload", {"File": SCAN})
     await (await graduate.open("/account/role")).press("Continue", {"New role": PRESCRIBER})
     await graduate.press(
-        "Send request",
+        "Submit request",
         {"DEA number": numbers["dea_number"], "NPI": numbers["npi"], "CSP number": numbers["csp_number"]},
     )
 
@@ -106,10 +106,10 @@ async def _pharmacies(site, page, come_in, late, careless):
     await press(page, "Late")
     await press(page, late.name)
     await check_as_shown(page)
-    await press(page, "Exempt or close temporarily")
+    await press(page, "Add exemption or temporary closure")
     await fill(page, {"Reason": "Dispenses only samples"})
     await check_as_shown(page)
-    await press(page, "Exempt")
+    await press(page, "Save exemption")
 
     await _from_today(page, careless.name)
     await fill(page, {"Reason": "We called. It was never picked up."})
@@ -128,29 +128,29 @@ async def _patients(site, page, come_in, doctor):
         await fills(site, doctor, "Toby", "Quill", patient={"zip": zip_code})
     user = await (await site.reader(doctor)).open("/search")
     await user.press("Search", TOBY | {"This is a current patient": True})
-    await (await user.follow("Report mixed-up patients")).press("Send", {"What did you notice?": "Not all are his."})
+    await (await user.follow("Report a patient mix-up")).press("Submit", {"What did you notice?": "Not all are his."})
 
     await come_in()
     await _from_today(page, "Proposal")
-    await _decide(page, "Tell them apart")
-    await expect(page.locator("main")).to_contain_text("Told apart")
+    await _decide(page, "Separate records")
+    await expect(page.locator("main")).to_contain_text("Separated")
     await _from_today(page, "1 new, 1 waiting")
-    await press(page, "Proposal")
+    await press(page, "Match")
     await check_as_shown(page)
-    await _decide(page, "Merge the records")
+    await _decide(page, "Merge records")
 
     await open_from_menu(page, "Patient’s copy")
     await fill(page, TOBY | {"First name": "Bob", "Last name": "Sorrel", "Which ID": "Passport", "Scan or photo": SCAN})
     await check_as_shown(page)
-    await press(page, "Make the copy")
+    await press(page, "Create report")
     for words in ("patient's copy", "Robert"):
         await expect(page.locator("main")).to_contain_text(words)
     await check_as_shown(page)
 
-    await open_from_menu(page, "Marijuana cards")
+    await open_from_menu(page, "Medical marijuana cards")
     cards = f"Card number,Date of birth,Valid until\nMM-1,1/31/1980,{site.today + timedelta(days=90)}\n"
-    await fill(page, {"The registry's list": ("cards.csv", cards.encode())})
-    await press(page, "Load the list")
+    await fill(page, {"Card list file": ("cards.csv", cards.encode())})
+    await press(page, "Upload list")
     await expect(page.get_by_role("status")).to_contain_text("1 card")
     await check_as_shown(page)
 
@@ -161,33 +161,33 @@ async def _misuse(site, page, come_in, doctor):
     report = {"What do you want": "Suspected misuse", "What happened?": "She looks up neighbors."}
     await fill(page, report | {"Email address of the person": doctor.email})
     await check_as_shown(page)
-    await press(page, "Send report")
+    await press(page, "Submit complaint")
 
     await come_in()
     await _from_today(page, "Report C")
     case = page.url
-    await press(page, "Searches by this user")
+    await press(page, "Audit this user’s searches")
     await check_as_shown(page)
-    await press(page, "Show the searches")
+    await press(page, "Run audit")
     await page.reload()
     await expect(page.get_by_role("table")).to_contain_text("Toby Quill")
     await check_as_shown(page)
 
     await page.goto(case)
-    await press(page, "Who looked at a patient")
+    await press(page, "Audit searches for a patient")
     await fill(page, TOBY)
-    await press(page, "Show the searches")
+    await press(page, "Run audit")
     await check_as_shown(page)
-    await press(page, "See who looked")
+    await press(page, "View searches")
     await page.go_back()
-    await press(page, "See who looked")
+    await press(page, "View searches")
     await expect(page.get_by_role("table").first).to_contain_text(doctor.name)
     await check_as_shown(page)
 
-    await open_from_menu(page, "Reports of misuse")
+    await open_from_menu(page, "Complaints")
     await check_as_shown(page)
     await page.goto(case)
-    await take_step(page, "Record the outcome", {"What did you find?": "Unfounded", "I understand": True}, "Close case")
+    await take_step(page, "Record the outcome", {"Finding": "Unfounded", "I understand": True}, "Close complaint")
 
 
 async def _calls(site, page, come_in):
@@ -215,7 +215,7 @@ async def _days_pass(site, days):
 
 
 async def _from_today(page, row):
-    await open_from_menu(page, "Today")
+    await open_from_menu(page, "Dashboard")
     await press(page, row)
     await check_as_shown(page)
 
@@ -223,7 +223,7 @@ async def _from_today(page, row):
 async def _decide(page, button):
     step = page.locator("details", has=page.get_by_text(button, exact=True))
     await step.locator("summary").press("Enter")
-    await step.get_by_label("How do you know?").fill("The pharmacy said so.")
+    await step.get_by_label("Reason for your decision").fill("The pharmacy said so.")
     await press(page, button)
 
 

@@ -222,7 +222,7 @@ class EhrClient:
         reference = str(id_token.claims.get("fhirUser")).removeprefix(f"{self.ehr.fhir_url}/")
         practitioner = _PRACTITIONER.fullmatch(reference)
         if practitioner is None:
-            raise EhrFailed("The claim fhirUser names no Practitioner on the FHIR server.")
+            raise EhrFailed("The fhirUser claim does not refer to a Practitioner on the FHIR server.")
         return practitioner[1]
 
     async def _fetch_resource(
@@ -233,7 +233,7 @@ class EhrClient:
             http, f"{self.ehr.fhir_url}/{resource_type}/{resource_id}", _Resource, f"The {resource_type}", headers
         )
         if (resource.resourceType, resource.id) != (resource_type, resource_id):
-            raise EhrFailed(f"The {resource_type} is not the one that was asked for.")
+            raise EhrFailed(f"The {resource_type} is not the one that was requested.")
         return resource.model_dump()
 
     async def _fetch_document(
@@ -271,7 +271,7 @@ class EhrClient:
             is_local = is_loopback(parts.netloc) and is_loopback(urlsplit(self.ehr.fhir_url).netloc)
             if parts.hostname and (parts.scheme == "https" or (parts.scheme == "http" and is_local)):
                 return url
-        raise EhrFailed("The configuration names an address without https.")
+        raise EhrFailed("The configuration contains a URL that does not use HTTPS.")
 
 
 async def _read_body(response: httpx2.Response, description: str) -> bytes:
@@ -291,7 +291,7 @@ async def _explain_status(response: httpx2.Response, description: str) -> EhrFai
         error_code = oauth.read_error_code(await _read_body(response, description))
     text = f"{description} has the HTTP status {response.status_code}."
     if error_code:
-        text += f" The EHR answered {error_code}."
+        text += f" The EHR returned {error_code}."
     if error_code in ("invalid_client", "unauthorized_client") or response.status_code == httpx2.codes.UNAUTHORIZED:
         return _ClientRejected(text)
     return EhrFailed(text)

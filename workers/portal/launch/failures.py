@@ -21,57 +21,60 @@ from workers.portal.sending import Refused
 
 log = structlog.get_logger("pmp.portal")
 
-NOT_SEARCHED: Final = "Nothing was searched"
-NO_REPORT: Final = "The report cannot be shown"
+NOT_SEARCHED: Final = "No PMP search was performed"
+NO_REPORT: Final = "The patient report cannot be displayed"
 """The page title for failures that occur after the search may have run."""
 
-_AGAIN: Final = "Open the report again from the patient's chart."
-_ASK_IT: Final = "If it happens again, tell your IT help desk."
-_NOT_SET_UP: Final = "This health record system is not set up for the program. Tell your IT help desk."
-_BIRTH_DATE: Final = "The chart has no complete and possible date of birth. Correct it there."
-_NAME: Final = "The chart has no first and last name that we can search for. Correct the name there."
+_AGAIN: Final = "Please reopen the report from the patient's chart."
+_ASK_IT: Final = "If the problem continues, contact your IT help desk."
+_NOT_SET_UP: Final = "This EHR has not been set up for PMP access. Please contact your IT help desk."
+_BIRTH_DATE: Final = "The date of birth in the chart is missing, incomplete or invalid. Please correct it in the EHR."
+_NAME: Final = "The chart does not have a searchable first and last name. Please correct the name in the EHR."
 _REASONS: Final = {
     "unknown_ehr": (400, _NOT_SET_UP),
-    "no_launch": (400, f"The health record system did not say which chart is open. {_AGAIN} {_ASK_IT}"),
+    "no_launch": (400, f"The EHR did not identify the patient. {_AGAIN} {_ASK_IT}"),
     "wrong_state": (
         400,
-        f"This address is too old, is from another browser, or your browser blocks our cookie. {_AGAIN}",
+        f"This link has expired or was opened in a different browser, or your browser is blocking cookies. {_AGAIN}",
     ),
-    "launch_used": (403, f"This address works only once. {_AGAIN}"),
-    "session_over": (403, f"This page has closed, to protect the patient's information. {_AGAIN}"),
-    "ehr_refused": (502, f"The health record system did not sign you in. {_AGAIN} {_ASK_IT}"),
-    "ehr_failed": (502, f"We could not get the chart from the health record system. {_AGAIN} {_ASK_IT}"),
+    "launch_used": (403, f"This link can be used only once. {_AGAIN}"),
+    "session_over": (403, f"This session has ended to protect patient information. {_AGAIN}"),
+    "ehr_refused": (502, f"The EHR did not authorize your sign-in. {_AGAIN} {_ASK_IT}"),
+    "ehr_failed": (502, f"We could not retrieve the patient's information from the EHR. {_AGAIN} {_ASK_IT}"),
     "no_number": (
         403,
-        "The health record system has no NPI, DEA number or state license for you. Ask your IT help desk to add one.",
+        "Your EHR profile does not include an NPI, DEA number or state license number. Please ask your IT help desk to add one.",
     ),
     "account_not_active": (
         403,
-        "No active account has your NPI, DEA number or state license. "
-        "Register in the portal. If you have an account, contact the program office.",
+        "No active PMP account matches your NPI, DEA number or state license number. Please register in the PMP "
+        "portal. If you already have an account, contact the program office.",
     ),
     "user_unclear": (
         403,
-        "Your numbers in the health record system fit more than one account. Contact the program office.",
+        "The identifiers in your EHR profile match more than one PMP account. Please contact the program office.",
     ),
     "not_treating": (403, "Only users who treat patients can open a report from a chart."),
     "terms_not_accepted": (
         403,
-        f"You have not accepted the current terms of use. Sign in to the portal and accept them. {_AGAIN}",
+        f"You have not accepted the current terms of use. Please sign in to the PMP portal and accept them. {_AGAIN}",
     ),
     "supervisor_unclear": (
         403,
-        "From a chart, a delegate needs exactly one supervisor who has approved them. "
-        "In the portal you can see and choose yours.",
+        "To open a report from a chart, a delegate must have exactly one approved supervisor. Please use the PMP "
+        "portal, where you can view and select your supervisors.",
     ),
     "not_a_birth_date": (422, _BIRTH_DATE),
     "no_name": (422, _NAME),
-    "too_old": (503, f"Our system was too busy. {_AGAIN}"),
-    "too_many_launches": (429, f"Too many failed requests came from your network. Wait a minute. {_AGAIN} {_ASK_IT}"),
-    "unreadable": (422, f"We could not read the patient or the user in the health record system. {_ASK_IT}"),
-    "bad_form": (400, f"We could not read your form. {_AGAIN}"),
-    "away": (503, "We cannot reach our system right now. Try again in a few minutes."),
-    "failed": (500, "Something went wrong on our side. Try again later. If it happens again, contact us."),
+    "too_old": (503, f"The search timed out because the system was busy. {_AGAIN}"),
+    "too_many_launches": (
+        429,
+        f"There have been too many failed requests from your network. Wait one minute before trying again. {_AGAIN} {_ASK_IT}",
+    ),
+    "unreadable": (422, f"We could not read the patient or user information sent by the EHR. {_ASK_IT}"),
+    "bad_form": (400, f"We could not process your form. {_AGAIN}"),
+    "away": (503, "The PMP is temporarily unavailable. Please try again in a few minutes."),
+    "failed": (500, "An unexpected error occurred. Please try again later, and contact us if the problem continues."),
 }
 """The HTTP status and the text for the user, by failure code."""
 _CODE_BY_FHIR_FIELD: Final = {
@@ -123,7 +126,7 @@ def _convert_to_failure(error: Exception) -> Failure:  # noqa: PLR0911 - one for
             failure.text = failure.text or wording.describe_refusal(answer)
             return failure
         case Refused(answer=answer):  # The workers did not reject the message, but failed to process it.
-            return Failure("failed", f"The workers answered {answer.code}.")
+            return Failure("failed", f"The PMP returned the error {answer.code}.")
         case HTTPException():
             return Failure("session_over" if error.status_code == 404 else "bad_form")
         case Transient() | Misconfigured() | NotAuthorised():  # The portal cannot use RabbitMQ.

@@ -93,5 +93,5 @@ def _is_granted(scope: str, granted_scopes: list[str]) -> bool:
 def describe_issuer(issuer: object) -> str:
     """Return a sentence that names an unexpected issuer. Only a plain URL is quoted."""
     if isinstance(issuer, str) and _PLAIN_URL.fullmatch(issuer):
-        return f"The token names the issuer {issuer}, which differs from the configured one."
+        return f"The token's issuer is {issuer}, which differs from the configured one."
     return "The token's issuer is missing or is not a plain URL."

@@ -112,7 +112,7 @@ async def _handle_callback(site: Site, client: EhrClient, request: Request) -> R
         code = request.query_params.get("code")
         error = request.query_params.get("error")
         if error or not code:
-            raise Failure("ehr_refused", f"The EHR answered {error}." if error in ERROR_CODES else "")
+            raise Failure("ehr_refused", f"The EHR returned {error}." if error in ERROR_CODES else "")
         if (keys := LaunchKeys.from_oauth_state(site, request, client.ehr.name)) is None:
             raise Failure("wrong_state")
         chart = await client.chart(keys, code, site.clock())
@@ -184,7 +184,7 @@ async def _show_request_status(context: LaunchContext) -> Response:
         return _show_reply(context, answer)
     is_choosing = request.state == "choose" and bool(request.persons)
     if is_choosing:
-        title = "Which patient is it?"
+        title = "Select the patient"
     else:
         title, _tone = REQUEST_STATE_TAGS[request.state]
     return context.render(

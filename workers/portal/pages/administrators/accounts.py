@@ -35,27 +35,29 @@ from workers.portal.request_context import RequestContext
 from workers.portal.routing import page
 
 _VIOLATION_GROUNDS: Final = {
-    "agreement_breach": "Broke the terms of use",
-    "policy_breach": "Broke the program’s policy",
+    "agreement_breach": "Violated the terms of use",
+    "policy_breach": "Violated program policy",
     "not_cooperating": "Did not cooperate with an investigation or audit",
     "credential_lost": "Lost a required license or registration",
-    "other": "Another reason",
+    "other": "Other",
 }
 _DEACTIVATION_GROUNDS: Final = {
-    "on_request": "The user asked for it",
+    "on_request": "Requested by the user",
     "left_profession": "Left the profession",
-    "not_eligible": "Is no longer eligible",
-    "other": "Another reason",
+    "not_eligible": "No longer eligible",
+    "other": "Other",
 }
-_GROUND_HINTS: Final = {ground: f"The email says: “{text}”" for ground, text in REASON_TEXTS.items()}
-_REASON: Final = Text("reason", "Explanation", hint="The user reads this in the email.", rows=4, is_optional=True)
+_GROUND_HINTS: Final = {ground: f"The email will say: “{text}”" for ground, text in REASON_TEXTS.items()}
+_REASON: Final = Text(
+    "reason", "Explanation", hint="This will be included in the email to the user.", rows=4, is_optional=True
+)
 _NAME_FIELDS: Final = (Text("first_name", "First name"), Text("last_name", "Last name"), CORRECTION_REASON)
 _UNTIL: Final = Date(
     "until",
-    "Day on which access returns",
-    hint="Leave it empty to suspend the account until an administrator reinstates it.",
+    "Reinstatement date",
+    hint="Leave blank to suspend the account until an administrator reinstates it.",
     is_optional=True,
-    errors={"until_is_past": "Enter a day after today."},
+    errors={"until_is_past": "Enter a future date."},
 )
 
 
@@ -82,101 +84,115 @@ _ACTIONS: Final = {
     "keep": _Action(
         AccountEligibilityKept,
         "Keep account open",
-        "You have checked that the user is still eligible. The account leaves today’s list.",
-        "The account stays open.",
+        "Continue only if you have verified that the user is still eligible. This task will be removed from the dashboard.",
+        "The account will remain open.",
     ),
     "confirm-numbers": _Action(
         AccountCorrected,
-        "Confirm numbers",
-        "A closed account has the same numbers. Confirm only if you have checked that they are this user’s.",
-        "The numbers are confirmed.",
+        "Confirm credential numbers",
+        "A closed account has the same credential numbers. Continue only if you have verified that they belong to this user.",
+        "The credential numbers have been confirmed.",
         (CORRECTION_REASON,),
         values={"numbers_confirmed": True},
     ),
     "confirm-name": _Action(
         AccountCorrected,
         "Confirm new name",
-        "Check this name against an ID. From then on we compare it with prescriptions, in place of the registered name.",
-        "The new name is confirmed.",
+        "Verify this name against the user’s ID. It will replace the registered name for matching prescriptions to this user.",
+        "The new name has been confirmed.",
         _NAME_FIELDS,
     ),
     "name": _Action(
         AccountCorrected,
         "Correct name",
-        "Check the name against an ID. It replaces the name on the approved form, which we compare with prescriptions.",
-        "The name is corrected.",
+        "Verify the name against the user’s ID. It will replace the name on the approved registration, which is used "
+        "to match prescriptions to this user.",
+        "The name has been corrected.",
         _NAME_FIELDS,
         errors={"nothing_changed": "You have not changed the name."},
     ),
     "address": _Action(
         AccountEmailChangeStarted,
         "Change email address",
-        "This is for users who cannot sign in. First make sure who is asking. The address changes when the user has "
-        "opened the link that we send to it, and a second administrator has approved. We tell the present address now.",
-        "We sent a link to the new address. When the user has opened it, another administrator must approve.",
+        "Use this form only for users who cannot sign in, and verify the requester’s identity first. The change "
+        "takes effect after the user clicks the link sent to the new email address and a second administrator "
+        "approves it. A notice will be sent to the current email address right away.",
+        "A confirmation link has been sent to the new email address. After the user clicks it, another administrator "
+        "must approve the change.",
         (
             Text(
                 "new_email",
                 "New email address",
                 type="email",
                 errors={
-                    "address_in_use": "Another account or registration uses this address.",
-                    "address_unchanged": "This is already the user’s address.",
+                    "address_in_use": "This email address is already used by another account or registration.",
+                    "address_unchanged": "This is already the user’s email address.",
                 },
             ),
-            Text("reason", "Why, and how you checked who asked", hint="This stays in the account’s history.", rows=3),
+            Text(
+                "reason",
+                "Reason for the change and how you verified the requester",
+                hint="This will be saved in the account history.",
+                rows=3,
+            ),
         ),
     ),
     "training": _Action(
         ApprovalTrainingCompleted,
         "Record training",
-        "The training in person gives the user full access. It cannot be taken back.",
-        "The training is recorded. The user gets an email.",
+        "Recording the in-person training gives the user full access. This action cannot be undone.",
+        "The training has been recorded. The user will be notified by email.",
         (
             Date(
-                "trained_on", "Day of the training", hint="", errors={"in_the_future": "Enter today or an earlier day."}
+                "trained_on",
+                "Training date",
+                hint="",
+                errors={"in_the_future": "Enter today’s date or an earlier date."},
             ),
         ),
     ),
     "reinstate": _Action(
         AccountReinstated,
         "Reinstate account",
-        "The user can sign in again, unless a required license or registration has expired.",
-        "The account is reinstated. The user gets an email.",
+        "The user will be able to sign in again, unless a required license or registration has expired.",
+        "The account has been reinstated. The user will be notified by email.",
         (_REASON,),
         errors={"address_in_use": "Another account or registration now uses this account’s email address."},
     ),
     "suspend": _Action(
         AccountSuspended,
         "Suspend account",
-        "The user is signed out at once and cannot sign in. Delegates can no longer search in this user’s name.",
-        "The account is suspended. The user gets an email.",
+        "The user will be signed out immediately and will not be able to sign in. Their delegates will no longer be "
+        "able to search on their behalf.",
+        "The account has been suspended. The user will be notified by email.",
         (Choice("ground", "Reason", options=_VIOLATION_GROUNDS, hints=_GROUND_HINTS), _REASON, _UNTIL),
         is_dangerous=True,
     ),
     "deactivate": _Action(
         AccountDeactivated,
         "Deactivate account",
-        "Close an account that is no longer needed. The user is signed out at once. The account’s records are kept.",
-        "The account is deactivated. The user gets an email.",
+        "Use this option to close an account that is no longer needed. The user will be signed out immediately. The "
+        "account’s records will be retained.",
+        "The account has been deactivated. The user will be notified by email.",
         (Choice("ground", "Reason", options=_DEACTIVATION_GROUNDS, hints=_GROUND_HINTS), _REASON),
         is_dangerous=True,
     ),
     "revoke": _Action(
         AccountRevoked,
         "Revoke access",
-        "Close the account because of a violation. The user is signed out at once. The account’s records are kept.",
-        "Access is revoked. The user gets an email.",
+        "Use this option to close the account because of a violation. The user will be signed out immediately. The "
+        "account’s records will be retained.",
+        "Access has been revoked. The user will be notified by email.",
         (Choice("ground", "Reason", options=_VIOLATION_GROUNDS, hints=_GROUND_HINTS), _REASON),
         is_dangerous=True,
     ),
     "remove-factor": _Action(
         AccountFactorRemoved,
-        "Remove second factor",
-        "First make sure who is asking: call the phone number in the account. "
-        "Afterward, the password alone is enough to set up a new authenticator app.",
-        "The second factor is removed. The user gets an email.",
-        (Text("reason", "How you checked who asked", hint="This stays in the account’s history.", rows=3),),
+        "Reset MFA",
+        "First verify the requester’s identity by calling the phone number on the account. After multi-factor "
+        "authentication (MFA) is reset, anyone with the password can set up a new authenticator app.",
+        "MFA has been reset. The user will be notified by email.",
+        (Text("reason", "How you verified the requester", hint="This will be saved in the account history.", rows=3),),
         is_dangerous=True,
     ),
 }
@@ -216,11 +232,11 @@ async def find_accounts(context: RequestContext) -> Response:
         context,
         Text(
             "search",
-            "Name, email address or number",
-            hint="Part of a name is enough. A DEA, NPI, CSP or license number must be whole.",
+            "Name, email address or ID number",
+            hint="You can enter part of a name. DEA, NPI, CSP and license numbers must be entered in full.",
             is_optional=True,
         ),
-        Choice("state", "Show", options={"any": "All accounts"} | states),
+        Choice("state", "Status", options={"any": "All accounts"} | states),
         button="Search",
         name="search",
         initial={"state": "any"},
@@ -265,11 +281,11 @@ async def act_on_account(context: RequestContext) -> Response:
     if "change_id" in action.model.model_fields:
         ids["change_id"] = context.new_id()
     if not form.is_posted and context.path["act"] not in _list_available_actions(account):
-        return context.redirect(account_path, "This step does not apply to the account as it is now.")
+        return context.redirect(account_path, "This action is not available for the account in its current status.")
     if answer := await form.send(action.model, **ids, **action.values):
         if action.model is AccountReinstated and (answer.result or {}).get("state") == "suspended":
             return context.redirect(
-                account_path, "The account stays suspended until its license or registration is renewed."
+                account_path, "The account will remain suspended until the user’s license or registration is renewed."
             )
         return context.redirect(account_path, action.done)
     return context.render(

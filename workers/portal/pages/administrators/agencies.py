@@ -71,7 +71,7 @@ def _parse_person_line(line_number: int, line: str) -> ListedPerson:
 def _build_person(line_number: int, name: str, address: str) -> ListedPerson:
     name = " ".join(name.split())
     mistake = Mistake(
-        f"Line {line_number} needs a name and then one email address, as in: Kim Lee, kim.lee@example.org"
+        f"Line {line_number} must contain a name followed by one email address, for example: Kim Lee, kim.lee@example.org"
     )
     if not name or "@" in name:  # A second person on the line would be lost.
         raise mistake
@@ -108,25 +108,26 @@ async def record_newer_list(context: RequestContext) -> Response:
 
 async def _record_list(context: RequestContext, current_agency: ListedAgency | None) -> Response:
     """Show and send the form for a list. ``current_agency`` is None for an agency's first list."""
-    name_field = Text("agency", "Name of the agency", hint="Its full name, as on its letterhead.")
+    name_field = Text("agency", "Agency name", hint="Enter the full name as it appears on the agency's letterhead.")
     form = Form(
         context,
         *([] if current_agency else [name_field]),
         _PeopleField(
             "persons",
-            "People on the list",
+            "Roster members",
             rows=10,
             is_optional=current_agency is not None,
-            hint="One person a line: the name, then the email address. You can paste from a spreadsheet, also with its header.",
+            hint="Enter one person per line: name, then email address. You can paste from a spreadsheet, with or "
+            "without the header row.",
         ),
         Group(
-            "Who sent the list",
+            "Roster provided by",
             Text("official_name", "Name of the highest-ranking official"),
-            Text("official_title", "Their title"),
-            Date("sent_on", "Date of the list"),
+            Text("official_title", "Official's title"),
+            Date("sent_on", "Roster date"),
         ),
-        Checkbox("is_whole", "This is the whole list, and it replaces any earlier one", is_sent=False),
-        button="Save list",
+        Checkbox("is_whole", "This is the complete roster, and it replaces any previous roster", is_sent=False),
+        button="Save roster",
         initial={"sent_on": context.today} | (_get_initial_values(current_agency) if current_agency else {}),
     )
     # An existing agency keeps its name, and its new list may be empty.
@@ -135,12 +136,13 @@ async def _record_list(context: RequestContext, current_agency: ListedAgency | N
     )
     if await form.send(ApprovalAgencyListReceived, **fixed_fields):
         notice = (
-            "The list is saved. Registrations that waited for it move on. Nobody loses an account by being left out."
+            "The roster has been saved, and registrations that were pending this roster can now proceed. Accounts of "
+            "people who are not on the roster are not closed automatically."
         )
         return context.redirect(
             f"/admin/agencies/{current_agency.agency_id}" if current_agency else "/admin/agencies", notice
         )
-    title = f"Record a newer list of {current_agency.agency}" if current_agency else "Record an agency's list"
+    title = f"Update the roster for {current_agency.agency}" if current_agency else "Add an agency roster"
     return context.render("form.html", title, form=form, back=_BACK)
 
 

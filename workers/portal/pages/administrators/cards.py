@@ -31,20 +31,22 @@ _NOTICE_CHARS_MAX: Final = 400
 """Limits the ignored columns in the confirmation message, which travels in a cookie."""
 _FILE: Final = File(
     "file",
-    "The registry's list",
+    "Card list file",
     bytes_max=_BYTES_MAX,
     hint="A CSV file or an Excel workbook with the columns Card number, Date of birth and Valid until. Status is optional.",
-    errors={"missing": "Choose the file with the list."},
+    errors={"missing": "Choose the card list file."},
 )
 _CONFIRMED: Final = Checkbox(
-    "is_confirmed", "I have checked the file, and it is right that it ends many cards", is_optional=True
+    "is_confirmed",
+    "I have checked the file and confirm that it should deactivate a large number of cards",
+    is_optional=True,
 )
 
 
 @page("/admin/cards", "administer", file_bytes_max=lambda _: _BYTES_MAX)
 async def card_list(context: RequestContext) -> Response:
     """Show which list is loaded, accept a new one, and offer to end the cards that are not on it."""
-    load_form = Form(context, _CONFIRMED, _FILE, name="load", button="Load the list")
+    load_form = Form(context, _CONFIRMED, _FILE, name="load", button="Upload list")
     if notice := await _load_card_file(context, load_form):
         return context.redirect("/admin/cards", notice)
     is_warned = load_form.refusal and load_form.refusal.code == "ends_many_cards"
@@ -52,22 +54,26 @@ async def card_list(context: RequestContext) -> Response:
         load_form.parts = (_FILE,)  # Hide the checkbox, so that nobody confirms before being warned.
     loaded_lists = await context.read_list("card_list")
     newest = next((row for row in loaded_lists.items if isinstance(row, ListedCards)), None)
-    confirmation_error = "Confirm that the list is complete. Otherwise patients lose valid cards."
+    confirmation_error = "Confirm that the list is complete. Otherwise, valid cards could be deactivated."
     end_form = Form(
         context,
         Hidden("as_of"),
-        Checkbox("is_whole", "This list has every valid card", is_sent=False, errors={"missing": confirmation_error}),
+        Checkbox(
+            "is_whole", "This list includes every valid card", is_sent=False, errors={"missing": confirmation_error}
+        ),
         name="end",
-        button="End these cards",
+        button="Deactivate omitted cards",
         initial={"as_of": newest and newest.as_of.isoformat()},
         errors={
-            "not_the_whole_list": "No card was ended, because another list was loaded meanwhile. Open this page again."
+            "not_the_whole_list": (
+                "No cards were deactivated because another list has since been uploaded. Please reload this page."
+            )
         },
         is_dangerous=True,
     )
     if answer := await end_form.send(CardUnlistedEnded):
         ended_count = parse_result(answer, EndedCards).ended
-        return context.redirect("/admin/cards", f"You ended {format_count(ended_count, 'card')}.")
+        return context.redirect("/admin/cards", f"You deactivated {format_count(ended_count, 'card')}.")
     return context.render("patients/cards.html", "Medical marijuana cards", newest=newest, load=load_form, end=end_form)
 
 
@@ -79,9 +85,9 @@ async def _load_card_file(context: RequestContext, form: Form) -> str | None:
     try:
         card_file = await asyncio.to_thread(read_cards, upload.content, today=context.today)
     except (Invalid, Malformed) as error:
-        form.fail(f"Nothing was loaded. {error.text[0].upper()}{error.text[1:]}", "file")
+        form.fail(f"No cards were imported. {error.text[0].upper()}{error.text[1:]}", "file")
         return None
-    source = "".join(filter(str.isprintable, upload.name)).strip()[:_FILE_NAME_CHARS_MAX] or "Without a name"
+    source = "".join(filter(str.isprintable, upload.name)).strip()[:_FILE_NAME_CHARS_MAX] or "Unnamed file"
     cards = card_file.cards
     list_fields = {"as_of": context.sent_at, "source": source, "total": len(cards)}
     ended_count = 0
@@ -98,17 +104,15 @@ async def _load_card_file(context: RequestContext, form: Form) -> str | None:
 def _explain_required_confirmation(form: Form, loaded_count: int) -> None:
     """If a batch was rejected because it ends many cards, say how much was loaded and how to proceed."""
     if form.refusal and form.refusal.code == "ends_many_cards":
-        loaded = f"Only the first {loaded_count:,} cards were" if loaded_count else "Nothing was"
-        advice = "If that is right, check the box and choose the file again."
-        form.errors = {"file": f"{loaded} loaded. {form.refusal.text} {advice}"}
+        loaded = f"Only the first {loaded_count:,} cards were" if loaded_count else "No cards were"
+        advice = "If this is correct, check the confirmation box and upload the file again."
+        form.errors = {"file": f"{loaded} imported. {form.refusal.text} {advice}"}
 
 
 def _describe_load(total: int, valid_count: int, ended_count: int, ignored_columns: Iterable[str]) -> str:
-    text = (
-        f"You loaded {format_count(total, 'card')}: {valid_count:,} valid, {total - valid_count:,} expired or revoked."
-    )
+    text = f"You imported {format_count(total, 'card')}: {valid_count:,} valid, {total - valid_count:,} expired or revoked."
     if ended_count:
-        text += f" This list ended {format_count(ended_count, 'card')} that had been valid until now."
+        text += f" This list deactivated {format_count(ended_count, 'card')} that had previously been valid."
     if ignored := ", ".join(ignored_columns)[:_NOTICE_CHARS_MAX]:
         text += f" These columns or parts of the file were ignored: {ignored}."
     return text

@@ -27,21 +27,24 @@ _LIST_PATH: Final = "/admin/changes"
 _VERIFICATION_LABELS: Final = {
     "role": "I have verified that this user is eligible for the new role",
     "dea_number": "I have verified that this number is registered to this user",
-    "address": "I have verified myself that this user asked for the new address",
-    "numbers": "I have verified myself that the corrected numbers are right for this user",
+    "address": "I have personally verified that this user requested the new email address",
+    "numbers": "I have personally verified that the corrected numbers belong to this user",
 }
 """The statement that the administrator must confirm, by the type of change."""
 _NUMBER_FIELDS: Final = ("license_number", "dea_number", "csp_number", *get_args(RemovableNumber))
-_NUMBERS_CONFIRMED_LABEL: Final = "The numbers of the closed account belong to this person"
+_NUMBERS_CONFIRMED_LABEL: Final = (
+    "I have verified that the credential numbers on the closed account belong to this person"
+)
 _NEEDS_SECOND: Final = (
-    "The numbers change when a second administrator approves under “Account changes”. Then we tell the user."
+    "The correction will take effect when a second administrator approves it under “Account changes”. The user will "
+    "then be notified."
 )
 CORRECTION_REASON: Final = Text(
     "reason",
     "Reason",
-    hint="The user reads this in the email, and it stays in the account’s history.",
+    hint="This will be included in the email to the user and saved in the account history.",
     rows=3,
-    errors={"missing": "Say why you correct the account."},
+    errors={"missing": "Enter the reason for the correction."},
 )
 
 
@@ -61,7 +64,7 @@ async def decide_changes(context: RequestContext) -> Response:
     lacks_documents = any(map(role_requests.lacks_documents, requests))
     upload = role_requests.build_role_upload_form(context, registration, requests) if lacks_documents else None
     if await parts.process_upload(context, upload, registration):
-        return context.redirect(current_path, "The document is added. Now accept it, or report a problem.")
+        return context.redirect(current_path, "The document has been added. Please accept it or request a replacement.")
     # Each action is a form, its message class, additional message fields, and the confirmation to show.
     actions = [action for request in requests for action in _build_decision_actions(context, request)]
     for form, message_class, fields, notice in build_document_actions(
@@ -75,7 +78,8 @@ async def decide_changes(context: RequestContext) -> Response:
     # A form was posted, but it neither took effect nor failed. So it is no longer on the page.
     if context.posted.get("_form") and not any(form.errors for form in context.forms):
         return context.redirect(
-            current_path, "That request was decided, withdrawn or replaced. This is what waits now."
+            current_path,
+            "That request has already been decided, withdrawn or replaced. Any pending requests are shown below.",
         )
     return context.render(
         "accounts/decide_changes.html",
@@ -97,14 +101,16 @@ def _build_decision_actions(context: RequestContext, request: ListedChange) -> l
         checks.append(Checkbox("numbers_confirmed", _NUMBERS_CONFIRMED_LABEL))
     approve = Form(context, *checks, name=f"approve-{request.change_id}", button="Approve")
     if request.what == "numbers":
-        hint = "This stays in the account’s history."
-        approved_notice = "The numbers are corrected."
-        rejected_notice = "Rejected."
+        hint = "This will be saved in the account history."
+        approved_notice = "The credential numbers have been corrected."
+        rejected_notice = "The correction has been rejected."
     else:
-        hint = "The user reads this in the email."
-        approved_notice = "Approved. The user gets an email."
-        rejected_notice = "Rejected. The user gets your reason by email."
-    reason = Text("reason", "Reason", hint=hint, rows=3, errors={"missing": "Say why you reject the change."})
+        hint = "This will be included in the email to the user."
+        approved_notice = "The change has been approved. The user will be notified by email."
+        rejected_notice = "The change has been rejected. Your reason will be emailed to the user."
+    reason = Text(
+        "reason", "Reason", hint=hint, rows=3, errors={"missing": "Enter the reason for rejecting the change."}
+    )
     reject = Form(context, reason, name=f"reject-{request.change_id}", button="Reject change", is_dangerous=True)
     ids = {"account_id": request.account_id, "change_id": request.change_id}
     return [
@@ -130,16 +136,18 @@ async def correct_numbers(context: RequestContext) -> Response:
     account_path = f"/admin/accounts/{account.account_id}"
     if answer := await form.send(AccountCorrected, account_id=account.account_id, removed=removed):
         if not answer.result:  # No change awaits approval: the administrator only confirmed the current numbers.
-            return context.redirect(account_path, "The numbers are confirmed.")
-        return context.redirect(f"{_LIST_PATH}/{account.account_id}", f"Nothing has changed yet. {_NEEDS_SECOND}")
+            return context.redirect(account_path, "The credential numbers have been confirmed.")
+        return context.redirect(
+            f"{_LIST_PATH}/{account.account_id}", f"The correction has been submitted for approval. {_NEEDS_SECOND}"
+        )
     name = f"{account.first_name} {account.last_name}"
     lead = (
-        f"The numbers decide which prescriptions count as those of {name}, and who can search in that name from a "
-        f"health record system. {_NEEDS_SECOND} To remove an optional number, empty its field."
+        f"These numbers determine which prescriptions are attributed to {name}, and who can search under that name "
+        f"from an EHR. {_NEEDS_SECOND} To remove an optional number, clear the field."
     )
     if any(request.what == "numbers" for request in account.requests or ()):
-        lead += " Another correction is waiting, and yours replaces it."
-    return context.render("form.html", "Correct numbers", form=form, lead=lead, back=(name, account_path))
+        lead += " Another correction is already pending, and yours will replace it."
+    return context.render("form.html", "Correct credential numbers", form=form, lead=lead, back=(name, account_path))
 
 
 def _get_current_numbers(account: ListedAccount, registration: ListedRegistration) -> dict[str, str | None]:
@@ -157,7 +165,7 @@ def _build_numbers_form(
 ) -> Form:
     errors = {
         "number_in_use": "Another open account has this number. Correct or close that account first.",
-        "missing": "This number cannot be removed. Enter the right one, or close the account.",
+        "missing": "This number cannot be removed. Enter the correct number, or close the account.",
     }
     fields: list[Field] = []
     for name, number in current_numbers.items():
@@ -167,22 +175,24 @@ def _build_numbers_form(
         credential.number: credential.number for credential in account.credentials if credential.is_further
     }
     if additional_numbers:
-        label = "Further DEA numbers to remove"
+        label = "Additional DEA numbers to remove"
         fields.append(
             Choice("removed_dea_numbers", label, options=additional_numbers, is_multiple=True, is_optional=True)
         )
-    unconfirmed = "A closed account under another name had this number. Check whose it is, then confirm it here."
+    unconfirmed = (
+        "A closed account under another name had this number. Verify who it belongs to, and then check this box."
+    )
     return Form(
         context,
         *fields,
         Checkbox(
             "numbers_confirmed",
-            "If a closed account had one of these numbers: I have verified that it is this user’s",
+            "I have verified that any number previously used by a closed account belongs to this user",
             is_optional=True,
             errors={"numbers_not_confirmed": unconfirmed},
         ),
         CORRECTION_REASON,
-        button="Send for approval",
+        button="Submit for approval",
         initial=current_numbers,
-        errors={"nothing_changed": "You have not changed a number."},
+        errors={"nothing_changed": "You have not changed any numbers."},
     )

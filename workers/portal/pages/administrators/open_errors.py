@@ -23,7 +23,10 @@ from workers.portal.forms import Form
 from workers.portal.request_context import RequestContext
 from workers.portal.routing import page
 
-_CAUSES = {"R21": "The pharmacy was not registered.", "R21.submitter": "This sender was not allowed to report for it."}
+_CAUSES = {
+    "R21": "The pharmacy was not registered.",
+    "R21.submitter": "The submitter was not authorized to report for this pharmacy.",
+}
 """The causes that the program office fixes itself, by validation check. The pharmacy's status report has the others."""
 
 
@@ -45,7 +48,7 @@ async def nothing_dispensed(context: RequestContext) -> Response:
     pharmacy = await context.read_one("dispensers", ListedDispenser, context.path["number"])
     pharmacy_path = f"/admin/pharmacies/{pharmacy.number}"
     if not pharmacy.gaps:
-        return context.redirect(pharmacy_path, "This pharmacy has no skipped days.")
+        return context.redirect(pharmacy_path, "This pharmacy has no missing days.")
     gaps_by_error: dict[str, list[ListedGap]] = defaultdict(list)
     for gap in pharmacy.gaps:
         gaps_by_error[f"{gap.file} {gap.number}"].append(gap)
@@ -56,14 +59,14 @@ async def nothing_dispensed(context: RequestContext) -> Response:
             "Days on which nothing was dispensed",
             options={key: _describe_gaps(gaps) for key, gaps in gaps_by_error.items()},
             is_multiple=True,
-            errors={"missing": "Choose the days."},
+            errors={"missing": "Select the days."},
         ),
         Text(
             "reason",
             "Who confirmed this?",
-            hint="Say whom you called and what they said. Do not name a patient.",
+            hint="Note who you spoke with and what they said. Do not include patient names.",
             rows=3,
-            errors={"missing": "Say who confirmed that nothing was dispensed."},
+            errors={"missing": "Enter who confirmed that nothing was dispensed."},
         ),
         button="Record that nothing was dispensed",
         initial={"errors": list(gaps_by_error)} if len(gaps_by_error) == 1 else {},
@@ -99,24 +102,26 @@ async def _close_errors(context: RequestContext, **filters: str) -> Response:
             options={key: _format_label(file) for key, file in files.items()},
             hints={key: _format_hint(file) for key, file in files.items()},
             is_multiple=True,
-            errors={"missing": "Choose the errors to close."},
+            errors={"missing": "Select the errors to close."},
         ),
         Text(
             "reason",
             "Reason",
-            hint="Say whom you called and what they said. Do not name a patient.",
+            hint="Note who you spoke with and what they said. Do not include patient names.",
             rows=3,
-            errors={"missing": "Say why these records need no correction."},
+            errors={"missing": "Enter the reason these records do not need to be corrected."},
         ),
         button="Close errors",
         initial={"errors": list(files)} if len(files) == 1 else {},
         is_dangerous=True,
     )
     if not files:
-        return context.redirect("/admin/today", "These records are corrected or closed. Nothing is left to do.")
+        return context.redirect(
+            "/admin/today", "These errors have already been corrected or closed. No further action is needed."
+        )
     chosen = [files[key].model_dump(include={"file", "number", "problem"}) for key in form.values.get("errors") or ()]
     if await form.send(DispenserErrorsClosed, errors=chosen):
-        return context.redirect("/admin/today", "The errors are closed. Nobody is reminded of them any more.")
+        return context.redirect("/admin/today", "The errors have been closed. No more reminders will be sent.")
     return context.render(
         "dispensers/errors.html",
         "Open errors",
@@ -149,19 +154,19 @@ def _format_label(file: UncorrectedFile) -> str:
     if file.name:
         owner = file.name
     elif file.number:
-        owner = f"the number {file.number}"
+        owner = f"pharmacy ID {file.number}"
     else:
-        owner = "a pharmacy without a valid number"
+        owner = "a pharmacy without a valid ID"
     if file.problem == "missing_days":
-        return f"Missing days of {owner}: {_describe_gaps(file.gaps)}"
+        return f"Missing days for {owner}: {_describe_gaps(file.gaps)}"
     if file.problem == "failed_file":
-        return f"Failed file of {file.name or 'an unknown pharmacy'}"
-    return f"{format_count(file.errors, 'record')} of {owner}"
+        return f"Rejected file from {file.name or 'an unknown pharmacy'}"
+    return f"{format_count(file.errors, 'record')} from {owner}"
 
 
 def _format_hint(file: UncorrectedFile) -> str:
     if file.problem == "missing_days":
         return f"Open since {wording.format_date(file.reported_on)}."
-    name = file.file_name or file.transaction or "without a name"
+    name = file.file_name or file.transaction or "(unnamed)"
     origin = f"File {name} from {file.sender}, open since {wording.format_date(file.reported_on)}."
     return " ".join([origin, *(_CAUSES[check] for check in file.checks if check in _CAUSES)])

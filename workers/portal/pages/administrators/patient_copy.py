@@ -25,12 +25,12 @@ from workers.portal.pages.clinicians.search import (
 from workers.portal.request_context import RequestContext, parse_result
 from workers.portal.routing import page
 
-_TITLE: Final = "Make a patient's own copy"
+_TITLE: Final = "Patient’s copy"
 _ID_TYPES: Final = {
     "drivers_license": "Driver's license",
     "state_id": "State ID card",
     "passport": "Passport",
-    "other": "Another ID with a photo",
+    "other": "Other photo ID",
 }
 
 
@@ -44,24 +44,25 @@ async def make_copy(context: RequestContext) -> Response:
     form = Form(
         context,
         *PATIENT_FIELDS,
-        Group("Add details or change the period", *PATIENT_DETAIL_FIELDS, *PERIOD_FIELDS, is_folded=True),
+        Group("Additional search options", *PATIENT_DETAIL_FIELDS, *PERIOD_FIELDS, is_folded=True),
         Choice(
             "kind",
-            "Which ID did you check?",
+            "Which ID did you verify?",
             options=_ID_TYPES,
             is_sent=False,
-            errors={"missing": "Choose the ID that you checked."},
+            errors={"missing": "Select the type of ID you verified."},
         ),
         File(
             "document",
             "Scan or photo of the ID",
             bytes_max=documents.BYTES_MAX,
-            hint="Only a fingerprint of the file is stored. Keep the file itself with the patient's request.",
+            hint="The file itself is not stored, only a digital fingerprint of it. Keep the original file with the "
+            "patient's request.",
             errors={"missing": "Choose the scan or photo of the ID."},
         ),
-        button="Make the copy",
+        button="Create report",
         initial=get_search_values(await read_request(context, earlier_request_id)) if earlier_request_id else None,
-        errors={"too_old": "The search took too long. Send it again."},
+        errors={"too_old": "The search timed out. Please try again."},
     )
     period = read_period(context, form)
     if form.is_valid:
@@ -72,7 +73,10 @@ async def make_copy(context: RequestContext) -> Response:
             HistoryCopyRequested, request_id=request_id, identity_document=identity_document, period=period
         ):
             return _show_copy(context, answer)
-    lead = "Check the patient's ID first. The copy has their prescriptions and who looked at them. Print it for the patient."
+    lead = (
+        "Use this form when a patient requests their own report. Verify the patient's ID first, and then print the "
+        "report for them. It lists their prescriptions and who has viewed them."
+    )
     return context.render("form.html", _TITLE, form=form, lead=lead)
 
 
@@ -89,7 +93,7 @@ async def choose_patient(context: RequestContext) -> Response:
         return context.redirect(f"/requests/{request.request_id}")
     return context.render(
         "patients/copy.html",
-        "Which patient is it?" if request.persons else "No copy was made",
+        "Select the patient" if request.persons else "No report was created",
         request=request,
         asked=describe_search_subject(request),
         form=form,

@@ -35,7 +35,7 @@ from workers.portal.pages.clinicians.search import PATIENT_FIELDS
 from workers.portal.request_context import RequestContext, parse_result
 from workers.portal.routing import page
 
-_TITLE: Final = "Merge or separate patients"
+_TITLE: Final = "Patient matching"
 _PATIENT_KEY_LENGTH: Final = 32
 """The length of an ordinary patient ID. A longer ID belongs to a person who has already been separated."""
 
@@ -49,61 +49,69 @@ class _Decision(NamedTuple):
     """The confirmation that is shown afterward."""
 
 
-_MERGED: Final = "The records are merged. From now on this patient has one history."
-_TOLD_APART: Final = "The people are told apart. From now on each has a report of their own."
+_MERGED: Final = "The records have been merged into a single prescription history."
+_TOLD_APART: Final = "The records have been separated. Each patient now has their own report."
 _DECISIONS: Final = {
-    "merge": _Decision(PatientMerged, "They are one person", "Merge the records", _MERGED),
+    "merge": _Decision(PatientMerged, "These are the same patient", "Merge records", _MERGED),
     "decline": _Decision(
         PatientMergeDeclined,
-        "They are two people",
-        "Decline the merge",
-        "The records stay separate. They are proposed again only if there is new evidence.",
+        "These are different patients",
+        "Keep separate",
+        "The records will remain separate. They will be flagged again only if there is new evidence.",
     ),
-    "merge_after_all": _Decision(PatientMerged, "They are one person after all", "Merge the records", _MERGED),
+    "merge_after_all": _Decision(PatientMerged, "These are the same patient after all", "Merge records", _MERGED),
     "undo": _Decision(
         PatientMergeUndone,
-        "They are two people after all",
-        "Undo the merge",
-        "The merge is undone. Each person has their own fills again.",
+        "These are different patients after all",
+        "Undo merge",
+        "The merge has been undone. Each patient's fills are back in their own record.",
     ),
-    "tell_apart": _Decision(PatientToldApart, "They are different people", "Tell them apart", _TOLD_APART),
+    "tell_apart": _Decision(PatientToldApart, "These are different patients", "Separate records", _TOLD_APART),
     "close": _Decision(
         PatientMergeDeclined,
-        "It is one person",
-        "Close the report",
-        "The report is closed. These records count as one person.",
+        "This is one patient",
+        "Close as one patient",
+        "The mix-up has been closed. These records will be treated as one patient.",
     ),
     "corrected": _Decision(
         PatientMergeDeclined,
         "A pharmacy has corrected the fills",
         "Close as corrected",
-        "The report is closed. The remaining records count as one person.",
+        "The mix-up has been closed. The remaining records will be treated as one patient.",
     ),
     "reopen": _Decision(
-        PatientMixReopened, "It needs another look", "Reopen the report", "The report waits for a decision again."
+        PatientMixReopened,
+        "This needs further review",
+        "Reopen for review",
+        "The mix-up has been reopened and is pending review.",
     ),
     "tell_apart_after_all": _Decision(
-        PatientToldApart, "They are different people after all", "Tell them apart", _TOLD_APART
+        PatientToldApart, "These are different patients after all", "Separate records", _TOLD_APART
     ),
     "rejoin": _Decision(
         PatientRejoined,
-        "It is one person after all",
-        "Join the records again",
-        "The records are joined again, and count as one person.",
+        "This is one patient after all",
+        "Recombine records",
+        "The records have been recombined and will be treated as one patient.",
     ),
-    "moved": _Decision(PatientMerged, "One of them has moved", "Merge these records", _MERGED),
+    "moved": _Decision(PatientMerged, "One of these patients has moved", "Merge selected records", _MERGED),
 }
 """A decision that reverses another has a name of its own, so that a stale form cannot overrule a colleague."""
-_TOO_LATE: Final = "Your decision was not saved, because this proposal has changed. Check what it says now."
+_TOO_LATE: Final = "Your decision was not saved because this item has changed. Please review its current status."
 _REFUSALS: Final = dict.fromkeys(("not_open", "not_merged", "not_closed"), _TOO_LATE) | {
     "merged": "Some of these records were merged. Undo those merges first.",
-    "told_apart": "These records were told apart in another decision. Look for it under “Earlier decisions”.",
-    "not_told_apart": "These records were joined again in another decision. Look for it under “Earlier decisions”.",
+    "told_apart": "These records were separated by another decision. You can find it under “Previous decisions”.",
+    "not_told_apart": "These records were recombined by another decision. You can find it under “Previous decisions”.",
 }
 _EVIDENCE: Final = {
-    "two persons in one report": "a user saw two people in one report",
-    "chosen as one patient": "a user chose both as one patient",
-    "one prescription": "one prescription is under both names",
+    "two persons in one report": "a user reported another person's fills in a patient report",
+    "chosen as one patient": "a user selected both records as the same patient",
+    "one prescription": "the same prescription was reported under both names",
+    "same birth date": "same date of birth",
+    "similar birth date": "similar date of birth",
+    "same identity number": "same ID number",
+    "similar identity number": "similar ID number",
+    "different identity numbers": "different ID numbers",
 }
 
 
@@ -125,7 +133,7 @@ async def list_decided_proposals(context: RequestContext) -> Response:
         proposals = await context.read_list("decided_proposals")
     return context.render(
         "patients/decided.html",
-        "Earlier decisions",
+        "Previous decisions",
         form=form,
         found=proposals,
         is_search=answer is not None,
@@ -152,12 +160,12 @@ async def compare_records(context: RequestContext) -> Response:
             if await form.send(decision.model, **_identify_patients(decision.model, proposal, form)):
                 return context.redirect(proposal_path, decision.notice)
         elif _is_second_click(context, proposal, form):
-            return context.redirect(proposal_path, "You have decided this already.")
+            return context.redirect(proposal_path, "Your decision has already been saved.")
         else:
             form.fail(_TOO_LATE)
     return context.render(
         "patients/compare.html",
-        "Are they one person?" if proposal.kind == "merge" else "Does one report show two people?",
+        "Possible patient match" if proposal.kind == "merge" else "Possible patient mix-up",
         proposal=proposal,
         facts=compare_persons(proposal),
         evidence=_describe_evidence,
@@ -216,16 +224,21 @@ def _list_decisions_after_separation(proposal: Proposal) -> list[str]:
 
 
 def _build_decision_form(context: RequestContext, name: str, proposal: Proposal) -> Form:
-    hint = "For example, what the pharmacy told you. It is stored."
-    missing = "Say how you know."
-    fields: list[Field] = [Text("reason", "How do you know?", hint=hint, rows=2, errors={"missing": missing})]
+    hint = "For example, what the pharmacy told you. This will be saved with your decision."
+    missing = "Enter the reason for your decision."
+    fields: list[Field] = [Text("reason", "Reason for your decision", hint=hint, rows=2, errors={"missing": missing})]
     if name == "moved":  # Records are selected by ZIP code, because a new fill can change their order.
         options = {
             person.zip[:5]: f"Record {position}, ZIP code {person.zip[:5]}"
             for position, person in enumerate(proposal.persons, start=1)
             if person.patient_id
         }
-        fields.insert(0, Choice("records", "Records of one person", options=options, is_multiple=True, is_sent=False))
+        fields.insert(
+            0,
+            Choice(
+                "records", "Records that belong to the same patient", options=options, is_multiple=True, is_sent=False
+            ),
+        )
     return Form(context, *fields, name=name, button=_DECISIONS[name].button, errors=_REFUSALS)
 
 
@@ -238,7 +251,7 @@ def _identify_patients(model: type[FromAdministrator], proposal: Proposal, form:
         ids = dict.fromkeys(person.patient_id for person in proposal.persons if person.zip[:5] in chosen_zips)
     first, *others = ids
     if chosen_zips and not others:
-        form.fail("Choose two or more records that are not merged yet.", "records")
+        form.fail("Select two or more records that have not already been merged.", "records")
     return {"patient_id": first, "same_as": others or None}
 
 
@@ -251,5 +264,5 @@ def _is_second_click(context: RequestContext, proposal: Proposal, form: Form) ->
 def _describe_evidence(evidence: Iterable[str]) -> str:
     """Return why something was proposed. The details behind a colon are IDs."""
     kinds = dict.fromkeys(text_with_ids.partition(":")[0] for text_with_ids in sorted(evidence, key=str.casefold))
-    text = ", ".join(_EVIDENCE.get(kind, kind) for kind in kinds) or "merged without a proposal"
+    text = ", ".join(_EVIDENCE.get(kind, kind) for kind in kinds) or "merged directly, without being flagged"
     return text[0].upper() + text[1:]

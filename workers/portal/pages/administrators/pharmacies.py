@@ -38,10 +38,10 @@ from workers.portal.text_input import parse_addresses
 
 _BACK: Final = ("Pharmacies", "/admin/pharmacies")
 _STATES: Final = {"all": "All", "late": "Late", "errors": "With open errors"}
-_KINDS: Final = {"pharmacy": "Pharmacy", "practitioner": "Dispensing doctor", "veterinarian": "Veterinarian"}
+_KINDS: Final = {"pharmacy": "Pharmacy", "practitioner": "Dispensing practitioner", "veterinarian": "Veterinarian"}
 _FACILITIES: Final = {
     "none": "None of these",
-    "institutional": "Pharmacy of a hospital or long-term care facility",
+    "institutional": "Hospital or long-term care pharmacy",
     "treatment_programme": "Opioid treatment program",
     "licensed_facility": "Other licensed health care facility",
 }
@@ -67,12 +67,14 @@ class _AddressesField(Text):
         """Return the addresses."""
         addresses = parse_addresses(posted.get(self.name))
         if len(addresses) > FURTHER_CONTACTS_MAX:
-            raise Mistake(f"Enter at most {FURTHER_CONTACTS_MAX} further contacts.")
+            raise Mistake(f"Enter no more than {FURTHER_CONTACTS_MAX} additional contacts.")
         for address in addresses:
             try:
                 _EMAIL.validate_python(address)
             except ValidationError:
-                raise Mistake(f"Correct “{address[:60]}”. Enter only addresses, like name@example.org.") from None
+                raise Mistake(
+                    f"“{address[:60]}” is not valid. Enter only email addresses, such as name@example.org."
+                ) from None
         return addresses or None
 
     def inputs(self, value: Any) -> list[tuple[str, str]]:
@@ -81,28 +83,28 @@ class _AddressesField(Text):
 
 
 def _build_number_field(name: str, label: str, advice: str) -> Text:
-    taken = f"Another pharmacy has this {label}, or had it before. Search for it under Pharmacies."
+    taken = f"This {label} is or was assigned to another pharmacy. Search for it under Pharmacies."
     errors = dict.fromkeys(("not_valid", "too_short", "too_long"), advice) | {"number_taken": taken}
     return Text(name, label, is_optional=True, is_short=True, errors=errors)
 
 
 _DETAIL_FIELDS: Final[Sequence[Field | Group]] = (
     Text("name", "Name", errors={"missing": "Enter the name of the pharmacy or practice."}),
-    Choice("dispenser_kind", "Type", options=_KINDS, errors={"missing": "Choose the type of dispenser."}),
+    Choice("dispenser_kind", "Type", options=_KINDS, errors={"missing": "Select the type of dispenser."}),
     Choice(
         "facility",
-        "Part of a facility",
+        "Facility type",
         options=_FACILITIES,
-        hint="Some records of these facilities need not be reported.",
-        errors={"missing": "Choose a facility, or “None of these”."},
+        hint="These facilities are exempt from reporting certain dispensations.",
+        errors={"missing": "Select a facility type or “None of these”."},
     ),
     Group(
-        "Numbers (at least one)",
+        "Identifiers (enter at least one)",
         _build_number_field(
-            "dea", "DEA number", "Check the DEA number. It has 2 letters and 7 digits, like AB1234563."
+            "dea", "DEA number", "Check the DEA number. It must be 2 letters and 7 digits, such as AB1234563."
         ),
-        _build_number_field("npi", "NPI", "Check the NPI. It has 10 digits, like 1234567893."),
-        _build_number_field("ncpdp", "NCPDP number", "Check the NCPDP number. It has 7 digits, like 0700004."),
+        _build_number_field("npi", "NPI", "Check the NPI. It must be 10 digits, such as 1234567893."),
+        _build_number_field("ncpdp", "NCPDP number", "Check the NCPDP number. It must be 7 digits, such as 0700004."),
     ),
     Group(
         "Contacts",
@@ -110,15 +112,15 @@ _DETAIL_FIELDS: Final[Sequence[Field | Group]] = (
             "contact_email",
             "Email address",
             type="email",
-            hint="Each contact gets the emails about reports, and can sign in to report.",
+            hint="Contacts receive file status reports and reminders, and can sign in to submit data.",
             errors=dict.fromkeys(
-                ("missing", "not_valid", "too_short"), "Enter an email address, like name@example.org."
+                ("missing", "not_valid", "too_short"), "Enter a valid email address, such as name@example.org."
             ),
         ),
         _AddressesField(
             "further_contacts",
-            "Further contacts",
-            hint="One email address on each line. Anyone you remove loses access at once.",
+            "Additional contacts",
+            hint="Enter one email address per line. Anyone you remove will lose access immediately.",
             rows=3,
             is_optional=True,
         ),
@@ -141,7 +143,7 @@ def _validate_details(form: Form) -> dict[str, Any]:
 @page("/admin/pharmacies", "administer")
 async def find_pharmacies(context: RequestContext) -> Response:
     """Search the register, or show who is late or has open errors."""
-    search = Text("search", "Name, email address or number", hint="Part of a name is enough.", is_optional=True)
+    search = Text("search", "Name, email address or ID number", hint="You can enter part of a name.", is_optional=True)
     form = Form(context, search, button="Search", name="search")
     state = context.request.query_params.get("state")
     state = state if state in _STATES and not form.values.get("search") else "all"
@@ -164,8 +166,9 @@ async def add_pharmacy(context: RequestContext) -> Response:
     options = {name: name for name in (*rejected_senders, *existing_senders) if name != portal_login}
     senders_field = Choice(
         "submitters",
-        "Who else may send its reports",
-        hint="Each is the login of a system that sends files. Its contacts can always report on this portal.",
+        "Other authorized submitters",
+        hint="These are accounts that software uses to send files. The pharmacy’s contacts can report through this "
+        "portal either way.",
         options=options,
         is_multiple=True,
         is_optional=True,
@@ -179,7 +182,7 @@ async def add_pharmacy(context: RequestContext) -> Response:
     form = Form(context, *_DETAIL_FIELDS, *([senders_field] if options else []), button="Add pharmacy", initial=initial)
     submitters = [portal_login, *(form.values.get("submitters") or ())]
     if answer := await form.send(DispenserRegistered, **_validate_details(form), submitters=submitters, is_new=True):
-        notice = "It is registered. Each contact gets an email on how to report."
+        notice = "The dispenser has been registered. Each contact will receive reporting instructions by email."
         return context.redirect(f"/admin/pharmacies/{(answer.result or {})['dispenser']}", notice)
     return context.render(
         "dispensers/new.html",
@@ -220,7 +223,7 @@ async def change_pharmacy(context: RequestContext) -> Response:
     """Change name, numbers and contacts, and undo a closing."""
     pharmacy = await _load_pharmacy(context)
     is_closed = pharmacy.closed_on is not None and pharmacy.closed_on <= context.today
-    label = "It is open again, and must report from today on" if is_closed else "It stays open: cancel its closing"
+    label = "Reopen this pharmacy and require reporting starting today" if is_closed else "Cancel the scheduled closure"
     reopen_fields = [Checkbox("reopens", label, is_optional=True)] if pharmacy.closed_on else []
     main_contact, *additional_contacts = pharmacy.contacts or ("",)
     initial = dict(pharmacy) | {
@@ -235,7 +238,8 @@ async def change_pharmacy(context: RequestContext) -> Response:
     form = Form(context, *reopen_fields, *_DETAIL_FIELDS, shown_contacts, button="Save changes", initial=initial)
     if form.is_posted and _has_outdated_contacts(form, pharmacy):
         form.fail(
-            "The contacts were changed after you opened this page. It now shows them. Check them, and save again."
+            "The contacts were changed after you opened this page. The current contacts are now shown. Please review "
+            "them and save again."
         )
         form.show(
             form.values | {name: initial[name] for name in ("contact_email", "further_contacts", "shown_contacts")}
@@ -244,10 +248,15 @@ async def change_pharmacy(context: RequestContext) -> Response:
         number = form.values["dea"] or form.values["npi"] or form.values["ncpdp"]
         changed = await context.read_one("dispensers", ListedDispenser, number)
         return _redirect_to_pharmacy(
-            context, changed, "The changes are saved. A new contact gets an email on how to report."
+            context,
+            changed,
+            "Your changes have been saved. Any new contacts will receive reporting instructions by email.",
         )
-    advice = "If you change the contacts, we email all previous contacts. Who may send its reports stays as it is."
-    return _render_action_form(context, pharmacy, form, "Change details", advice)
+    advice = (
+        "If you change the contacts, all previous contacts will be notified by email. Authorized submitters are not "
+        "affected."
+    )
+    return _render_action_form(context, pharmacy, form, "Edit details", advice)
 
 
 def _has_outdated_contacts(form: Form, pharmacy: ListedDispenser) -> bool:
@@ -270,40 +279,48 @@ async def exempt_pharmacy(context: RequestContext) -> Response:
     pharmacy = await _load_pharmacy(context)
     form = Form(
         context,
-        Choice("exemption", "Reason", options=_EXEMPTIONS, errors={"missing": "Choose why it need not report."}),
-        Date("from_on", "First day", hint="", errors={"missing": "Enter the first day of the exemption."}),
+        Choice("exemption", "Reason", options=_EXEMPTIONS, errors={"missing": "Select the reason for the exemption."}),
+        Date("from_on", "Start date", hint="", errors={"missing": "Enter the start date of the exemption."}),
         Date(
             "to_on",
-            "Last day",
-            hint="A temporary closing needs one. Other exemptions may have no end.",
+            "End date",
+            hint="Required for a temporary closure. Leave blank for an ongoing exemption.",
             is_optional=True,
         ),
-        button="Exempt",
+        button="Save exemption",
         initial={"from_on": pharmacy.missing_from or context.today},
     )
     if form.is_valid and form.values["to_on"] and form.values["to_on"] < form.values["from_on"]:
-        form.fail("The last day cannot be before the first day.", "to_on")
+        form.fail("The end date cannot be before the start date.", "to_on")
     if form.is_valid and not form.values["to_on"] and form.values["exemption"] == "temporarily_closed":
-        form.fail("Enter the last day on which it is closed.", "to_on")
+        form.fail("Enter the end date of the temporary closure.", "to_on")
     if await form.send(DispenserExemptionDeclared, dispenser=pharmacy.number):
-        return _redirect_to_pharmacy(context, pharmacy, "The exemption is recorded.")
-    advice = "While it is exempt, it owes no reports and gets no reminders. It can still report."
-    return _render_action_form(context, pharmacy, form, "Exempt or close temporarily", advice)
+        return _redirect_to_pharmacy(context, pharmacy, "The exemption has been saved.")
+    advice = (
+        "During an exemption, the pharmacy is not required to report and will not receive reminders. It can still "
+        "submit data."
+    )
+    return _render_action_form(context, pharmacy, form, "Add exemption or temporary closure", advice)
 
 
 @page("/admin/pharmacies/{number}/end-exemption", "administer")
 async def end_exemption(context: RequestContext) -> Response:
     """End the exemptions of a dispenser."""
     pharmacy = await _load_pharmacy(context)
-    errors = {"missing": "Enter the last day of the exemption.", "no_exemption": "No exemption lasts beyond this day."}
+    errors = {
+        "missing": "Enter the last day of the exemption.",
+        "no_exemption": "This pharmacy has no exemption that extends past this date.",
+    }
     last_day_field = Date("ended_on", "Last day of the exemption", hint="", errors=errors)
     form = Form(context, last_day_field, button="End exemption", initial={"ended_on": context.today})
     if await form.send(DispenserExemptionEnded, dispenser=pharmacy.number):
         return _redirect_to_pharmacy(
-            context, pharmacy, f"It must report again after {wording.format_date(form.values['ended_on'])}."
+            context,
+            pharmacy,
+            f"The pharmacy must resume reporting after {wording.format_date(form.values['ended_on'])}.",
         )
     return _render_action_form(
-        context, pharmacy, form, "End exemption", "It must report what it dispenses after this day."
+        context, pharmacy, form, "End exemption", "The pharmacy must report all dispensations after this date."
     )
 
 
@@ -312,13 +329,14 @@ async def close_pharmacy(context: RequestContext) -> Response:
     """Record or correct the day on which a dispenser closes."""
     pharmacy = await _load_pharmacy(context)
     errors = {
-        "missing": "Enter the last day on which it dispenses.",
-        "in_the_future": "To stop asking for reports, enter today or an earlier day.",
+        "missing": "Enter the last day of dispensing.",
+        "in_the_future": "To stop reminders, enter today’s date or an earlier date.",
     }
     stop_reminders_field = Checkbox(
         "stops_reminders",
-        "Stop asking for the missing reports",
-        hint="Choose this if nobody is left to send them. Those fills stay missing from histories.",
+        "Stop sending reminders for missing submissions",
+        hint="Select this if no one is available to submit the data. Those prescriptions will remain missing from "
+        "patient reports.",
         is_optional=True,
     )
     last_day_field = Date("closed_on", "Last day of dispensing", hint="", errors=errors)
@@ -332,10 +350,11 @@ async def close_pharmacy(context: RequestContext) -> Response:
         is_dangerous=True,
     )
     if await form.send(DispenserClosed, dispenser=pharmacy.number):
-        return _redirect_to_pharmacy(context, pharmacy, "The closing is recorded.")
+        return _redirect_to_pharmacy(context, pharmacy, "The closure has been recorded.")
     advice = (
-        "This is for a pharmacy that closes for good. For a break, go back and choose “Exempt or close temporarily”. "
-        "It must report up to its last day. Its records are kept, and its contacts can still report."
+        "Use this form if the pharmacy is closing permanently. Otherwise, go back and select “Add exemption or "
+        "temporary closure”. "
+        "The pharmacy must report through its last day. Its records will be retained, and its contacts can still submit data."
     )
     return _render_action_form(context, pharmacy, form, "Close pharmacy", advice)
 

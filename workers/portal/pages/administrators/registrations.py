@@ -21,16 +21,16 @@ from workers.server_common.guard import EMBEDDED, EMBEDDING
 
 _FILTERS: Final = {
     "": (
-        "Waiting for us",
-        "No registration waits for a decision. Those that wait for the applicant are under “All open”.",
+        "Needs review",
+        "No registrations need review. Incomplete registrations are listed under “All open”.",
     ),
-    "pending": ("All open", "No registration is open."),
-    "approved": ("Approved", "No registration has been approved yet."),
-    "rejected": ("Rejected", "No registration has been rejected."),
-    "all": ("All", "Nobody has registered yet."),
+    "pending": ("All open", "There are no open registrations."),
+    "approved": ("Approved", "No registrations have been approved yet."),
+    "rejected": ("Rejected", "No registrations have been rejected."),
+    "all": ("All", "No one has registered yet."),
 }
 """The label of each filter, and the text to show if it finds nothing."""
-_CHANGED: Final = "The applicant has just changed the details. Read them again before you approve."
+_CHANGED: Final = "The applicant has just updated this registration. Please review it again before approving."
 _LIST_PATH: Final = "/admin/registrations"
 
 FormAction = tuple[Form, type[Message], dict[str, Any], str]
@@ -41,7 +41,7 @@ FormAction = tuple[Form, type[Message], dict[str, Any], str]
 async def find_registrations(context: RequestContext) -> Response:
     """List the registrations that wait, or search all of them."""
     form = Form(
-        context, Text("search", "Name, email address or number", is_optional=True), name="search", button="Search"
+        context, Text("search", "Name, email address or ID number", is_optional=True), name="search", button="Search"
     )
     search = " ".join((form.values.get("search") or "").split())[:200]
     state = context.request.query_params.get("state", "")
@@ -52,7 +52,7 @@ async def find_registrations(context: RequestContext) -> Response:
     registrations = await context.read_list("registrations", state=state or None, search=search or None)
     _label, empty_text = _FILTERS[state]
     if search:
-        empty_text = "No registration matches. Try a part of the last name."
+        empty_text = "No matching registrations were found. Try entering part of the last name."
     return context.render(
         "registration/admin_list.html",
         "Registrations",
@@ -70,7 +70,9 @@ async def decide_registration(context: RequestContext) -> Response:
     registration = await context.read_one("registrations", ListedRegistration, context.path["reference"])
     upload = parts.build_upload_form(context, registration, "Add document")
     if await parts.process_upload(context, upload, registration):
-        return context.redirect(context.request.url.path, "The document is added. Now accept it, or report a problem.")
+        return context.redirect(
+            context.request.url.path, "The document has been added. Please accept it or request a replacement."
+        )
     anchors = {
         uploaded.document_id: f"document-{position}" for position, uploaded in enumerate(registration.documents, 1)
     }
@@ -85,7 +87,7 @@ async def decide_registration(context: RequestContext) -> Response:
     forms = {form.name: form for form, *_ in actions}
     response = context.render(
         "registration/admin_one.html",
-        f"Registration of {registration.form.first_name} {registration.form.last_name}",
+        f"Registration for {registration.form.first_name} {registration.form.last_name}",
         registration=registration,
         role=parts.find_role(await parts.load_programme(context), registration.role),
         forms=forms,
@@ -102,10 +104,15 @@ def _build_decision_actions(context: RequestContext, registration: ListedRegistr
     """Return the actions that approve, question, reject or authorize a registration."""
     checks: list[Field] = [Checkbox("checked", "I have verified this person’s identity and eligibility", is_sent=False)]
     if any(warning.code == "closed_account" for warning in registration.warnings or ()):
-        checks.append(Checkbox("numbers_confirmed", "The numbers of the closed account belong to this person"))
+        checks.append(
+            Checkbox(
+                "numbers_confirmed",
+                "I have verified that the credential numbers on the closed account belong to this person",
+            )
+        )
     # These agencies list the applicant's address, but the form names none of them, so the administrator must pick one.
     if listed_by := registration.listed_by:
-        hint = "If it is not listed here, ask the applicant a question, or reject."
+        hint = "If the correct agency is not listed, ask the applicant a question or reject the registration."
         options = {agency: agency for agency in listed_by}
         checks.insert(0, Choice("agency_confirmed", "Applicant’s agency", options=options, hint=hint))
     approve = Form(
@@ -121,7 +128,7 @@ def _build_decision_actions(context: RequestContext, registration: ListedRegistr
         # The page shows the new details now, so it asks for the confirmations again.
         approve.errors = {"": _CHANGED}
         approve.typed = ImmutableMultiDict(form_version=registration.form_version)
-    email_hint = "We send this text to the applicant by email."
+    email_hint = "This will be emailed to the applicant."
     ask = Form(context, Text("question", "Your question", hint=email_hint, rows=3), name="ask", button="Send question")
     reason = Text("reason", "Reason", hint=f"{email_hint} A rejection cannot be undone.", rows=3)
     reject = Form(context, reason, name="reject", button="Reject registration", is_dangerous=True)
@@ -131,15 +138,20 @@ def _build_decision_actions(context: RequestContext, registration: ListedRegistr
             approve,
             decision_message,
             {"decision": "approve"},
-            "Approved. The account is open, and its user gets an email.",
+            "The registration has been approved and the account is active. The user will be notified by email.",
         ),
-        (ask, decision_message, {"decision": "want_information"}, "The applicant gets your question by email."),
-        (reject, decision_message, {"decision": "reject"}, "Rejected. The applicant gets your reason by email."),
+        (ask, decision_message, {"decision": "want_information"}, "Your question will be emailed to the applicant."),
+        (
+            reject,
+            decision_message,
+            {"decision": "reject"},
+            "The registration has been rejected. Your reason will be emailed to the applicant.",
+        ),
         (
             Form(context, name="authorize"),
             ApprovalAdminAuthorised,
             {},
-            "Authorized. The registration can be approved now.",
+            "Your authorization has been recorded. The registration can now be approved.",
         ),
     ]
 
@@ -151,22 +163,22 @@ def build_document_actions(
     actions: list[FormAction] = []
     problems = Choice(
         "deficiencies",
-        "What is wrong?",
+        "What is wrong with the document?",
         options=parts.DEFICIENCIES,
         is_multiple=True,
-        errors={"missing": "Choose what is wrong with the document."},
+        errors={"missing": "Select what is wrong with the document."},
     )
     for uploaded in uploads:
         ids = {"document_id": uploaded.document_id}
         accept = Form(context, name=f"accept-{uploaded.document_id}")
-        refuse = Form(context, problems, name=f"refuse-{uploaded.document_id}", button="Ask for a new one")
+        refuse = Form(context, problems, name=f"refuse-{uploaded.document_id}", button="Request replacement")
         actions += [
-            (accept, ApprovalDocumentJudged, ids | {"verdict": "accepted"}, "The document is accepted."),
+            (accept, ApprovalDocumentJudged, ids | {"verdict": "accepted"}, "The document has been accepted."),
             (
                 refuse,
                 ApprovalDocumentJudged,
                 ids | {"verdict": "deficient"},
-                f"The {owner_noun} is asked for a new document.",
+                f"The {owner_noun} will be asked to provide a replacement document.",
             ),
         ]
     return actions

@@ -30,37 +30,37 @@ _DEFAULT_PERIOD: Final = timedelta(days=365)
 _COMPLAINT_REFERENCE: Final = re.compile(r"C[0-9-]{4,20}")
 _ACTION_LABELS: Final = {
     "search": "Search",
-    "activity": "List of fills",
-    "copy": "Patient's own copy",
-    "released": "Got the report of an earlier search",
-    "reopened": "Opened an earlier answer again",
-    "refused": "Refused",
-    "query": "Viewed the record in another program",
-    "user_audit": "Audit of a user's searches",
-    "patient_audit": "Audit of who looked",
+    "activity": "Prescriber or pharmacy activity",
+    "copy": "Patient’s copy",
+    "released": "Retrieved the report from a previous search",
+    "reopened": "Viewed a saved report",
+    "refused": "Rejected",
+    "query": "Viewed the record in another application",
+    "user_audit": "User search audit",
+    "patient_audit": "Patient search audit",
 }
 REFUSAL_DESCRIPTIONS: Final = {
     "account_not_active": "searched without an active account",
     "field_missing": "sent an incomplete request",
     "no_active_case": "searched without an open case",
-    "no_name": "searched for something that is not a name",
-    "no_numbers": "asked for own fills without a DEA number or NPI",
-    "no_queries": "searched in a role that may not search",
-    "not_a_birth_date": "gave an impossible birth date",
-    "not_a_delegate": "named a supervisor without being a delegate",
-    "not_an_administrator": "asked for what only administrators get",
-    "not_approved": "asked for a report that was not approved",
-    "not_linked": "searched for somebody who is not their supervisor",
-    "not_treating": "searched from a chart in a role that treats no patients",
-    "number_of_another": "used another prescriber's number",
+    "no_name": "searched with an invalid name",
+    "no_numbers": "requested their prescribing history without a DEA number or NPI",
+    "no_queries": "searched in a role that does not have search access",
+    "not_a_birth_date": "entered an invalid date of birth",
+    "not_a_delegate": "specified a supervisor but is not a delegate",
+    "not_an_administrator": "made a request that is restricted to administrators",
+    "not_approved": "tried to retrieve a report that was not approved",
+    "not_linked": "searched on behalf of someone who is not their supervisor",
+    "not_treating": "searched from an EHR in a role that does not treat patients",
+    "number_of_another": "used another prescriber's identifier",
     "own_account": "tried to audit their own searches",
-    "own_fills_only": "asked for the fills of others",
-    "period_not_possible": "gave an impossible period",
-    "request_unknown": "asked for a request that is not theirs",
-    "supervisor_missing": "searched without naming a supervisor",
-    "too_many": "went over the limit of searches",
-    "training_missing": "searched before their training",
-    "user_unclear": "searched with numbers that fit several accounts",
+    "own_fills_only": "requested another prescriber's or pharmacy's activity",
+    "period_not_possible": "entered an invalid date range",
+    "request_unknown": "tried to open a request that is not theirs",
+    "supervisor_missing": "searched without selecting a supervisor",
+    "too_many": "exceeded the search limit",
+    "training_missing": "searched before completing training",
+    "user_unclear": "searched with identifiers that match more than one account",
 }
 """What a user did whose search was refused, by the refusal's code."""
 
@@ -68,19 +68,19 @@ REFUSAL_DESCRIPTIONS: Final = {
 @page("/admin/searches", "administer")
 async def choose_audit(context: RequestContext) -> Response:
     """Offer both audits."""
-    return context.render("searches/start.html", "Who looked")
+    return context.render("searches/start.html", "Search audit")
 
 
 @page("/admin/searches/by", "administer")
 async def find_user(context: RequestContext) -> Response:
     """Find the account to audit, also a closed one."""
-    missing = {"missing": "Enter a name, an email address or a number."}
-    search = Text("search", "Name, email address or number", hint="Part of a name is enough.", errors=missing)
-    form = Form(context, search, button="Find the user", name="search")
+    missing = {"missing": "Enter a name, email address or ID number."}
+    search = Text("search", "Name, email address or ID number", hint="You can enter part of a name.", errors=missing)
+    form = Form(context, search, button="Find user", name="search")
     accounts = await form.search("accounts") if form.is_valid else None
     return context.render(
         "searches/users.html",
-        "Searches by one user",
+        "User search audit",
         form=form,
         found=accounts,
         case=_get_complaint_reference(context),
@@ -93,11 +93,13 @@ async def user_searches(context: RequestContext) -> Response:
     """Ask for period and reason, and show the searches by a user and for that user."""
     account_id = context.path["account_id"]
     if account_id == context.user.id:
-        paragraphs = ["Another administrator must do it. Your own searches are under “Earlier requests”."]
-        link = ("Earlier requests", "/requests")
+        paragraphs = [
+            "Another administrator must run this audit. You can view your own searches under “Request history”."
+        ]
+        link = ("View request history", "/requests")
         return context.render(
             "message.html",
-            "You cannot audit yourself",
+            "You cannot audit your own searches",
             paragraphs=paragraphs,
             link=link,
             back=_build_back_link(context),
@@ -105,11 +107,9 @@ async def user_searches(context: RequestContext) -> Response:
     user_description = await _describe_user(context, account_id)
     form = _build_audit_form(context)
     if answer := await form.send(HistoryUserAudited, account_id=account_id, before=_get_page_cursor(context)):
-        return _render_audit(
-            context, "Searches by one user", answer, user_audited=user_description, account_id=account_id
-        )
-    lead = f"See the searches by this user, and those that delegates made for them: {user_description}."
-    return context.render("form.html", "Searches by one user", form=form, lead=lead, back=_build_back_link(context))
+        return _render_audit(context, "User search audit", answer, user_audited=user_description, account_id=account_id)
+    lead = f"View the searches run by this user, or by delegates on their behalf: {user_description}."
+    return context.render("form.html", "User search audit", form=form, lead=lead, back=_build_back_link(context))
 
 
 @page("/admin/searches/patient", "administer")
@@ -129,43 +129,41 @@ async def patient_searches(context: RequestContext) -> Response:
         # The result page posts these inputs again to choose a patient or to get the next page.
         typed = dict(context.posted.without_secrets("_token", "_form", "_id", "_list", "_after", "person"))
         return _render_audit(
-            context, "Who looked at one patient", answer, asked=form.message_fields()["patient"], typed=typed
+            context, "Patient search audit", answer, asked=form.message_fields()["patient"], typed=typed
         )
-    lead = "See who got this patient's records, and who searched for the name."
-    return context.render(
-        "form.html", "Who looked at one patient", form=form, lead=lead, back=_build_back_link(context)
-    )
+    lead = "See who viewed a patient's records or searched for the patient's name."
+    return context.render("form.html", "Patient search audit", form=form, lead=lead, back=_build_back_link(context))
 
 
 def _build_audit_form(context: RequestContext, *fields: Field) -> Form:
     """Return a form with these fields, followed by the period and the reason."""
     case = _get_complaint_reference(context)
     last_day_errors = {
-        "missing": "Enter the last day.",
-        "not_valid": "The last day cannot be before the first.",
-        "period_not_possible": "The last day cannot be in the future.",
+        "missing": "Enter the end date.",
+        "not_valid": "The end date cannot be before the start date.",
+        "period_not_possible": "The end date cannot be in the future.",
     }
     form = Form(
         context,
         *fields,
         Group(
-            "When the searches were made",
-            Date("period.from_on", "First day", hint="", errors={"missing": "Enter the first day."}),
-            Date("period.to_on", "Last day", hint="", errors=last_day_errors),
+            "Date range of searches",
+            Date("period.from_on", "Start date", hint="", errors={"missing": "Enter the start date."}),
+            Date("period.to_on", "End date", hint="", errors=last_day_errors),
         ),
         Text(
             "reason",
             "Reason",
-            hint="It is stored under your name, and printed with the list.",
+            hint="The reason will be logged under your name and printed on the audit.",
             rows=3,
             errors={"missing": "Enter the reason for this audit."},
         ),
-        button="Show the searches",
+        button="Run audit",
         name="search",
         initial={
             "period.from_on": context.today - _DEFAULT_PERIOD,
             "period.to_on": context.today,
-            "reason": f"Report of misuse {case}" if case else None,
+            "reason": f"Complaint {case}" if case else None,
         },
         errors={"own_account": "This was your own account. Another administrator must audit it."},
     )
@@ -184,7 +182,7 @@ def _get_complaint_reference(context: RequestContext) -> str:
 
 def _build_back_link(context: RequestContext) -> tuple[str, str]:
     case = _get_complaint_reference(context)
-    return (f"Back to report {case}", f"/admin/conduct/{case}") if case else ("Who looked", "/admin/searches")
+    return (f"Back to complaint {case}", f"/admin/conduct/{case}") if case else ("Search audit", "/admin/searches")
 
 
 def _get_page_cursor(context: RequestContext) -> str | None:
@@ -207,7 +205,7 @@ def _render_audit(context: RequestContext, title: str, answer: Answer, **variabl
     is_choosing = result.outcome == "choose"
     return context.render(
         "searches/choose.html" if is_choosing else "searches/audit.html",
-        "Which patient is it?" if is_choosing else title,
+        "Select the patient" if is_choosing else title,
         audit=result.audit,
         warning=result.text,
         is_choosing=is_choosing,

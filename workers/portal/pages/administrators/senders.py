@@ -21,26 +21,28 @@ async def choose_senders(context: RequestContext) -> Response:
     pharmacy = await context.read_one("dispensers", ListedDispenser, context.path["number"])
     pharmacy_path = f"/admin/pharmacies/{pharmacy.number}"
     errors = {
-        "missing": "Enter the name of the login.",
-        "sender_unknown": "No login has this name. Check it, or ask your operator to add it.",
+        "missing": "Enter the submitter’s username.",
+        "sender_unknown": "No submitter has this username. Check the spelling, or ask your system operator to add it.",
     }
     login_field = Text(
-        "sender", "Name of the login", hint="As it signs in for SFTP or the API.", is_short=True, errors=errors
+        "sender", "Submitter’s username", hint="The username used for SFTP or the API.", is_short=True, errors=errors
     )
-    login_form = Form(context, login_field, button="Allow this login", name="login")
+    login_form = Form(context, login_field, button="Add submitter", name="login")
     allow_form = Form(context, Hidden("sender"), name="allow")
     stop_form = Form(context, Hidden("sender"), name="stop")
     for form in (login_form, allow_form, stop_form):
         if await form.send(DispenserSenderDecided, dispenser=pharmacy.number, is_allowed=form is not stop_form):
             notice = (
-                "This sender’s reports are refused from now on." if form is stop_form else "This sender may now report."
+                "This submitter’s records for this pharmacy will now be rejected."
+                if form is stop_form
+                else "This submitter is now authorized."
             )
             return context.redirect(f"{pharmacy_path}/senders", notice)
     sender_rows = await context.read_list("senders")
     existing_senders = [row.sender for row in sender_rows.items if isinstance(row, ListedSender)]
     return context.render(
         "dispensers/senders.html",
-        "Who may send its reports",
+        "Authorized submitters",
         form=login_form,
         pharmacy=pharmacy,
         senders=sorted({*existing_senders, *pharmacy.submitters}),
@@ -52,18 +54,21 @@ async def choose_senders(context: RequestContext) -> Response:
 async def sender_contact(context: RequestContext) -> Response:
     """Set or remove the address that gets a sender's file status reports when no pharmacy contact would."""
     sender = await context.read_one("senders", ListedSender, context.path["sender"])
-    errors = dict.fromkeys(("missing", "not_valid", "too_short"), "Enter an email address, like name@example.org.")
+    errors = dict.fromkeys(
+        ("missing", "not_valid", "too_short"), "Enter a valid email address, such as name@example.org."
+    )
     address = Text("contact_email", "Email address", type="email", errors=errors)
     form = Form(context, address, button="Save contact", initial=dict(sender))
     if await form.send(DispenserSenderContactSet, sender=sender.sender):
         return context.redirect(
-            "/admin/today", "The contact is saved. It gets the reports on this sender’s next files."
+            "/admin/today",
+            "The contact has been saved and will be used for this submitter’s future file status reports.",
         )
     if await Form(context, name="remove").send(DispenserSenderContactSet, sender=sender.sender):
-        return context.redirect("/admin/today", "The contact is removed.")
+        return context.redirect("/admin/today", "The contact has been removed.")
     return context.render(
         "dispensers/sender.html",
-        "Contact of a sender",
+        "Submitter contact",
         form=form,
         sender=sender,
         back=("Pharmacies", "/admin/pharmacies"),

@@ -17,7 +17,7 @@ async def show_statistics(context: RequestContext) -> Response:
     statistics = await context.read_one("figures", ListedFigures)
     has_figures = any(quarter.all for quarter in statistics.quarters)  # ``all`` has the values for all patients.
     trends = [build_trend(measure, statistics.quarters) for measure in statistics.measures] if has_figures else []
-    return context.render("figures.html", "Figures", listed=statistics, trends=trends, figure_text=format_measure)
+    return context.render("figures.html", "Statistics", listed=statistics, trends=trends, figure_text=format_measure)
 
 
 @page("/admin/figures/{quarter}", "administer")

@@ -29,24 +29,24 @@ from workers.portal.routing import page
 from workers.portal.steps import Step, Steps
 
 _QUEUES: Final = {"open": "Open", "urgent": "Critical and high", "resolved": "Resolved", "closed": "Closed"}
-_ESCALATION_TARGETS: Final = {"vendor": "The system's vendor", "state_bureau": "The state's IT bureau"}
-_PUBLIC_HINT: Final = "The requester will read this."
-_INTERNAL_HINT: Final = "Only staff can read this."
-_SAME_PRIORITY_ERROR: Final = {"same_category": "The ticket has this priority already."}
+_ESCALATION_TARGETS: Final = {"vendor": "System vendor", "state_bureau": "State IT bureau"}
+_PUBLIC_HINT: Final = "The requester will see this."
+_INTERNAL_HINT: Final = "Only staff can see this."
+_SAME_PRIORITY_ERROR: Final = {"same_category": "The ticket already has this priority."}
 _STEPS: Final = {
     "answered": Step(
         TicketAnswered,
-        "Answer",
-        (Text("answer", "Your answer", rows=5, hint=_PUBLIC_HINT),),
-        button="Send answer",
-        notice="Your answer is saved. The requester gets an email within ten minutes.",
+        "Respond",
+        (Text("answer", "Your response", rows=5, hint=_PUBLIC_HINT),),
+        button="Send response",
+        notice="Your response has been saved. The requester will be notified by email within 10 minutes.",
     ),
     "resolved": Step(
         TicketResolved,
         "Resolve",
-        (Text("resolution", "How was it solved?", rows=4, hint=_PUBLIC_HINT),),
+        (Text("resolution", "Resolution", rows=4, hint=_PUBLIC_HINT),),
         button="Resolve ticket",
-        notice="The ticket is resolved. It opens again if the requester replies.",
+        notice="The ticket has been resolved. It will reopen if the requester replies.",
     ),
     "escalated": Step(
         TicketEscalated,
@@ -54,45 +54,54 @@ _STEPS: Final = {
         (
             Choice(
                 "target",
-                "Who takes it over?",
+                "Escalation contact",
                 options=_ESCALATION_TARGETS,
-                hint="Contact them yourself. They get no email.",
+                hint="They will not be notified automatically, so please contact them directly.",
             ),
-            Text("reason", "Why is it escalated?", rows=3, hint=_INTERNAL_HINT),
+            Text("reason", "Reason for escalating", rows=3, hint=_INTERNAL_HINT),
         ),
         button="Escalate ticket",
-        notice="The escalation is recorded, and the requester will be told. Now contact those who take it over.",
+        notice="The escalation has been recorded, and the requester will be notified. Please contact the team that is "
+        "taking over.",
     ),
     "recategorised": Step(
         TicketRecategorised,
-        "Change the priority",
+        "Change priority",
         (
             Choice("category", "New priority", options=CATEGORIES, hints=CATEGORY_HINTS, errors=_SAME_PRIORITY_ERROR),
-            Text("reason", "Why does it change?", rows=3, hint=_INTERNAL_HINT),
+            Text("reason", "Reason for the change", rows=3, hint=_INTERNAL_HINT),
         ),
         button="Save priority",
-        notice="The priority is changed. Its deadlines begin now.",
+        notice="The priority has been changed, and the deadlines have been reset.",
     ),
     "assigned": Step(
         TicketAssigned,
         "Assign",
-        (Text("assignee", "Who works on it?", type="email", hint="Give their email address, and tell them."),),
+        (Text("assignee", "Assignee's email address", type="email", hint="Please let them know directly."),),
         button="Assign ticket",
-        notice="The ticket is assigned.",
+        notice="The ticket has been assigned.",
     ),
     "closed": Step(
         TicketClosed,
         "Close",
-        (Text("reason", "Closing remark", rows=3, hint=f"{_PUBLIC_HINT} They can no longer reply.", is_optional=True),),
+        (
+            Text(
+                "reason",
+                "Closing comment",
+                rows=3,
+                hint=f"{_PUBLIC_HINT} They will no longer be able to reply.",
+                is_optional=True,
+            ),
+        ),
         button="Close ticket",
-        notice="The ticket is closed.",
+        notice="The ticket has been closed.",
     ),
     "reopened": Step(
         TicketReopened,
         "Reopen",
-        (Text("reason", "Why is it reopened?", rows=3, hint=_PUBLIC_HINT),),
+        (Text("reason", "Reason for reopening", rows=3, hint=_PUBLIC_HINT),),
         button="Reopen ticket",
-        notice="The ticket is open again, with new deadlines.",
+        notice="The ticket has been reopened with new deadlines.",
     ),
 }
 

@@ -27,14 +27,18 @@ async def publish(context: RequestContext) -> Response:
         context,
         Text(
             "version",
-            "Name of the version",
+            "Version name",
             hint="For example, 2027-01",
             is_short=True,
-            errors={"version_exists": "A version of this name is already published. Choose another name."},
+            errors={"version_exists": "A version with this name has already been published. Enter a different name."},
         ),
-        Date("effective_on", "Day on which it takes effect", hint=""),
-        Text("text", "Text", hint="Plain text. Line breaks are kept.", rows=16),
-        Checkbox("is_checked", "I have checked the text. A published version cannot be changed.", is_sent=False),
+        Date("effective_on", "Effective date", hint=""),
+        Text("text", "Text", hint="Plain text only. Line breaks are preserved.", rows=16),
+        Checkbox(
+            "is_checked",
+            "I have reviewed the text and understand that it cannot be changed after publishing",
+            is_sent=False,
+        ),
         button="Publish these terms",
         initial={
             "effective_on": context.today,
@@ -43,7 +47,8 @@ async def publish(context: RequestContext) -> Response:
     )
     if await form.send(AccountTermsPublished):
         return context.redirect(
-            "/admin/terms", f"The terms are published. They take effect on {format_date(form.values['effective_on'])}."
+            "/admin/terms",
+            f"The terms have been published with an effective date of {format_date(form.values['effective_on'])}.",
         )
-    lead = "Every user must accept the new terms at the first sign-in after they take effect."
+    lead = "Every user must accept the new terms the first time they sign in on or after the effective date."
     return context.render("form.html", "Publish new terms", form=form, lead=lead, back=("Terms of use", "/admin/terms"))

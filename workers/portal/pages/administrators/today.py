@@ -24,18 +24,20 @@ from workers.portal.request_context import RequestContext
 from workers.portal.routing import page
 
 _UNUSUAL_USE_TEXTS: Final = {
-    "guessing": "made many searches in one hour that found no single patient",
-    "many users for one person": "looked up a patient whom many others without a treatment looked up too",
-    "no treatment": "looked up patients without a fill from them far more than is usual",
-    "own record": "looked up their own record",
-    "same last name": "looked up somebody with their own last name",
+    "guessing": "ran many searches in one hour that did not match a unique patient",
+    "many users for one person": (
+        "searched for a patient who was also searched by many other users with no known treatment relationship"
+    ),
+    "no treatment": "searched for an unusually high number of patients they have not prescribed or dispensed for",
+    "own record": "searched for their own record",
+    "same last name": "searched for someone who shares their last name",
 }
 _SEARCH_SECTION_TEXTS: Final = {"queries-refused": REFUSAL_DESCRIPTIONS, "unusual-use": _UNUSUAL_USE_TEXTS}
 """The sections about searches, each with plain words for the codes in its rows."""
 _OPERATOR_SECTION_TEXTS: Final = {
-    "dead-letters": "Some requests or reports could not be processed. They are kept, but have had no effect yet.",
-    "failing": "Some automatic work keeps failing, so it may be late or not done.",
-    "mails-not-left": "Some people have not received an email from us.",
+    "dead-letters": "Some requests or submissions could not be processed. They have been saved but have not taken effect.",
+    "failing": "Some background processes are failing repeatedly, so their work may be delayed or incomplete.",
+    "mails-not-left": "Some emails have not been delivered.",
 }
 """Explanations for the sections whose rows only a system operator can interpret."""
 
@@ -46,7 +48,7 @@ async def show_tasks(context: RequestContext) -> Response:
     sections = await context.read_list("today")
     return context.render(
         "today.html",
-        "Today",
+        "Dashboard",
         sections=sections.items,
         text_of=_format_row,
         link_of=_build_row_link,
@@ -65,7 +67,7 @@ async def follow_up(context: RequestContext) -> Response:
     # ``needs_you`` distinguishes sections that require action from those that only inform.
     section = next((item for item in sections if isinstance(item, TodaySection) and item.needs_you), None)
     if section is None:
-        return context.redirect("/admin/today", "Nothing of that kind waits any more.")
+        return context.redirect("/admin/today", "There are no remaining tasks of that type.")
     # If a task has had a new event since the page was shown, its option value differs, so it is not marked as done.
     rows = {f"{row.task.newest} {row.task.key}": row for row in section.rows if row.task}
     options = {}
@@ -74,20 +76,22 @@ async def follow_up(context: RequestContext) -> Response:
         options[value] = ": ".join(filter(None, label_parts))
     done = Choice(
         "done",
-        "What have you dealt with?",
-        hint="A task comes back if something new happens, or after 30 days if its cause lasts.",
+        "Which tasks have you completed?",
+        hint="A task will reappear if there is new activity, or after 30 days if the problem persists.",
         options=options,
         is_multiple=True,
         is_sent=False,
-        errors={"missing": "Check each task that is done. If you did, the list has changed since. Read it again."},
+        errors={
+            "missing": "Select each completed task. If you already did, the list has since changed, so please review it again."
+        },
     )
-    errors = {"own_account": "One of these tasks is about you. Another administrator must deal with it."}
+    errors = {"own_account": "One of these tasks is about you. Another administrator must handle it."}
     form = Form(context, done, button="Mark as done", errors=errors)
     tasks = [rows[value].task for value in form.values.get("done") or ()]
     if await form.send(ApprovalFollowedUp, section=section.follow_up, tasks=tasks):
         return context.redirect("/admin/today", f"You marked {format_count(len(tasks), 'task')} as done.")
     lead = f"{_OPERATOR_SECTION_TEXTS.get(context.path['section'], '')} {section.to_do}".lstrip()
-    return context.render("form.html", section.title, form=form, lead=lead, back=("Today", "/admin/today"))
+    return context.render("form.html", section.title, form=form, lead=lead, back=("Dashboard", "/admin/today"))
 
 
 def _format_row(section: TodaySection, row: TodayRow) -> str:

@@ -49,9 +49,14 @@ async def change_details(context: RequestContext) -> Response:
     # Send only the values that have changed.
     form.values = {name: value for name, value in form.values.items() if value != profile[name]}
     if form.is_valid and (not form.values or await form.send(AccountProfileChanged)):
-        return context.redirect("/account", "Your details are saved. You need not tell the program office separately.")
-    lead = "The terms of use ask you to report a new name, workplace or job. The program office sees what you change."
-    return context.render("form.html", "Change your details", form=form, lead=lead, back=_BACK)
+        return context.redirect(
+            "/account", "Your profile has been updated. You do not need to notify the program office separately."
+        )
+    lead = (
+        "The terms of use require you to report any change of name, workplace or job title. The program office can "
+        "see your changes."
+    )
+    return context.render("form.html", "Edit your profile", form=form, lead=lead, back=_BACK)
 
 
 @page("/account/employment", "account")
@@ -63,18 +68,18 @@ async def change_employment(context: RequestContext) -> Response:
         "on_leave": "I am on leave",
         "ended": "My employment has ended",
         "retired": "I have retired",
-        "given_up": "I no longer work in the role that my account has",
+        "given_up": "I no longer work in the role listed on my account",
     }
     form = Form(
-        context, Choice("now", "What is true now?", options=options, is_sent=False), button="Report this change"
+        context, Choice("now", "Current employment status", options=options, is_sent=False), button="Submit change"
     )
     chosen = form.values.get("now")
     change = {"role": chosen} if chosen == "given_up" else {"employment": chosen}
     if answer := await form.send(AccountProfileChanged, **change):
         is_under_review = (answer.result or {}).get("before_administrators")
-        next_step = "We will email you if your access changes." if is_under_review else "Your access stays as it is."
-        return context.redirect("/account", f"The program office has your report. {next_step}")
-    lead = "If your work has ended, the program office decides whether your account stays open."
+        next_step = "We will email you if your access changes." if is_under_review else "Your access will not change."
+        return context.redirect("/account", f"Your change has been sent to the program office. {next_step}")
+    lead = "If your employment has ended, the program office will decide whether your account remains open."
     return context.render("form.html", "Report a change in employment", form=form, lead=lead, back=_BACK)
 
 
@@ -89,37 +94,40 @@ async def change_address(context: RequestContext) -> Response:
             type="email",
             autocomplete="email",
             errors={
-                "address_in_use": "Another account or registration uses this address.",
-                "address_unchanged": "This is already your address.",
+                "address_in_use": "This email address is already used by another account or registration.",
+                "address_unchanged": "This is already your email address.",
             },
         ),
-        Password("current_password", "Current password", errors={"wrong": "The password is wrong."}),
-        button="Send the link",
+        Password("current_password", "Current password", errors={"wrong": "The password is incorrect."}),
+        button="Send link",
     )
     if await form.send(AccountEmailChangeRequested):
-        notice = f"We sent a link to {form.values['new_email']}. Your address changes when you open it."
+        notice = f"We sent a link to {form.values['new_email']}. Click the link to complete the change."
         return context.redirect("/account", notice)
-    lead = f"Your address is {context.user.address}. We send a link to the new one, to check that it is yours."
+    lead = f"Your current email address is {context.user.address}. We will send a confirmation link to the new address."
     return context.render("form.html", "Change your email address", form=form, lead=lead, back=_BACK)
 
 
 @page("/confirm-address/{change_id}", "anyone")
 async def confirm_address(context: RequestContext) -> Response:
     """Use the link that was sent to a new address."""
-    too_old = "This link was already used or is too old. Ask for a new one under “My account”, or contact us."
+    too_old = "This link has expired or has already been used. Request a new one under “My account”, or contact us."
     form = Form(
         context,
         LinkSecret("token"),
-        button="Confirm this address",
-        errors={"link_not_valid": too_old, "address_in_use": "Another account or registration now uses this address."},
+        button="Confirm email address",
+        errors={
+            "link_not_valid": too_old,
+            "address_in_use": "Another account or registration now uses this email address.",
+        },
     )
     if answer := await form.send(AccountEmailChangeConfirmed, change_id=context.path["change_id"]):
         if (answer.result or {}).get("needs_approval"):
-            next_step = (
-                "The program office must still approve the change. We will email you at this address when it has."
-            )
-            return context.redirect("/sign-in", f"Your new address is confirmed. {next_step}")
+            next_step = "The program office must still approve the change. We will email you at this address once it is approved."
+            return context.redirect("/sign-in", f"Your new email address has been confirmed. {next_step}")
         context.forget_session()
-        return context.redirect("/sign-in", "Your email address is changed. Sign in with the new one.")
-    lead = "When the change is complete, you sign in with the new address, and our emails go there."
+        return context.redirect(
+            "/sign-in", "Your email address has been changed. Please sign in with your new email address."
+        )
+    lead = "Once the change is complete, you will sign in with your new email address, and all notifications will be sent there."
     return context.render("form.html", "Confirm your new email address", form=form, lead=lead)

@@ -23,49 +23,54 @@ from workers.portal.steps import Step, Steps
 
 _COMPLAINT_TYPE_HINTS: Final = {
     "unauthorised_use": "Someone used an account that is not theirs, or security was breached.",
-    "suspected_misuse": "Someone looked up or shared a patient's records without a proper reason.",
-    "policy_violation": "Someone broke another rule of the program.",
+    "suspected_misuse": "Someone viewed or shared a patient's records without a legitimate reason.",
+    "policy_violation": "Someone violated another program rule.",
 }
 _OUTCOMES: Final = {"substantiated": "Substantiated", "unsubstantiated": "Unsubstantiated", "unfounded": "Unfounded"}
 _OUTCOME_HINTS: Final = {
-    "substantiated": "It happened.",
-    "unsubstantiated": "The evidence is not enough to tell.",
-    "unfounded": "It did not happen.",
+    "substantiated": "The evidence supports the complaint.",
+    "unsubstantiated": "There is not enough evidence to determine what happened.",
+    "unfounded": "The reported conduct did not occur.",
 }
 _STEPS: Final = {
     "noted": Step(
         ConductNoted,
         "Add a note",
-        (Text("note", "Your note", rows=4, hint="Only administrators can read it. It cannot be changed later."),),
+        (
+            Text(
+                "note", "Your note", rows=4, hint="Notes are visible only to administrators and cannot be edited later."
+            ),
+        ),
         button="Save note",
-        notice="Your note is saved.",
+        notice="Your note has been saved.",
     ),
     "referred": Step(
         ConductReferred,
         "Refer to an agency",
         (
-            Text("agency", "Name of the agency"),
+            Text("agency", "Agency name"),
             Text(
                 "agency_email",
-                "Email address of the agency",
+                "Agency email address",
                 type="email",
-                hint="The email names only the case's reference, and asks the agency to call the program for the details.",
+                hint="The email will include only the reference number, and will ask the agency to call the program "
+                "office for details.",
             ),
-            Text("reason", "Why is it referred?", rows=3, is_optional=True),
+            Text("reason", "Reason for referral", rows=3, is_optional=True),
         ),
         button="Send referral",
-        notice="The agency gets an email with the reference. The case stays here until you record its outcome.",
+        notice="The reference number will be emailed to the agency. The complaint will remain open until you record an outcome.",
     ),
     "outcome_recorded": Step(
         ConductOutcomeRecorded,
         "Record the outcome",
         (
-            Choice("outcome", "What did you find?", options=_OUTCOMES, hints=_OUTCOME_HINTS),
+            Choice("outcome", "Finding", options=_OUTCOMES, hints=_OUTCOME_HINTS),
             Text("text", "Explanation", rows=3, is_optional=True),
             Checkbox("is_final", "I understand that the outcome cannot be changed", is_sent=False),
         ),
-        button="Close case",
-        notice="The case is closed. The outcome does not change anyone's access.",
+        button="Close complaint",
+        notice="The complaint has been closed. Recording an outcome does not change anyone's access.",
     ),
 }
 
@@ -76,36 +81,46 @@ async def report_misuse(context: RequestContext) -> Response:
     form = Form(
         context,
         Choice("what", "What do you want to report?", options=COMPLAINT_TYPES, hints=_COMPLAINT_TYPE_HINTS),
-        Text("text", "What happened?", rows=6, hint="Say who, what and when. Do not include a password."),
+        Text(
+            "text",
+            "What happened?",
+            rows=6,
+            hint="Describe who was involved, what happened and when. Do not include any passwords.",
+        ),
         Text(
             "account_email",
             "Email address of the person involved",
             type="email",
             is_optional=True,
-            hint="If that is an administrator, giving the address keeps your report from them.",
+            hint="If this person is an administrator, entering their email address prevents them from seeing your complaint.",
         ),
         Group(
-            "If we may contact you",
+            "Your contact information",
             Text("reporter_name", "Your name", autocomplete="name", is_optional=True),
             Text("reporter_email", "Your email address", type="email", autocomplete="email", is_optional=True),
         ),
-        button="Send report",
+        button="Submit complaint",
     )
     if answer := await form.send(ConductReported, case_id=context.new_id()):
-        return context.redirect("/misuse/sent", f"Your reference is {parse_result(answer, NewConductCase).reference}.")
-    lead = "Your report goes to the program's administrators at once. You need not give your name."
-    return context.render("form.html", "Report misuse", form=form, lead=lead)
+        return context.redirect(
+            "/misuse/sent", f"Your reference number is {parse_result(answer, NewConductCase).reference}."
+        )
+    lead = (
+        "Use this form to report suspected misuse of the PMP. Your complaint will be sent directly to the program "
+        "administrators. You may remain anonymous."
+    )
+    return context.render("form.html", "File a complaint", form=form, lead=lead)
 
 
 @page("/misuse/sent", "anyone")
 async def report_sent(context: RequestContext) -> Response:
     """Say what happens to a report."""
     paragraphs = [
-        "An administrator will look into your report, and may contact you if you gave your address.",
-        "You get no email about it. Write down the reference in case you want to add something.",
+        "An administrator will review your complaint and may contact you if you provided an email address.",
+        "You will not receive a confirmation email. Please save your reference number in case you need to add information later.",
         "If someone else may know your password, change it now.",
     ]
-    return context.render("message.html", "What happens to your report", paragraphs=paragraphs)
+    return context.render("message.html", "Complaint received", paragraphs=paragraphs)
 
 
 @page("/admin/conduct", "administer")
@@ -113,9 +128,7 @@ async def list_complaints(context: RequestContext) -> Response:
     """List the cases without an outcome, or the closed ones."""
     is_closed = context.request.query_params.get("state") == "closed"
     cases = await context.read_list("conduct_cases", state="closed" if is_closed else None)
-    return context.render(
-        "help_desk/cases.html", "Reports of misuse", cases=cases, is_closed=is_closed, kinds=COMPLAINT_TYPES
-    )
+    return context.render("help_desk/cases.html", "Complaints", cases=cases, is_closed=is_closed, kinds=COMPLAINT_TYPES)
 
 
 @page("/admin/conduct/{reference}", "administer")
@@ -125,17 +138,20 @@ async def work_on_case(context: RequestContext) -> Response:
         case = await context.read_one("conduct_cases", ConductCase, context.path["reference"])
     except HTTPException:
         context.status = 404
-        paragraphs = ["No report has this reference, or it is about you. Then another administrator must handle it."]
-        back = ("Reports of misuse", "/admin/conduct")
-        return context.render("message.html", "You cannot open this report", paragraphs=paragraphs, back=back)
+        paragraphs = [
+            "Either no complaint has this reference number, or the complaint is about you and must be handled by "
+            "another administrator."
+        ]
+        back = ("Complaints", "/admin/conduct")
+        return context.render("message.html", "You cannot view this complaint", paragraphs=paragraphs, back=back)
     steps = Steps(context, _STEPS, case.next_acts)
     if notice := await steps.send(case_id=case.case_id):
         return context.redirect(f"/admin/conduct/{case.reference}", notice)
     return context.render(
         "help_desk/case.html",
-        f"Report {case.reference}",
+        f"Complaint {case.reference}",
         case=case,
         steps=steps,
         kinds=COMPLAINT_TYPES,
-        back=("Reports of misuse", "/admin/conduct"),
+        back=("Complaints", "/admin/conduct"),
     )

@@ -28,13 +28,14 @@ _FIRST_SETUP = "first"
 """The setup ID of a first setup. Its seed is never shown again once the account has MFA."""
 _CODE = Text(
     "code",
-    "Code from the app",
+    "Verification code",
     autocomplete="one-time-code",
     is_short=True,
     is_numeric=True,
     errors={
-        "missing": "Enter the 6 digits that the app shows.",
-        "code_wrong": "This code is wrong. Check that your app has the key on this page, and that your clock is right.",
+        "missing": "Enter the 6-digit code from your authenticator app.",
+        "code_wrong": "The code is incorrect. Make sure that your app is using the setup key on this page, and that the time "
+        "on your device is correct.",
     },
 )
 
@@ -54,7 +55,7 @@ async def second_factor(context: RequestContext) -> Response:
         Hidden("setup", is_sent=False),
         _CODE,
         *password_fields,
-        button="Add the app",
+        button="Verify and finish",
         initial={"setup": setup_id},
     )
     seed = base64.b32encode(context.secret.derive("seed", setup_id)[:20]).decode()  # 160 bits, as RFC 4226 recommends.
@@ -66,7 +67,9 @@ async def second_factor(context: RequestContext) -> Response:
         return context.render("sessions/recovery_codes.html", "Save your recovery codes", codes=codes)
     if has_factor and (setup_id == _FIRST_SETUP or "new" not in context.request.query_params):
         context.forms = []  # This page has no form, so it must not list the form's errors.
-        return context.render("sessions/factor.html", "Your authenticator app", back=("My account", "/account"))
+        return context.render(
+            "sessions/factor.html", "Multi-factor authentication (MFA)", back=("My account", "/account")
+        )
     explain_lockout(context, form)
     otpauth_uri = build_provisioning_uri(
         seed, account=context.user.address, issuer=context.site.settings.programme_name
@@ -74,7 +77,7 @@ async def second_factor(context: RequestContext) -> Response:
     qr_code = segno.make_qr(otpauth_uri).svg_inline(light="#fff", omitsize=True)
     return context.render(
         "sessions/add_factor.html",
-        "Set up an authenticator app",
+        "Set up multi-factor authentication (MFA)",
         form=form,
         picture=qr_code,
         key=" ".join(wrap(seed, 4)),

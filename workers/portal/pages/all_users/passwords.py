@@ -13,12 +13,12 @@ from workers.portal.request_context import RequestContext
 from workers.portal.routing import page
 
 CURRENT_PASSWORD = Password(
-    "current_password", "Current password", errors={"wrong": "This is not your current password."}
+    "current_password", "Current password", errors={"wrong": "The current password is incorrect."}
 )
 _USERNAME = Text(
     "username",
     "Email address",
-    hint="Only so that your password manager knows the account.",
+    hint="Used only to help your password manager save the new password.",
     type="email",
     autocomplete="username",
     is_optional=True,
@@ -30,17 +30,17 @@ _USERNAME = Text(
 @page("/forgot-password", "anyone")
 async def forgot_password(context: RequestContext) -> Response:
     """Email a link for a new password. The page is the same for known and unknown addresses."""
-    form = Form(context, EMAIL_FIELD, button="Send the link")
+    form = Form(context, EMAIL_FIELD, button="Send link")
     if await form.send(AccountPasswordResetRequested):
         return context.render("sessions/reset_sent.html", "Check your email", address=form.values["address"])
-    lead = "Enter the address of your account or registration. We will email you a link to set a new password."
+    lead = "Enter the email address you registered with. We will email you a link to set a new password."
     return context.render("form.html", "Reset your password", form=form, lead=lead, back=("Sign in", "/sign-in"))
 
 
 @page("/reset/{id}", "anyone")
 async def reset_password(context: RequestContext) -> Response:
     """Set a new password with the link from the email."""
-    form = await _build_password_form(context, LinkSecret("token"), _USERNAME, button="Set the password")
+    form = await _build_password_form(context, LinkSecret("token"), _USERNAME, button="Set password")
     if await form.send(AccountPasswordReset, reset_id=context.path["id"]):
         return _sign_in_again(context)
     if form.refusal is not None and form.refusal.code == "link_not_valid":
@@ -51,11 +51,11 @@ async def reset_password(context: RequestContext) -> Response:
 @page("/account/password", "account")
 async def change_password(context: RequestContext) -> Response:
     """Set a new password with the current one."""
-    form = await _build_password_form(context, CURRENT_PASSWORD, button="Change the password")
+    form = await _build_password_form(context, CURRENT_PASSWORD, button="Change password")
     if await form.send(AccountPasswordSet):
         return _sign_in_again(context)
     explain_lockout(context, form)
-    lead = "This signs you out in every browser."
+    lead = "Changing your password will sign you out on all devices."
     return context.render("form.html", "Change your password", form=form, lead=lead, back=("My account", "/account"))
 
 
@@ -63,8 +63,8 @@ async def _build_password_form(context: RequestContext, *leading_fields: Field, 
     """Return a form with these fields, then the new password and its confirmation."""
     programme = await context.read_one("programme", ListedProgramme)
     *requirements, last_requirement = programme.password.needs
-    errors = {"password_unchanged": "This is your current password. Choose another one."}
-    hint = f"It needs {', '.join(requirements)} and {last_requirement}."
+    errors = {"password_unchanged": "Your new password must be different from your current password."}
+    hint = f"Your password must have {', '.join(requirements)} and {last_requirement}."
     form = Form(
         context,
         *leading_fields,
@@ -73,10 +73,10 @@ async def _build_password_form(context: RequestContext, *leading_fields: Field, 
         button=button,
     )
     if form.is_valid and form.values["again"] != form.values["password"]:
-        form.fail("The two new passwords differ. Enter them again.", "again")
+        form.fail("The new passwords do not match. Please enter them again.", "again")
     return form
 
 
 def _sign_in_again(context: RequestContext) -> Response:
     context.forget_session()
-    return context.redirect("/sign-in", "Your password is changed. Sign in with the new one.")
+    return context.redirect("/sign-in", "Your password has been changed. Please sign in with your new password.")

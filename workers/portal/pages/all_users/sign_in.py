@@ -33,7 +33,12 @@ EMAIL_FIELD = Text(
     "Email address",
     type="email",
     autocomplete="username",
-    errors={"too_many_requests": "This address has asked too often. Use the newest email, or try again in an hour."},
+    errors={
+        "too_many_requests": (
+            "Too many links have been requested for this email address. Use the link in the most recent email, or "
+            "try again in an hour."
+        )
+    },
 )
 _LOW_RECOVERY_CODES = 3
 
@@ -47,9 +52,9 @@ async def sign_in(context: RequestContext) -> Response:
         Password("password", "Password"),
         button="Sign in",
         errors={
-            "wrong": "The email address or the password is wrong.",
-            "expired": "Your password has expired. Choose “Reset your password” below.",
-            "not_active": "Your account is suspended or closed. Our email says why, and what you can do.",
+            "wrong": "The email address or password is incorrect.",
+            "expired": "Your password has expired. Select “Reset your password” below.",
+            "not_active": "Your account is suspended or closed. Please see the email we sent you for the reason and next steps.",
         },
     )
     if _is_signed_in_already(context, form):
@@ -86,23 +91,30 @@ async def enter_code(context: RequestContext) -> Response:
     if context.visitor is not None:
         return context.redirect(context.next_page)
     errors = {
-        "missing": "Enter the code.",
-        "code_wrong": "This code is wrong, or it was used before. Wait for the next one, and try again.",
+        "missing": "Enter the verification code.",
+        "code_wrong": "The code is incorrect or has already been used. Wait for a new code and try again.",
         "code_unusable": "We cannot accept codes from your app right now. Enter a recovery code.",
     }
-    hint = "Open your authenticator app, and enter the 6 digits that it shows."
-    code = Text("code", "Code", hint=hint, autocomplete="one-time-code", is_numeric=True, errors=errors)
+    hint = "Enter the 6-digit code from your authenticator app."
+    code = Text("code", "Verification code", hint=hint, autocomplete="one-time-code", is_numeric=True, errors=errors)
     is_recovery = "recovery" in context.request.query_params
     if is_recovery:  # A recovery code has letters, which a phone's number pad lacks.
-        code = replace(code, label="Recovery code", hint="Enter one of the codes that you saved.", is_numeric=False)
+        code = replace(
+            code,
+            label="Recovery code",
+            hint="Enter one of the recovery codes you saved during setup.",
+            is_numeric=False,
+        )
     form = Form(context, code, button="Sign in")
     if answer := await form.send(SessionCodeEntered, session=context.session):
         return _redirect_after_sign_in(context, answer)
     if not context.secret.is_session or (form.refusal is not None and form.refusal.code == "session_over"):
         context.forget_session()
-        return context.redirect(context.with_next("/sign-in"), "Your sign-in has ended. Start again.")
+        return context.redirect(
+            context.with_next("/sign-in"), "Your sign-in attempt has expired. Please sign in again."
+        )
     explain_lockout(context, form)
-    return context.render("sessions/code.html", "Enter your code", form=form, is_recovery=is_recovery)
+    return context.render("sessions/code.html", "Verify your identity", form=form, is_recovery=is_recovery)
 
 
 def _redirect_after_sign_in(context: RequestContext, answer: Answer) -> Response:
@@ -113,7 +125,9 @@ def _redirect_after_sign_in(context: RequestContext, answer: Answer) -> Response
         when = "tomorrow" if user.days_left == 1 else f"in {user.days_left} days"
         reminders.append(f"Your password expires {when}. Change it under “My account”.")
     if user.recovery_codes_left is not None and user.recovery_codes_left <= _LOW_RECOVERY_CODES:
-        reminders.append(f"Recovery codes left: {user.recovery_codes_left}. Get new ones under “My account”.")
+        reminders.append(
+            f"Recovery codes remaining: {user.recovery_codes_left}. You can generate new codes under “My account”."
+        )
     return context.redirect(context.next_page, " ".join(reminders))
 
 
@@ -132,7 +146,7 @@ def explain_lockout(context: RequestContext, form: Form) -> None:
     else:
         wait = f"{math.ceil(minutes / 60)} hours"
     form.errors.clear()
-    form.fail(f"There were too many wrong tries. Wait {wait}, or reset your password.")
+    form.fail(f"There have been too many failed attempts. Please try again in {wait}, or reset your password.")
 
 
 @page("/sign-out", "anyone", takes_stale_forms=True)
@@ -141,21 +155,25 @@ async def sign_out(context: RequestContext) -> Response:
     form = Form(context, button="Sign out")
     if await form.send(SessionEnded, session=context.session):
         context.forget_session()
-        return context.redirect("/sign-in", "You are signed out.")
+        return context.redirect("/sign-in", "You have been signed out.")
     return context.render("form.html", "Sign out", form=form)
 
 
 @page("/enter", "anyone")
 async def request_link(context: RequestContext) -> Response:
     """Email a one-time link to someone who cannot sign in."""
-    form = Form(context, EMAIL_FIELD, button="Send the link")
+    form = Form(context, EMAIL_FIELD, button="Send link")
     if await form.send(SessionLinkRequested):
         paragraphs = [
-            f"If {form.values['address']} has a ticket or reports for a pharmacy or practice, we have sent a link to it.",
-            "The link works once, and only for a short time. If no email comes, look in your spam folder.",
+            f"If {form.values['address']} is associated with a help desk ticket or is a contact for a pharmacy or "
+            "practice, we have sent a link to that address.",
+            "The link can be used only once and will expire shortly. If you do not receive the email, check your spam folder.",
         ]
         return context.remember_next_page(context.render("message.html", "Check your email", paragraphs=paragraphs))
-    lead = "The link opens your tickets. If you have no account, it also lets you report for your pharmacy or practice."
+    lead = (
+        "We will email you a link to view your help desk tickets. If you do not have an account, you can also use "
+        "the link to report for your pharmacy or practice."
+    )
     return context.render("form.html", "Get a one-time link", form=form, lead=lead, back=("Sign in", "/sign-in"))
 
 
@@ -165,7 +183,7 @@ async def open_link(context: RequestContext) -> Response:
     form = Form(context, LinkSecret("token"), button="Continue")
     if answer := await form.send(SessionLinkOpened, link_id=context.path["id"], session=context.new_session):
         context.begin_session()
-        advice = "To work as an administrator, sign out and create an account with the role Admin."
+        advice = "To work as an administrator, sign out and create an account with the Admin role."
         return context.redirect(
             context.remembered_page, advice if parse_result(answer, SignedIn).needs_admin_account else ""
         )
@@ -173,14 +191,19 @@ async def open_link(context: RequestContext) -> Response:
         if context.visitor is not None and not context.is_form_current:  # Another tab has used it.
             return context.redirect("/")
         return render_expired_link(context, "/enter")
-    return context.render("form.html", "Continue without a password", form=form, lead="Your link works once.")
+    return context.render(
+        "form.html",
+        "Sign in with a one-time link",
+        form=form,
+        lead="Select Continue to sign in. This link can be used only once.",
+    )
 
 
 def render_expired_link(context: RequestContext, new_link_path: str) -> Response:
     """Return the page for a link that was used, was replaced or has expired. ``new_link_path`` is the path for a new link."""
     context.forms = []
     context.status = 410
-    paragraphs = ["It was used, it is too old, or we have sent a newer one."]
+    paragraphs = ["The link has expired, has already been used, or has been replaced by a newer link."]
     return context.render(
-        "message.html", "This link no longer works", paragraphs=paragraphs, link=("Get a new link", new_link_path)
+        "message.html", "This link is no longer valid", paragraphs=paragraphs, link=("Get a new link", new_link_path)
     )

@@ -18,7 +18,7 @@ from workers.portal.sending import Refused
 async def start(context: RequestContext) -> Response:
     """Tell visitors what the service is. Users go to the page on which their work begins."""
     if context.visitor is None:
-        return context.render("about/start.html", "Check and report prescriptions for controlled substances")
+        return context.render("about/start.html", "Search and report controlled substance prescriptions")
     return context.redirect(get_home_path(context.visitor))
 
 

@@ -24,7 +24,7 @@ from workers.portal.sending import Refused
 from workers.portal.wording import format_date
 
 _CREDENTIALS: Final = {
-    "csp": "controlled-substance registration",
+    "csp": "controlled substance registration",
     "dea": "DEA registration",
     "license": "state license",
 }
@@ -56,7 +56,7 @@ async def to_do(context: RequestContext) -> Response:
             tasks += [task async for task in find_tasks(context)]
         except Refused:
             unavailable_sources.append(source_name)
-    return context.render("to_do.html", "To do", tasks=tasks, unread=unavailable_sources)
+    return context.render("to_do.html", "Tasks", tasks=tasks, unread=unavailable_sources)
 
 
 async def _find_patient_tasks(context: RequestContext) -> AsyncIterator[Task]:
@@ -64,18 +64,22 @@ async def _find_patient_tasks(context: RequestContext) -> AsyncIterator[Task]:
     is_delegate = "delegate" in context.user.rights
     supervisor_names = await load_supervisor_names(context)
     if is_delegate and not supervisor_names:
-        yield Task("Find a supervisor", "/delegates", "Without one, you cannot look up patients.")
+        yield Task("Add a supervisor", "/delegates", "You need a supervisor before you can search for patients.")
     for supervisor_id in supervisor_names if is_delegate else [None]:
         for_whom = f" for {supervisor_names[supervisor_id]}" if supervisor_id else ""
         query = f"?for={supervisor_id}" if supervisor_id else ""
         due = await context.read_list("reviews_due", on_behalf_of=supervisor_id, state="open")
         if due.items:
             yield Task(
-                f"Review patients{for_whom}", f"/reviews{query}", f"{_format_count(due, 'review')} due soon or overdue."
+                f"Complete PMP reviews{for_whom}",
+                f"/reviews{query}",
+                f"{_format_count(due, 'review')} due soon or overdue.",
             )
         alerts = await context.read_list("alerts", on_behalf_of=supervisor_id)
         if alerts.items:
-            yield Task(f"Read the alerts{for_whom}", f"/alerts{query}", f"{_format_count(alerts, 'recent alert')}.")
+            yield Task(
+                f"View clinical alerts{for_whom}", f"/alerts{query}", f"{_format_count(alerts, 'recent alert')}."
+            )
 
 
 async def _find_delegate_tasks(context: RequestContext) -> AsyncIterator[Task]:
@@ -83,21 +87,23 @@ async def _find_delegate_tasks(context: RequestContext) -> AsyncIterator[Task]:
     for link in links:
         if link.state == "asked":
             path = f"/delegates/requests/{link.delegate.id}"
-            yield Task(f"Approve or refuse {link.delegate.name}", path, "This person wants to be your delegate.")
+            yield Task(f"Approve or decline {link.delegate.name}", path, "This person has asked to be your delegate.")
     if any(link.roster_due_on and link.roster_due_on <= context.today for link in links):
-        yield Task("Confirm your list of delegates", "/delegates", "Remove everyone who no longer works for you.")
+        yield Task("Confirm your list of delegates", "/delegates", "Remove anyone who no longer works for you.")
 
 
 async def _find_account_tasks(context: RequestContext) -> AsyncIterator[Task]:
     user = context.user
     if user.remind and user.password_expires_on:
         yield Task(
-            "Change your password", "/account/password", f"It expires on {format_date(user.password_expires_on)}."
+            "Change your password",
+            "/account/password",
+            f"Your password expires on {format_date(user.password_expires_on)}.",
         )
     if user.is_limited:
-        yield Task("Book your training", "/help", "You need it before you can ask for a patient's history.")
+        yield Task("Schedule your training", "/help", "Training is required before you can request a patient report.")
     if user.recovery_codes_left == 0:
-        yield Task("Set up new recovery codes", "/account/factor", "You have used them all.")
+        yield Task("Set up new recovery codes", "/account/factor", "You have used all of your recovery codes.")
     account = await context.read_one("account", ListedAccount)
     for credential in account.credentials:
         # Access does not depend on an additional DEA number (``is_further``).
@@ -105,7 +111,7 @@ async def _find_account_tasks(context: RequestContext) -> AsyncIterator[Task]:
             yield Task(
                 f"Renew your {_CREDENTIALS[credential.credential]}",
                 "/account",
-                f"It is not valid from {format_date(credential.lapses_on)}.",
+                f"This credential is not valid on or after {format_date(credential.lapses_on)}.",
             )
 
 
@@ -114,33 +120,37 @@ async def _find_request_tasks(context: RequestContext) -> AsyncIterator[Task]:
     for request in result.requests or ():
         if request.state == "approved":
             yield Task(
-                f"Collect the report for case {request.case_number}",
+                f"Retrieve the report for case {request.case_number}",
                 f"/requests/{request.request_id}",
-                "It is approved.",
+                "Your request has been approved.",
             )
 
 
 async def _find_pharmacy_tasks(context: RequestContext) -> AsyncIterator[Task]:
     if (errors := await context.read_list("open_errors")).items:
-        yield Task("Correct rejected records", "/reports", f"{_format_count(errors, 'record')} not stored yet.")
+        yield Task(
+            "Correct rejected records", "/reports", f"{_format_count(errors, 'record')} to correct and resubmit."
+        )
     if (late := await context.read_list("missing_days")).items:
-        yield Task("Send the missing reports", "/reports", f"{_format_count(late, 'report')} overdue.")
+        yield Task("Submit missing data", "/reports", f"{_format_count(late, 'submission')} overdue.")
 
 
 async def _find_registration_tasks(context: RequestContext) -> AsyncIterator[Task]:
     registration = await context.read_one("registration", ListedRegistration)
     if registration.expires_on:
-        detail = f"{'. '.join(registration.missing)}. It expires on {format_date(registration.expires_on)}."
+        detail = (
+            f"{'. '.join(registration.missing)}. Your registration expires on {format_date(registration.expires_on)}."
+        )
         yield Task("Complete your registration", f"/registrations/{registration.registration_id}", detail)
 
 
 async def _find_administrator_tasks(_: RequestContext) -> AsyncIterator[Task]:
-    yield Task("Go through today's list", "/admin/today", "It has everything that waits for administrators.")
+    yield Task("Review the dashboard", "/admin/today", "The dashboard lists all pending administrator tasks.")
 
 
 async def _find_help_desk_tasks(context: RequestContext) -> AsyncIterator[Task]:
     if (tickets := await context.read_list("open_tickets", acting="administrator")).items:
-        yield Task("Answer the help desk's tickets", "/admin/tickets", f"{_format_count(tickets, 'open ticket')}.")
+        yield Task("Respond to help desk tickets", "/admin/tickets", f"{_format_count(tickets, 'open ticket')}.")
 
 
 def _format_count(rows: ListPage, noun: str) -> str:
@@ -152,9 +162,9 @@ _SOURCES: Final[tuple[tuple[str, str, Callable[[RequestContext], AsyncIterator[T
     ("reviews", "your reviews and alerts", _find_patient_tasks),
     ("supervise", "your delegates", _find_delegate_tasks),
     ("cases", "your requests", _find_request_tasks),
-    ("pharmacy", "your dispensing reports", _find_pharmacy_tasks),
+    ("pharmacy", "your submissions", _find_pharmacy_tasks),
     ("applicant", "your registration", _find_registration_tasks),
-    ("administer", "today's list", _find_administrator_tasks),
+    ("administer", "the dashboard", _find_administrator_tasks),
     ("support", "the help desk", _find_help_desk_tasks),
     ("account", "your credentials", _find_account_tasks),
 )

@@ -28,15 +28,17 @@ async def terms_of_use(context: RequestContext) -> Response:
     elif version:
         terms = await context.read_one("terms", ListedTerms, version)
     else:
-        return context.render("message.html", "Terms of use", paragraphs=["The program has published no terms yet."])
+        return context.render("message.html", "Terms of use", paragraphs=["No terms of use have been published yet."])
     form = Form(context, Checkbox("agrees", "I have read these terms and accept them", is_sent=False), button="Accept")
     must_accept = context.visitor is not None and context.visitor.terms_to_accept == terms.version
     if must_accept and await form.send(AccountTermsAccepted, version=terms.version, accepted_at=context.sent_at):
         # Ask for a missing phone number, unless the user was on the way to a specific page.
         has_no_destination = context.next_page in ("/", "/account", get_home_path(context.visitor))
         if has_no_destination and await _lacks_phone(context):
-            return context.redirect("/account/details", "You accepted the terms of use. Please add your phone number.")
-        return context.redirect(context.next_page, "You accepted the terms of use.")
+            return context.redirect(
+                "/account/details", "You have accepted the terms of use. Please add your phone number."
+            )
+        return context.redirect(context.next_page, "You have accepted the terms of use.")
     if form.is_posted and not must_accept:  # The second click of a double click, or a session that has ended.
         return context.redirect(context.next_page)
     title = "Accept the terms of use" if must_accept else "Terms of use"

@@ -16,12 +16,12 @@ from workers.portal.routing import page
 
 CATEGORIES: Final = {"critical": "Critical", "high": "High", "medium": "Medium", "low": "Low"}
 CATEGORY_HINTS: Final = {
-    "critical": "The whole system cannot be used, or data is lost or damaged.",
-    "high": "A major function does not work, such as signing in or searching.",
-    "medium": "A less important function does not work.",
+    "critical": "The entire system is unavailable, or data has been lost or corrupted.",
+    "high": "A major feature, such as sign-in or patient search, is not working.",
+    "medium": "A minor feature is not working.",
     "low": "A question or a suggestion.",
 }
-_NO_PATIENTS: Final = "Do not include a password or a patient's name."
+_NO_PATIENTS: Final = "Do not include passwords or patient names."
 
 
 @page("/help", "anyone")
@@ -29,27 +29,38 @@ async def open_ticket(context: RequestContext) -> Response:
     """Open a ticket. A signed-in user who may read tickets is its requester; anyone else enters an email address."""
     user = context.visitor if context.visitor is not None and "tickets" in context.visitor.rights else None
     email_field = Text(
-        "requester_email", "Email address", type="email", autocomplete="email", hint="We write to you here."
+        "requester_email",
+        "Email address",
+        type="email",
+        autocomplete="email",
+        hint="We will send updates to this address.",
     )
     form = Form(
         context,
         Text("subject", "Subject"),
-        Text("description", "What happened?", rows=6, hint=f"Say what you did and what you saw. {_NO_PATIENTS}"),
-        Choice("category", "How serious is it?", options=CATEGORIES, hints=CATEGORY_HINTS),
+        Text(
+            "description",
+            "What happened?",
+            rows=6,
+            hint=f"Describe what you were doing and what you saw. {_NO_PATIENTS}",
+        ),
+        Choice("category", "Priority", options=CATEGORIES, hints=CATEGORY_HINTS),
         Group(
-            "How we reach you",
+            "Your contact information",
             Text("requester_name", "Your name", autocomplete="name"),
             *([] if user else [email_field]),
             Text("requester_phone", "Phone number", type="tel", autocomplete="tel", is_optional=True, is_short=True),
         ),
-        button="Send to the help desk",
+        button="Submit ticket",
         initial={"requester_name": user and user.name},
     )
     requester_fields = {"requester_email": user.address} if user else {}
     if answer := await form.send(TicketOpened, ticket_id=context.new_id(), **requester_fields):
         number = parse_result(answer, NewTicket).number
         if user:
-            return context.redirect(f"/tickets/{number}", "We have your ticket. We will email you when we answer.")
+            return context.redirect(
+                f"/tickets/{number}", "Your ticket has been submitted. We will email you when we respond."
+            )
         return context.redirect("/help/sent", f"Your ticket number is {number}.")
     return context.render("help_desk/help.html", "Get help", form=form)
 
@@ -57,7 +68,7 @@ async def open_ticket(context: RequestContext) -> Response:
 @page("/help/sent", "anyone")
 async def ticket_sent(context: RequestContext) -> Response:
     """Say how someone who is not signed in gets the answer."""
-    return context.render("help_desk/sent.html", "What happens to your ticket")
+    return context.render("help_desk/sent.html", "Ticket received")
 
 
 @page("/tickets", "tickets")
@@ -70,7 +81,7 @@ async def own_tickets(context: RequestContext) -> Response:
 async def own_ticket(context: RequestContext) -> Response:
     """Show a ticket with its answers, and take a reply."""
     ticket = await context.read_one("tickets", ListedTicket, context.path["number"])
-    too_late = "This ticket takes no more replies. Open a new one if you still need help."
+    too_late = "This ticket is no longer accepting replies. Please open a new ticket if you still need help."
     form = Form(
         context,
         Text("reply", "Your reply", rows=5, hint=_NO_PATIENTS),
@@ -78,7 +89,9 @@ async def own_ticket(context: RequestContext) -> Response:
         errors={"ticket_closed": too_late, "reopening_over": too_late},
     )
     if await form.send(TicketReplyReceived, ticket_id=ticket.ticket_id):
-        return context.redirect(f"/tickets/{ticket.number}", "We have your reply. We will email you when we answer.")
+        return context.redirect(
+            f"/tickets/{ticket.number}", "Your reply has been sent. We will email you when we respond."
+        )
     return context.render(
         "help_desk/ticket.html", f"Ticket {ticket.number}", ticket=ticket, form=form, back=("My tickets", "/tickets")
     )

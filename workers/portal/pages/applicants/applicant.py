@@ -40,7 +40,7 @@ def _render_step(
     """Show a step. After the decision, links in old emails lead to the registration itself."""
     if registration.state in parts.DECIDED:
         return context.redirect(_build_status_path(registration))
-    back = ("Your registration", _build_status_path(registration))
+    back = ("My registration", _build_status_path(registration))
     return context.render(template, title, registration=registration, back=back, parts=parts, **variables)
 
 
@@ -53,7 +53,7 @@ async def show_status(context: RequestContext) -> Response:
         return context.redirect(_build_status_path(registration), f"We sent a new link to {registration.email}.")
     role = parts.find_role(await parts.load_programme(context), registration.role)
     return context.render(
-        "registration/status.html", "Your registration", registration=registration, role=role, parts=parts
+        "registration/status.html", "My registration", registration=registration, role=role, parts=parts
     )
 
 
@@ -67,16 +67,18 @@ async def upload(context: RequestContext) -> Response:
         if any(
             requirement.code in ("document_missing", "document_deficient") for requirement in updated_registration.needs
         ):
-            return context.redirect(context.request.url.path, "We have your document. Now send the other one.")
+            return context.redirect(
+                context.request.url.path, "Your document has been received. Please upload the remaining document."
+            )
         return context.redirect(
-            _build_status_path(updated_registration), "We have your document, and we will check it."
+            _build_status_path(updated_registration), "Your document has been received and is pending review."
         )
     programme = await parts.load_programme(context)
     role = parts.find_role(programme, registration.role)
     return _render_step(
         context,
         "registration/documents.html",
-        "Send your documents",
+        "Upload your documents",
         registration,
         form=form,
         office=programme.office,
@@ -96,18 +98,19 @@ async def answer_question(context: RequestContext) -> Response:
     registration = await _load_own_registration(context)
     form = Form(context, Text("answer", "Your answer", rows=6), button="Send answer")
     if await form.send(RegistrationInformationSupplied):
-        return context.redirect(_build_status_path(registration), "Thank you. We have your answer.")
-    return _render_step(context, "registration/question.html", "Answer our question", registration, form=form)
+        return context.redirect(_build_status_path(registration), "Thank you. Your answer has been received.")
+    return _render_step(context, "registration/question.html", "Respond to our question", registration, form=form)
 
 
 @page("/registrations/{reference}/supervisors", "signed_in")
 async def name_supervisors(context: RequestContext) -> Response:
     """Show who was asked for approval, and ask more supervisors."""
     registration = await _load_own_registration(context)
-    form = Form(context, parts.SUPERVISORS_FIELD, button="Ask for approval")
+    form = Form(context, parts.SUPERVISORS_FIELD, button="Request approval")
     if await form.send(RegistrationInformationSupplied):
         return context.redirect(
-            _build_status_path(registration), "We asked your supervisor by email. One approval is enough."
+            _build_status_path(registration),
+            "We have emailed an approval request to your supervisor. Only one supervisor’s approval is required.",
         )
     role = parts.find_role(await parts.load_programme(context), registration.role)
     return _render_step(
@@ -123,11 +126,11 @@ async def correct_details(context: RequestContext) -> Response:
     initial = {f"applicant.{name}": value for name, value in registration.form}
     form = Form(context, *parts.build_role_fields(role, registration.form), button="Save changes", initial=initial)
     if await form.send(RegistrationInformationSupplied):
-        return context.redirect(_build_status_path(registration), "Your details are saved.")
+        return context.redirect(_build_status_path(registration), "Your changes have been saved.")
     lead = "To change your role or email address, withdraw this registration and register again."
     if registration.state == "information":
-        lead = "Saving your changes counts as the answer to our question."
-    return _render_step(context, "form.html", "Correct your details", registration, form=form, lead=lead)
+        lead = "Saving your changes will also mark our question as answered."
+    return _render_step(context, "form.html", "Edit your information", registration, form=form, lead=lead)
 
 
 @page("/registrations/{reference}/withdraw", "signed_in")
@@ -137,6 +140,8 @@ async def withdraw(context: RequestContext) -> Response:
     form = Form(context, button="Withdraw my registration", is_dangerous=True)
     if await form.send(RegistrationWithdrawn):
         context.forget_session()
-        return context.redirect("/register", "Your registration is withdrawn. You can register again at any time.")
-    lead = "This cannot be undone. To get an account later, you must register and send your documents again."
+        return context.redirect(
+            "/register", "Your registration has been withdrawn. You can register again at any time."
+        )
+    lead = "This cannot be undone. To get an account later, you will need to register and submit your documents again."
     return _render_step(context, "form.html", "Withdraw your registration?", registration, form=form, lead=lead)

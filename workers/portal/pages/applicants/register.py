@@ -38,7 +38,7 @@ from workers.portal.sending import Refused
 _EMAIL: Final = Text(
     "email",
     "Email address",
-    hint="You will sign in with it. We send a link to confirm it.",
+    hint="You will use this email address to sign in. We will send you a link to confirm it.",
     type="email",
     autocomplete="email",
 )
@@ -60,7 +60,7 @@ async def choose_role(context: RequestContext) -> Response:
     """Ask for the role, which decides the questions."""
     roles = sorted((await load_programme(context)).roles, key=lambda role: (role.group, role.name))
     options = {role.name: f"{role.group}: {role.name}" if "agency_list" in role.steps else role.name for role in roles}
-    form = Form(context, Choice("role", "Your role", options=options, errors={"missing": "Choose your role."}))
+    form = Form(context, Choice("role", "Your role", options=options, errors={"missing": "Select your role."}))
     if form.is_valid:
         return context.redirect("/register/form?" + urlencode({"role": form.values["role"]}))
     return context.render("registration/role.html", "Create an account", form=form)
@@ -84,10 +84,10 @@ async def enter_details(context: RequestContext) -> Response:
         response = await _handle_review_step(context, programme, role, details)
         if response is not None:
             return response
-    lead = f"You are registering as {role.name}."
+    lead = f"You are registering for the following role: {role.name}."
     return context.render(
         "registration/details.html",
-        "Your details",
+        "Your information",
         form=details,
         role=role,
         lead=lead,
@@ -125,7 +125,7 @@ async def _handle_review_step(
     carried_inputs = dict(context.posted.without_secrets("_token", "_form", "_id", "terms", "agreed"))
     return context.render(
         "registration/review.html",
-        "Check your answers",
+        "Review your registration",
         form=form,
         terms=terms,
         answers=summary,
@@ -139,22 +139,25 @@ def _build_review_form(context: RequestContext, programme: ListedProgramme, *, h
     if has_terms:
         consent = "I have read the terms of use and agree to them"
     *requirements, last_requirement = programme.password.needs
-    hint = f"It needs {', '.join(requirements)} and {last_requirement}."
+    hint = f"Your password must have {', '.join(requirements)} and {last_requirement}."
     form = Form(
         context,
         Password("password", "Password", hint=hint, autocomplete="new-password"),
-        Password("again", "Password again", autocomplete="new-password", is_sent=False),
+        Password("again", "Confirm password", autocomplete="new-password", is_sent=False),
         Hidden("terms", is_sent=False),
         Checkbox("agreed", consent, is_sent=False, errors={"missing": "Check the box to agree."}),
         name="review",
         button="Submit registration",
         initial={"terms": programme.terms_version or _NO_TERMS},
         errors={
-            "terms_not_published": "The terms of use have just changed. Choose “Change your answers” and continue."
+            "terms_not_published": (
+                "The terms of use have just changed. Select “Edit your information”, and then continue to see the "
+                "new terms."
+            )
         },
     )
     if form.is_valid and form.values["password"] != form.values["again"]:
-        form.fail("The two passwords are not the same.", "again")
+        form.fail("The passwords do not match.", "again")
     return form
 
 
@@ -162,8 +165,9 @@ def _build_review_form(context: RequestContext, programme: ListedProgramme, *, h
 async def show_email_sent(context: RequestContext) -> Response:
     """Say what happens after the submission."""
     paragraphs = [
-        "We sent you an email. Open its link to confirm your address. If you have registered before, it says how to sign in.",
-        "No email after a few minutes? Check your spam folder. You can also sign in to get a new link.",
+        "We have sent you an email. Please click the link in it to confirm your email address. If you have "
+        "registered before, the email will explain how to sign in instead.",
+        "If the email does not arrive within a few minutes, check your spam folder. You can also sign in to get a new link.",
     ]
     return context.render("message.html", "Check your email", paragraphs=paragraphs, link=("Sign in", "/sign-in"))
 
@@ -173,17 +177,17 @@ async def verify(context: RequestContext) -> Response:
     """Confirm the address with the secret of the link, or send a new link."""
     reference = context.path["reference"]
     link_errors = {
-        "link_expired": "This link has expired. Ask for a new one below.",
-        "link_unknown": "This link does not work. Use the one in our latest email, or ask for a new one below.",
+        "link_expired": "This link has expired. Please request a new one below.",
+        "link_unknown": "This link is not valid. Use the link in our most recent email, or request a new one below.",
     }
-    form = Form(context, LinkSecret("token", errors=link_errors), button="Confirm my address")
+    form = Form(context, LinkSecret("token", errors=link_errors), button="Confirm email address")
     resend_form = Form(context, name="again", errors=NEW_LINK_ERRORS)
     status_page = f"/registrations/{quote(reference, safe='')}"
     if await form.send(RegistrationEmailVerified, registration_id=reference, must_exist=True):
-        next_step = "" if context.visitor else " Sign in to see what comes next."
-        return context.redirect(status_page, f"Your address is confirmed.{next_step}")
+        next_step = "" if context.visitor else " Please sign in to see the next steps."
+        return context.redirect(status_page, f"Your email address has been confirmed.{next_step}")
     if resend_form.is_posted and not await _is_registered(context, reference):
-        resend_form.fail("We do not know this link. Copy the whole link from the email.")
+        resend_form.fail("This link was not recognized. Please copy the entire link from the email.")
     if await resend_form.send(RegistrationVerificationRequested, registration_id=reference):
         return context.redirect("/register/sent")
     refusal = form.refusal or resend_form.refusal

@@ -29,7 +29,7 @@ from workers.portal.text_input import parse_addresses
 log = structlog.get_logger("pmp.portal")
 
 _IN_USE: Final = {
-    "number_in_use": "An account has this number already. If it is yours, sign in. Otherwise, contact us."
+    "number_in_use": "This number is already associated with an account. If it is yours, sign in. Otherwise, contact us."
 }
 _FIELDS_BY_HEADING: Final[dict[str, tuple[Field, ...]]] = {
     "About you": (
@@ -42,24 +42,31 @@ _FIELDS_BY_HEADING: Final[dict[str, tuple[Field, ...]]] = {
     "Your credentials": (
         Text("license_number", "License number", is_short=True),
         Text("license_type", "License type"),
-        Text("dea_number", "DEA number", hint="Two letters and seven digits.", is_short=True, errors=_IN_USE),
-        Text("institution_dea_number", "Institution’s DEA number", hint="Two letters and seven digits.", is_short=True),
+        Text("dea_number", "DEA number", hint="Two letters followed by seven digits.", is_short=True, errors=_IN_USE),
+        Text(
+            "institution_dea_number",
+            "Institution’s DEA number",
+            hint="Two letters followed by seven digits.",
+            is_short=True,
+        ),
         Text(
             "institution_dea_suffix",
             "DEA suffix",
             is_short=True,
             errors=_IN_USE,
-            hint="If you use a hospital’s DEA number: the code that the hospital gave you.",
+            hint="If you prescribe under a hospital’s DEA number, enter the suffix that the hospital assigned to you.",
         ),
-        Text("npi", "NPI", hint="Your own National Provider Identifier, ten digits.", is_short=True, errors=_IN_USE),
-        Text("csp_number", "CSP number", hint="Your state registration for controlled substances.", is_short=True),
+        Text(
+            "npi", "NPI", hint="Your individual 10-digit National Provider Identifier.", is_short=True, errors=_IN_USE
+        ),
+        Text("csp_number", "CSP number", hint="Your state controlled substance registration number.", is_short=True),
         SPECIALTY,
     ),
-    "Your work": (
+    "Your employer": (
         Text("employer_name", "Employer’s name", autocomplete="organization"),
         Text("employer_address", "Employer’s address"),
         Text("ncpdp", "Pharmacy’s NCPDP number", is_short=True),
-        Text("agency_name", "Agency", hint="Its full name, such as Hartford Police Department."),
+        Text("agency_name", "Agency", hint="Enter the full name, such as Hartford Police Department."),
         Text("badge_number", "Badge number", is_short=True),
     ),
 }
@@ -67,10 +74,10 @@ LABELS: Final = {field.name: field.label for fields in _FIELDS_BY_HEADING.values
 DOCUMENTS: Final = {"identity_form": "Notarized identity form", "photo_id": "Photo ID", "other": "Other document"}
 DEFICIENCIES: Final = {
     "signature": "A signature or the notary’s seal is missing",
-    "completeness": "It is not complete",
-    "legibility": "It cannot be read",
-    "expired": "It has expired",
-    "other": "It cannot be accepted for another reason",
+    "completeness": "The document is incomplete",
+    "legibility": "The document is not legible",
+    "expired": "The document has expired",
+    "other": "The document cannot be accepted for another reason",
 }
 DECIDED: Final = frozenset({"approved", "rejected", "withdrawn", "expired"})
 """The final states of a registration."""
@@ -86,13 +93,13 @@ class Addresses(Text):
 
 
 _NO_SUPERVISOR: Final = (
-    "No active prescriber’s account has this address. Check it. If your supervisor has only just registered, wait until "
-    "the program has approved that account."
+    "No active prescriber account was found for this email address. Please check the address. If your supervisor "
+    "registered recently, try again after their account has been approved."
 )
 SUPERVISORS_FIELD: Final = Addresses(
     "supervisors",
     "Supervisor’s email address",
-    hint="The prescriber for whom you will search. Separate several addresses with commas.",
+    hint="The prescriber you will be searching on behalf of. Separate multiple email addresses with commas.",
     errors={"supervisor_unknown": _NO_SUPERVISOR, "not_a_supervisor": _NO_SUPERVISOR},
 )
 
@@ -157,7 +164,7 @@ def build_upload_form(context: RequestContext, registration: ListedRegistration,
     is_full = len(registration.documents) >= documents.PER_REGISTRATION_MAX
     if registration.verified_at is None or registration.state in DECIDED or is_full:
         return None
-    hint = f"A PDF, JPEG or PNG of at most {wording.format_size(documents.BYTES_MAX)}."
+    hint = f"PDF, JPEG or PNG, up to {wording.format_size(documents.BYTES_MAX)}."
     # Preselect the first document that is still required. One that only awaits review need not be sent again.
     missing_documents = [
         requirement.field.removeprefix("documents.")
@@ -166,14 +173,14 @@ def build_upload_form(context: RequestContext, registration: ListedRegistration,
     ]
     return Form(
         context,
-        Choice("document", "Which document is it?", options=DOCUMENTS),
+        Choice("document", "Document type", options=DOCUMENTS),
         File(
             "file",
             "File",
             hint=hint,
             bytes_max=documents.BYTES_MAX,
             accept=",".join(documents.EXTENSIONS),
-            if_too_large="Take a screenshot of the photo and upload that, or scan the paper again at 200 dpi.",
+            if_too_large="Upload a screenshot of the photo instead, or rescan the document at 200 dpi.",
         ),
         name="upload",
         button=button,
@@ -187,14 +194,14 @@ async def process_upload(context: RequestContext, form: Form | None, registratio
         return False
     content = form.values["file"].content
     if (media_type := documents.detect_media_type(content)) is None:
-        form.fail(f"The file must be a PDF, a JPEG or a PNG. {documents.get_conversion_advice(content)}", "file")
+        form.fail(f"The file must be a PDF, JPEG or PNG. {documents.get_conversion_advice(content)}", "file")
         return False
     try:
         sha256 = await asyncio.to_thread(documents.store_document, context.site.settings.documents, content)
     except OSError as error:
         log.error("document_not_kept", error=type(error).__name__)
         context.status = 503
-        form.fail("We could not save the file. It is not your fault. Try again later.", "file")
+        form.fail("We could not save the file because of a system error. Please try again later.", "file")
         return False
     answer = await form.send(
         RegistrationDocumentReceived,
@@ -220,7 +227,10 @@ async def download(context: RequestContext, registration: ListedRegistration) ->
     if content is None:
         log.warning("document_not_found")
         context.status = 404
-        text = "It was sent through another system, or our copy is missing or damaged. Contact the program office."
+        text = (
+            "The document was submitted through another system, or the stored copy is missing or damaged. Please "
+            "contact the program office."
+        )
         return context.render("message.html", "We cannot open this document", paragraphs=[text])
     media_type = documents.detect_media_type(content) or "application/octet-stream"
     name = f"{document.document.replace('_', '-')}.{documents.EXTENSIONS.get(media_type, 'bin')}"

@@ -23,7 +23,7 @@ from workers.portal.routing import page
 
 _BACK: Final = ("Back to the list", "/delegates")
 _REASON: Final = Text(
-    "reason", "Reason", hint="The delegate may get it by email. Do not name a patient.", is_optional=True
+    "reason", "Reason", hint="This may be emailed to the delegate. Do not include patient names.", is_optional=True
 )
 
 
@@ -51,9 +51,12 @@ async def load_supervisor_names(context: RequestContext) -> dict[str, str]:
 def render_no_supervisor(context: RequestContext) -> Response:
     """Tell a delegate why no patient can be looked up."""
     context.status = 403 if context.posted.texts else 200
-    reason = "You need a supervisor who has approved you and whose account is active. Right now you have none."
+    reason = (
+        "To search for patients, you need a supervisor who has approved you and has an active account. You do not "
+        "currently have one."
+    )
     return context.render(
-        "message.html", "You cannot look up patients", paragraphs=[reason], link=("See my supervisors", "/delegates")
+        "message.html", "You need an active supervisor", paragraphs=[reason], link=("View supervisors", "/delegates")
     )
 
 
@@ -62,10 +65,10 @@ async def show_roster(context: RequestContext) -> Response:
     """List the user's links. A supervisor confirms the list as it was shown."""
     links = await load_delegate_links(context)
     if "delegate" in context.user.rights:
-        return context.render("delegates/supervisors.html", "My supervisors", supervisors=links)
+        return context.render("delegates/supervisors.html", "Supervisors", supervisors=links)
     approved = [link for link in links if link.state == "approved"]
     addresses = " ".join(link.delegate.email for link in approved)
-    changed_error = "Your list has changed since you opened this page. Check it, and confirm it again."
+    changed_error = "Your list has changed since you opened this page. Please review it and confirm again."
     form = Form(
         context,
         Hidden("shown", is_sent=False, is_optional=True),
@@ -74,10 +77,12 @@ async def show_roster(context: RequestContext) -> Response:
     )
     shown_addresses = (form.values.get("shown") or "").split()
     if await form.send(DelegateConfirmed, delegates=shown_addresses):
-        return context.redirect("/delegates", "Your list is confirmed. We will email you when it is due again.")
+        return context.redirect(
+            "/delegates", "Your delegate list has been confirmed. We will email you when your next confirmation is due."
+        )
     form.show({"shown": addresses})
     pending = [link for link in links if link.state == "asked"]
-    return context.render("delegates/roster.html", "My delegates", asked=pending, approved=approved, form=form)
+    return context.render("delegates/roster.html", "Delegates", asked=pending, approved=approved, form=form)
 
 
 @page("/delegates/add", "supervise", "delegate")
@@ -85,7 +90,10 @@ async def add_link(context: RequestContext) -> Response:
     """Add a delegate, or ask a supervisor."""
     own_side, other_side = _get_sides(context)
     is_supervisor = own_side == "supervisor"
-    unknown = f"No {other_side} with an active account has this address. Ask for the address with which they sign in."
+    unknown = (
+        f"No active {other_side} account was found for this email address. Please ask them which email address they "
+        "use to sign in."
+    )
     errors = dict.fromkeys((f"{other_side}_unknown", f"not_a_{other_side}"), unknown)
     address = Text(
         other_side,
@@ -93,12 +101,18 @@ async def add_link(context: RequestContext) -> Response:
         type="email",
         errors=errors | {"already_linked": "This person is already on your list."},
     )
-    form = Form(context, address, button="Add the delegate" if is_supervisor else "Ask for approval")
+    form = Form(context, address, button="Add delegate" if is_supervisor else "Request approval")
     if await form.send(DelegateLinked, acting=own_side):
-        added_notice = "The delegate can look up patients for you now. We have told them by email."
-        requested_notice = "We have asked the supervisor by email. You will get an email with the decision."
+        added_notice = "The delegate can now search for patients on your behalf and will be notified by email."
+        requested_notice = (
+            "We have emailed your request to the supervisor. You will be notified of the decision by email."
+        )
         return context.redirect("/delegates", added_notice if is_supervisor else requested_notice)
-    lead = "You are responsible for what your delegates do." if is_supervisor else "The supervisor must approve you."
+    lead = (
+        "You are responsible for your delegates’ use of the PMP."
+        if is_supervisor
+        else "The supervisor must approve your request."
+    )
     return context.render("form.html", f"Add a {other_side}", form=form, lead=lead, back=_BACK)
 
 
@@ -113,14 +127,16 @@ async def end_link(context: RequestContext) -> Response:
         return context.redirect("/delegates", "This person is no longer on your list.")
     person: LinkedPerson = getattr(link, other_side)
     form = Form(
-        context, *([_REASON] if own_side == "supervisor" else []), button=f"Remove the {other_side}", is_dangerous=True
+        context, *([_REASON] if own_side == "supervisor" else []), button=f"Remove {other_side}", is_dangerous=True
     )
     if await form.send(DelegateUnlinked, acting=own_side, linked_id=person.id, **{other_side: person.email}):
         return context.redirect("/delegates", f"{person.name} is no longer your {other_side}.")
     if own_side == "supervisor":
-        lead = f"{person.name} ({person.email}) will lose access to your patients at once."
+        lead = (
+            f"{person.name} ({person.email}) will immediately lose the ability to search for patients on your behalf."
+        )
     else:
-        lead = f"You will no longer be able to look up patients for {person.name}."
+        lead = f"You will no longer be able to search for patients on behalf of {person.name}."
     return context.render("form.html", f"Remove this {other_side}?", form=form, lead=lead, back=_BACK)
 
 
@@ -132,11 +148,11 @@ async def decide_link(context: RequestContext) -> Response:
     if link is None:
         raise HTTPException(404)
     if not isinstance(link, DelegateLink) or link.state != "asked":
-        return context.render("delegates/decided.html", "Nothing to decide", link=link, back=_BACK)
+        return context.render("delegates/decided.html", "No action needed", link=link, back=_BACK)
     question = Choice(
-        "decision", "Does this person work for you?", options={"approve": "Yes, approve", "refuse": "No, refuse"}
+        "decision", "Does this person work for you?", options={"approve": "Yes, approve", "refuse": "No, decline"}
     )
-    form = Form(context, question, _REASON, button="Send my decision")
+    form = Form(context, question, _REASON, button="Submit decision")
     if link.registration:  # The delegate is still an applicant, without an account.
         answer = await form.send(ApprovalSupervisorDecided, registration_id=reference)
     else:
@@ -144,10 +160,10 @@ async def decide_link(context: RequestContext) -> Response:
     if answer is None:
         return context.render("delegates/request.html", "Approve a delegate", form=form, link=link, back=_BACK)
     if form.values["decision"] == "refuse":
-        return context.redirect("/delegates", f"You refused {link.delegate.name}, who cannot look up patients for you.")
-    when = "now" if link.delegate_standing == "active" else "once the account is active"
+        return context.redirect("/delegates", f"You declined the request from {link.delegate.name}.")
+    when = "effective immediately" if link.delegate_standing == "active" else "once the account is active"
     return context.redirect(
-        "/delegates", f"You approved {link.delegate.name}, who can look up patients for you {when}."
+        "/delegates", f"You approved {link.delegate.name}, who can search for patients on your behalf {when}."
     )
 
 

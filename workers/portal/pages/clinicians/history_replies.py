@@ -29,7 +29,7 @@ def show_answer(context: RequestContext, answer: Answer, *, is_reopened: bool = 
     """Return the report, or go to the page of the request."""
     result = answer.result or {}
     if result.get("outcome") == "deferred":
-        return context.redirect(f"/requests/{result['request_id']}", "We have your request.")
+        return context.redirect(f"/requests/{result['request_id']}", "Your request has been submitted.")
     opened = parse_result(answer, HistoryAnswer)
     if opened.report is None:
         return context.redirect(f"/requests/{opened.request_id}")
@@ -48,7 +48,7 @@ def show_report(
     nonce = secrets.token_urlsafe(16)
     response = context.render(
         template,
-        "Prescription history",
+        "Patient report",
         article=embedded.report_article(result, add_form="" if is_reopened else "add"),
         running_head=embedded.running_head(report),
         nonce=nonce,

@@ -27,18 +27,18 @@ from workers.portal.request_context import RequestContext
 from workers.portal.routing import page
 
 REQUEST_STATE_TAGS: Final = {
-    "complete": ("Report made", "good"),
-    "collected": ("Report collected", "good"),
-    "choose": ("No patient chosen", "look"),
-    "no-data": ("Nobody found", ""),
-    "error": ("No answer", "act"),
-    "received": ("Waiting for approval", "look"),
+    "complete": ("Report generated", "good"),
+    "collected": ("Report retrieved", "good"),
+    "choose": ("No patient selected", "look"),
+    "no-data": ("No matching patient", ""),
+    "error": ("Search failed", "act"),
+    "received": ("Pending approval", "look"),
     "approved": ("Approved", "good"),
     "denied": ("Denied", "act"),
-    "expired": ("Not collected in time", ""),
+    "expired": ("Expired", ""),
 }
 """The label of each request state, and the style of its tag: "good", "look" (warning), "act" (error) or none."""
-_EXPIRED: Final = "This list is no longer valid. Search again."
+_EXPIRED: Final = "These search results have expired. Please search again."
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -68,9 +68,9 @@ def describe_search_subject(request: ListedRequest) -> str:
     """Return whom a request is about, as the user typed it."""
     if request.patient is None:
         if not request.subject:
-            return "A patient (name hidden)"
+            return "Patient (name hidden)"
         subject_type, _, _ = request.subject.partition(" ")  # "prescriber" or "pharmacy", followed by a number.
-        return f"All fills of a {subject_type}"
+        return f"{subject_type.capitalize()} activity"
     person = request.patient
     name = f"{words.readable(person.first_name)} {words.readable(person.last_name)}"
     animal = f"{request.animal.name or 'Animals'}, owner " if request.animal else ""
@@ -85,7 +85,7 @@ async def earlier_requests(context: RequestContext) -> Response:
     answer = await context.read(HistoryRequestsListed, HistoryAnswer, before=before, hides_others=True)
     return context.render(
         "history/requests.html",
-        "Earlier requests",
+        "Request history",
         requests=answer.requests or (),
         following=answer.next,
         asked_for=describe_search_subject,
@@ -99,7 +99,7 @@ async def show_request(context: RequestContext) -> Response:
     request = await read_request(context, context.path["id"])
     choice_form = build_patient_choice_form(context, request)
     reopen_form = _build_reopen_form(context, request)
-    collect_form = Form(context, name="collect", button="Collect the report")
+    collect_form = Form(context, name="collect", button="Retrieve report")
     actions = (
         (choice_form, HistoryPersonChosen),
         (collect_form, HistoryReportCollected),
@@ -112,7 +112,7 @@ async def show_request(context: RequestContext) -> Response:
     is_own = request.requester == context.user.id
     can_collect = is_own and context.user.history == "investigator" and not is_choosing
     if is_choosing:
-        title = "Which patient is it?"
+        title = "Select the patient"
     else:
         title, _tone = REQUEST_STATE_TAGS[request.state]
     return context.render(
@@ -123,7 +123,7 @@ async def show_request(context: RequestContext) -> Response:
         choose=choice_form if is_choosing else None,
         reopen=reopen_form if request.report_ids else None,
         collect=collect_form if can_collect else None,
-        back=("All requests", "/requests"),
+        back=("Request history", "/requests"),
     )
 
 
@@ -134,16 +134,18 @@ def build_patient_choice_form(context: RequestContext, request: ListedRequest) -
     field = _PersonChoice(
         "persons",
         "Patient",
-        hint="If several records are one patient, check them all. The report joins them." if is_multiple else "",
+        hint="Select all records that belong to your patient. They will be combined into one report."
+        if is_multiple
+        else "",
         options={
             number: f"{words.patient_name(person)}, born {wording.format_date(person.date_of_birth)}"
             for number, person in persons.items()
         },
         hints={number: _describe_candidate(person, request) for number, person in persons.items()},
         is_multiple=is_multiple,
-        errors={"missing": "Choose the patient.", "not_listed": _EXPIRED, "list_expired": _EXPIRED},
+        errors={"missing": "Select a patient.", "not_listed": _EXPIRED, "list_expired": _EXPIRED},
     )
-    return Form(context, field, name="choose", button="Show the report")
+    return Form(context, field, name="choose", button="View report")
 
 
 def _describe_candidate(person: ListedPerson, request: ListedRequest) -> str:
@@ -152,7 +154,7 @@ def _describe_candidate(person: ListedPerson, request: ListedRequest) -> str:
         words.readable(person.town),
     ]
     if person.is_exact or request.patient is None:
-        comparison = "Same name and birth date as in your search."
+        comparison = "The name and date of birth match your search."
     else:
         comparison = f"Differs from your search: {describe_differences(person, request.patient)}."
     return f"Record {person.no}. {', '.join(filter(None, details))}. {comparison} {words.among_listed(person)}".rstrip()
@@ -160,18 +162,16 @@ def _describe_candidate(person: ListedPerson, request: ListedRequest) -> str:
 
 def _build_reopen_form(context: RequestContext, request: ListedRequest) -> Form:
     first_id, *later_ids = request.report_ids or ("",)
-    versions = {first_id: "The first report"} | {
-        report_id: f"Report {position}, with the fills of a similar person added"
+    versions = {first_id: "Original report"} | {
+        report_id: f"Report {position}, including a similar patient's fills"
         for position, report_id in enumerate(later_ids, start=2)
     }
     return Form(
         context,
         *([Choice("report_id", "Which report?", options=versions)] if later_ids else []),
-        Text(
-            "reason", "Why do you open it again?", hint="The reason is stored.", errors={"missing": "Enter a reason."}
-        ),
+        Text("reason", "Reason for viewing", hint="Your reason will be logged.", errors={"missing": "Enter a reason."}),
         name="reopen",
-        button="Open the report again",
+        button="View saved report",
         initial={"report_id": later_ids[-1] if later_ids else None},
     )
 
@@ -182,15 +182,15 @@ async def report_mix_up(context: RequestContext) -> Response:
     request = await read_request(context, context.path["id"])
     if request.patient is None:
         raise HTTPException(404)
-    hint = "For example, which fills belong to somebody else, and how you know."
-    form = Form(context, Text("text", "What did you notice?", hint=hint, rows=5, is_optional=True), button="Send")
+    hint = "For example, which fills belong to someone else and how you know."
+    form = Form(context, Text("text", "What did you notice?", hint=hint, rows=5, is_optional=True), button="Submit")
     request_path = f"/requests/{request.request_id}"
     if await form.send(PatientMixReported, request_id=request.request_id):
         notice = (
-            "Thank you. An administrator will look at the records, and may call you. You get no message about the outcome, "
-            "so check doubtful fills with the pharmacy."
+            "Thank you. An administrator will review the records and may call you. You will not be notified of the "
+            "outcome, so please verify any questionable fills with the pharmacy."
         )
         return context.redirect(request_path, notice)
-    lead = f"Tell us if the report for {describe_search_subject(request)}, has fills of another person."
+    lead = f"Let us know if the report for {describe_search_subject(request)}, includes another person's prescriptions."
     back = await build_back_link(context, request.request_id)
-    return context.render("form.html", "Report mixed-up patients", form=form, lead=lead, back=back)
+    return context.render("form.html", "Report a patient mix-up", form=form, lead=lead, back=back)

@@ -26,7 +26,7 @@ from workers.portal.routing import page
 
 _CONCERNS: Final = {"misuse": "Misuse", "diversion": "Diversion"}
 _RULES: Final = {
-    "prescribers_and_dispensers": "Several prescribers and pharmacies",
+    "prescribers_and_dispensers": "Multiple prescribers and pharmacies",
     "opioid_with_benzodiazepine": "Opioid with benzodiazepine",
     "daily_mme": "Daily MME at or above the threshold",
 }
@@ -41,7 +41,7 @@ async def reviews(context: RequestContext) -> Response:
 @page("/alerts", "reviews")
 async def alerts(context: RequestContext) -> Response:
     """List the clinical alerts about the user's patients."""
-    return await _render_patient_list(context, "alerts", "reviews/alerts.html", "Alerts")
+    return await _render_patient_list(context, "alerts", "reviews/alerts.html", "Clinical alerts")
 
 
 async def _render_patient_list(
@@ -65,19 +65,26 @@ async def post_alert(context: RequestContext) -> Response:
     request = await read_request(context, context.path["id"])
     if not request.patient_ids:
         raise HTTPException(404)
-    hints = {"misuse": "The patient uses a drug other than as prescribed.", "diversion": "A drug goes to other people."}
+    hints = {
+        "misuse": "The patient is not taking a drug as prescribed.",
+        "diversion": "A drug is being given or sold to other people.",
+    }
     form = Form(
         context,
         Choice("concern", "Concern", options=_CONCERNS, hints=hints),
         Text("text", "What did you observe?", rows=6),
-        button="Post the alert",
-        errors={"told_apart": "The records of this patient have changed. Search again, and post from the new report."},
+        button="Post alert",
+        errors={
+            "told_apart": "This patient's records have changed. Please search again and post the alert from the new report."
+        },
     )
     if await form.send(PatientAlertPosted, alert_id=context.new_id(), patient={"patient_id": request.patient_ids[0]}):
-        return context.redirect("/alerts/posted", "Your alert is posted. The program's administrators will see it.")
+        return context.redirect(
+            "/alerts/posted", "Your alert has been posted and is visible to program administrators."
+        )
     return context.render(
         "reviews/post.html",
-        "Post an alert",
+        "Post a patient alert",
         form=form,
         asked=describe_search_subject(request),
         back=await build_back_link(context, request.request_id),
@@ -93,7 +100,7 @@ async def posted_alerts(context: RequestContext) -> Response:
     )
     return context.render(
         "reviews/posted.html",
-        "Alerts of users" if is_staff else "Alerts I posted",
+        "Patient alerts",
         page=rows,
         concerns=_CONCERNS,
         readable=readable,
@@ -103,11 +110,13 @@ async def posted_alerts(context: RequestContext) -> Response:
 @page("/alerts/posted/{id}", "search", "administer")
 async def withdraw_alert(context: RequestContext) -> Response:
     """Withdraw an alert, after asking."""
-    form = Form(context, button="Withdraw the alert", is_dangerous=True)
+    form = Form(context, button="Withdraw alert", is_dangerous=True)
     if await form.send(
         PatientAlertWithdrawn, alert_id=context.path["id"], acting=_choose_acting_role(context, "author")
     ):
-        return context.redirect("/alerts/posted", "The alert is withdrawn. Administrators see it as withdrawn.")
+        return context.redirect(
+            "/alerts/posted", "The alert has been withdrawn. Administrators can still see it, marked as withdrawn."
+        )
     is_staff = "administer" in context.user.rights
     list_name = "posted_alerts" if is_staff else "own_alerts"
     alert = await context.read_one(
@@ -118,13 +127,13 @@ async def withdraw_alert(context: RequestContext) -> Response:
     )
     return context.render(
         "reviews/withdraw.html",
-        "Alert about a patient" if is_staff else "Withdraw this alert?",
+        "Patient alert" if is_staff else "Withdraw this alert?",
         author=author,
         form=form,
         alert=alert,
         concerns=_CONCERNS,
         readable=readable,
-        back=("Back to the alerts", "/alerts/posted"),
+        back=("Patient alerts", "/alerts/posted"),
     )
 
 

@@ -27,8 +27,13 @@ from workers.portal.routing import page
 
 _BACK: Final = ("My account", "/account")
 _REQUESTS_PATH: Final = "/account/changes"
-_SENT: Final = "We have your request. Your access stays as it is, and we will email you the decision."
-_IN_USE: Final = "Another account has this number. Check it. If it is yours, contact the program office."
+_SENT: Final = (
+    "Your request has been submitted. Your access will not change while it is pending. We will email you the decision."
+)
+_IN_USE: Final = (
+    "This number is associated with another account. Please check it for typos. If it is yours, contact the program "
+    "office."
+)
 _IDENTITY_FIELDS: Final = frozenset({"first_name", "middle_name", "last_name", "date_of_birth"})
 _UNIQUE_NUMBER_FIELDS: Final = frozenset({"dea_number", "institution_dea_suffix", "npi"})
 
@@ -53,13 +58,15 @@ async def choose_role(context: RequestContext) -> Response:
     options = {role.name: _format_role(role) for role in _list_requestable_roles(context, programme)}
     if not options:
         return context.redirect(
-            "/account", "An administrator’s account keeps its role. Register again for another one."
+            "/account",
+            "The role of an administrator account cannot be changed. To use another role, please register for a "
+            "separate account.",
         )
-    form = Form(context, Choice("role", "New role", options=options, errors={"missing": "Choose your new role."}))
+    form = Form(context, Choice("role", "New role", options=options, errors={"missing": "Select your new role."}))
     if form.is_valid:
         return context.redirect("/account/role/details?" + urlencode({"role": form.values["role"]}))
-    lead = "You keep your present access until the program office has decided."
-    return context.render("form.html", "Ask for a new role", form=form, lead=lead, back=_BACK)
+    lead = "You will keep your current access while the program office reviews your request."
+    return context.render("form.html", "Request a role change", form=form, lead=lead, back=_BACK)
 
 
 @page("/account/role/details", "account")
@@ -73,11 +80,16 @@ async def request_role(context: RequestContext) -> Response:
     registration = await _load_registration(context)
     identity = registration.form.model_dump(include=set(_IDENTITY_FIELDS), exclude_none=True)
     questions = _build_questions(role, identity, is_delegate="delegate" in context.user.rights)
-    form = Form(context, *questions, button="Send request", initial=_build_initial_values(account, registration, role))
+    form = Form(
+        context, *questions, button="Submit request", initial=_build_initial_values(account, registration, role)
+    )
     applicant = form.message_fields().get("applicant", {}) | identity
     if await form.send(AccountRoleRequested, change_id=context.new_id(), role=role.name, applicant=applicant):
         return context.redirect(_REQUESTS_PATH, _SENT)
-    lead = f"You are asking for the role {_format_role(role)}. Check each answer, and change what is new."
+    lead = (
+        f"You are requesting the following role: {_format_role(role)}. Please review the information below and update "
+        "anything that has changed."
+    )
     return context.render(
         "form.html", "Your new role", form=form, lead=lead, back=("Choose another role", "/account/role")
     )
@@ -131,14 +143,17 @@ async def request_dea_number(context: RequestContext) -> Response:
     number = Text(
         "dea_number",
         "DEA number",
-        hint="Two letters and seven digits.",
+        hint="Two letters followed by seven digits.",
         is_short=True,
         errors={"number_in_use": _IN_USE, "missing": "Enter the DEA number."},
     )
-    form = Form(context, number, button="Send request")
+    form = Form(context, number, button="Submit request")
     if await form.send(AccountDeaNumberRequested, change_id=context.new_id()):
         return context.redirect(_REQUESTS_PATH, _SENT)
-    lead = "You keep your present numbers. After the approval, prescriptions under the new one count as yours too."
+    lead = (
+        "Your current numbers will remain on your account. Once the new number is approved, prescriptions written "
+        "under it will also be attributed to you."
+    )
     return context.render("form.html", "Add a DEA number", form=form, lead=lead, back=_BACK)
 
 
@@ -148,17 +163,19 @@ async def own_requests(context: RequestContext) -> Response:
     requests = (await context.read_one("account", ListedAccount)).requests or ()
     withdrawal = Form(context, Hidden("change_id"), name="withdraw")
     if await withdrawal.send(AccountChangeWithdrawn):
-        return context.redirect("/account", "The change will not be made.")
+        return context.redirect("/account", "The change request has been canceled.")
     upload = None
     if any(map(lacks_documents, requests)):
         registration = await _load_registration(context)
         upload = build_role_upload_form(context, registration, requests)
         if await parts.process_upload(context, upload, registration):
-            return context.redirect(_REQUESTS_PATH, "We have the document. The program office will check it.")
+            return context.redirect(
+                _REQUESTS_PATH, "Your document has been received. The program office will review it."
+            )
     office = (await parts.load_programme(context)).office if upload else None
     return context.render(
         "accounts/own_changes.html",
-        "Changes that wait for a decision",
+        "Pending changes",
         requests=requests,
         upload=upload,
         office=office,

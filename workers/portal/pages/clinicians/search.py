@@ -27,7 +27,9 @@ from workers.portal.pages.clinicians.requests import read_request
 from workers.portal.request_context import RequestContext
 from workers.portal.routing import page
 
-_NO_NAME: Final = {"no_name": "Enter the name in letters. For somebody with one name, enter FNU as the first name."}
+_NO_NAME: Final = {
+    "no_name": "Enter the name using letters. If the patient has only one name, enter FNU as the first name."
+}
 PATIENT_FIELDS: Final[tuple[Field, ...]] = (
     Text("patient.first_name", "First name", errors=_NO_NAME),
     Text("patient.last_name", "Last name", errors=_NO_NAME),
@@ -38,21 +40,22 @@ PATIENT_DETAIL_FIELDS: Final[tuple[Field, ...]] = (
     Choice("patient.gender", "Sex", options={"F": "Female", "M": "Male", "U": "Unknown"}, is_optional=True),
     Text("patient.zip", "ZIP code", is_optional=True, is_short=True),
 )
-_REASON: Final = Text("reason", "Reason", hint="It is stored with the request.", rows=3)
+_REASON: Final = Text("reason", "Reason", hint="Your reason will be logged with the request.", rows=3)
 PERIOD_FIELDS: Final = (
     Date(
         "period",
-        "First day of the report",
+        "Report start date",
         is_optional=True,
         is_sent=False,
-        hint="Leave it empty for the usual period.",
+        hint="Leave blank to use the default date range.",
     ),
-    Date("until", "Last day of the report", is_optional=True, is_sent=False, hint="Leave it empty for today."),
+    Date("until", "Report end date", is_optional=True, is_sent=False, hint="Leave blank to use today's date."),
 )
 _REFUSALS: Final = {
-    "not_linked": "You can no longer search for this supervisor.",
-    "too_old": "The search took too long. Send it again.",
-    "training_missing": "You need the training before you can ask. Contact the program office to book it.",
+    "not_linked": "You can no longer search on behalf of this supervisor.",
+    "too_old": "The search timed out. Please try again.",
+    "training_missing": "You must complete training before you can submit a request. "
+    "Please contact the program office to schedule it.",
 }
 
 
@@ -72,7 +75,7 @@ async def search(context: RequestContext) -> Response:
     form = Form(
         context,
         *_build_search_fields(context.user.history, supervisors),
-        button="Send the request" if needs_approval else "Search",
+        button="Submit request" if needs_approval else "Search",
         initial=initial,
         errors=_REFUSALS,
     )
@@ -80,8 +83,7 @@ async def search(context: RequestContext) -> Response:
     await _check_case_number(context, form)
     if answer := await form.send(HistoryRequested, request_id=_derive_request_id(context, form), period=period):
         return show_answer(context, answer)
-    title = "Request a patient's history" if needs_approval else "Search for a patient"
-    return context.render("history/search.html", title, form=form)
+    return context.render("history/search.html", "Patient search", form=form)
 
 
 async def _check_case_number(context: RequestContext, form: Form) -> None:
@@ -105,10 +107,14 @@ async def _check_case_number(context: RequestContext, form: Form) -> None:
 def _build_search_fields(access_type: str, supervisors: Mapping[str, str]) -> Iterator[Field | Group]:
     """Yield the search form's fields for this type of access. ``supervisors`` maps a delegate's supervisors' IDs to names."""
     if supervisors:
-        supervisor_errors = {"missing": "Choose a supervisor for whom you can search."}
+        supervisor_errors = {"missing": "Select the supervisor you are searching on behalf of."}
         yield Choice("on_behalf_of", "Supervisor", options=supervisors, errors=supervisor_errors)
     if access_type in ("investigator", "examiner"):
-        case_errors = {"no_active_case": "You have no open case with this number. Open it under “Cases” first."}
+        case_errors = {
+            "no_active_case": (
+                "You do not have an open case with this number. Check the number, or open the case under “Cases” first."
+            )
+        }
         yield Text("case_number", "Case number", is_short=True, errors=case_errors)
     is_vet = access_type == "animals"
     for field in PATIENT_FIELDS:
@@ -116,18 +122,18 @@ def _build_search_fields(access_type: str, supervisors: Mapping[str, str]) -> It
     animal_fields: list[Field] = [Date("animal.date_of_birth", "Animal's date of birth", is_optional=True)]
     if is_vet:
         yield Text(
-            "animal.name", "Animal's name", hint="Leave it empty for all animals of the owner.", is_optional=True
+            "animal.name", "Animal's name", hint="Leave blank to include all of the owner's animals.", is_optional=True
         )
     else:
-        hint = "Only if the patient is an animal. The other facts are then the owner's."
+        hint = "Complete only if the patient is an animal, and enter the owner's information in the fields above."
         animal_fields.insert(0, Text("animal.name", "Animal's name", hint=hint, is_optional=True))
     if access_type == "examiner":
         yield Date("date_of_death", "Date of death")
-    yield Group(
-        "Add details or change the period", *PATIENT_DETAIL_FIELDS, *animal_fields, *PERIOD_FIELDS, is_folded=True
-    )
+    yield Group("Additional search options", *PATIENT_DETAIL_FIELDS, *animal_fields, *PERIOD_FIELDS, is_folded=True)
     if access_type in ("treating", "animals"):
-        missing = {"missing": "Confirm that this is a current patient. You may not look up anybody else."}
+        missing = {
+            "missing": "Confirm that this is a current patient. You are authorized to search only for current patients."
+        }
         yield Checkbox("is_current_patient", "This is a current patient", errors=missing)
     if access_type == "administrator":
         yield _REASON
@@ -148,27 +154,27 @@ async def activity(context: RequestContext) -> Response:
     is_own = context.user.history != "administrator"
     subject_fields = (
         Text("prescriber", "Prescriber's DEA number or NPI", is_optional=True, is_short=True),
-        Text("pharmacy", "Or the pharmacy's DEA number", is_optional=True, is_short=True),
+        Text("pharmacy", "Pharmacy's DEA number", is_optional=True, is_short=True),
         _REASON,
     )
-    no_numbers = "Your account has no DEA number or NPI under which pharmacies report your prescriptions."
+    no_numbers = "Your account does not have a DEA number or NPI, so we cannot identify your prescriptions."
     form = Form(
         context,
         *(() if is_own else subject_fields),
-        Group("Change the period", *PERIOD_FIELDS, is_folded=True),
-        button="Show the fills",
+        Group("Change the date range", *PERIOD_FIELDS, is_folded=True),
+        button="View prescriptions",
         errors=_REFUSALS | {"no_numbers": no_numbers, "supervisor_missing": no_numbers},
     )
     period = read_period(context, form)
     if answer := await form.send(HistoryActivityRequested, request_id=_derive_request_id(context, form), period=period):
         return show_answer(context, answer)
     if is_own:
-        title = "Fills under my name"
-        lead = "See what pharmacies have reported under your DEA number or NPI, for all patients."
+        title = "My prescribing history"
+        lead = "View the prescriptions that pharmacies have reported under your DEA number or NPI, across all patients."
     else:
-        title = "Fills of a prescriber or pharmacy"
-        lead = "Enter the number of one prescriber or of one pharmacy."
-    return context.render("form.html", title, form=form, back=("Back to the search", "/search"), lead=lead)
+        title = "Prescriber or pharmacy activity"
+        lead = "Enter either a prescriber's or a pharmacy's identifier to view the prescriptions reported under it."
+    return context.render("form.html", title, form=form, back=("Patient search", "/search"), lead=lead)
 
 
 def read_period(context: RequestContext, form: Form, last_day: object = None) -> dict[str, Any] | None:
@@ -177,11 +183,11 @@ def read_period(context: RequestContext, form: Form, last_day: object = None) ->
     last = form.values.get("until")
     if first is None:
         if last is not None:
-            form.fail("Enter the first day too.", "period")
+            form.fail("Enter a start date to go with the end date.", "period")
         return None
     last = last or last_day or context.today
     if last < first:
-        form.fail("The first day must not be after the last day.", "period")
+        form.fail("The start date cannot be after the end date.", "period")
     return {"from_on": first, "to_on": last}
 
 

@@ -35,26 +35,34 @@ async def ask_to_be_registered(context: RequestContext) -> Response:
     user = context.visitor
     form = Form(
         context,
-        Text("subject", "Name of the pharmacy or practice", autocomplete="organization"),
-        Choice("kind", "Kind of dispenser", options=_KIND_OPTIONS, is_sent=False),
+        Text("subject", "Pharmacy or practice name", autocomplete="organization"),
+        Choice("kind", "Dispenser type", options=_KIND_OPTIONS, is_sent=False),
         Text(
             "dea",
             "DEA number",
-            hint="Leave it empty only if you have none.",
+            hint="Leave blank only if you do not have a DEA number.",
             is_optional=True,
             is_short=True,
             is_sent=False,
         ),
         Text("requester_name", "Your name", autocomplete="name"),
         Text("requester_phone", "Phone number", type="tel", autocomplete="tel", is_short=True),
-        Text("requester_email", "Email address", type="email", autocomplete="email", hint="You will report with it."),
-        button="Ask to be registered",
+        Text(
+            "requester_email",
+            "Email address",
+            type="email",
+            autocomplete="email",
+            hint="You will use this email address to report.",
+        ),
+        button="Submit request",
         initial={"requester_name": user.name, "requester_email": user.address} if user else {},
     )
     name = form.values.get("subject")
     dea = normalize_identifier(form.values.get("dea") or "")
     if dea and not dea_is_valid(dea):
-        form.fail("Check the DEA number. It has two letters and seven digits, as on your certificate.", "dea")
+        form.fail(
+            "Check the DEA number. It must be two letters and seven digits, as shown on your DEA certificate.", "dea"
+        )
     details = f"Kind: {form.values.get('kind')}\nDEA number: {dea or 'none'}"
     description = f"Please register {name} for reporting, with me as its contact.\n{details}"
     if answer := await form.send(
@@ -62,11 +70,12 @@ async def ask_to_be_registered(context: RequestContext) -> Response:
     ):
         number = parse_result(answer, NewTicket).number
         return context.redirect(
-            "/help/sent", f"Your request is ticket {number}. Once you are registered, we email you how to report."
+            "/help/sent",
+            f"Your ticket number is {number}. Once you are registered, we will email you reporting instructions.",
         )
-    lead = "The program office registers your pharmacy or practice, with you as its contact. You need no account."
+    lead = "The program office will register your pharmacy or practice and list you as its contact. You do not need an account."
     return context.render(
-        "form.html", "Ask to be registered", form=form, lead=lead, back=("How to report", "/reports/how")
+        "form.html", "Register to report", form=form, lead=lead, back=("How to report", "/reports/how")
     )
 
 

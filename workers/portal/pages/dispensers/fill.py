@@ -43,7 +43,7 @@ from workers.portal.pages.dispensers.fill_questions import (
 from workers.portal.request_context import RequestContext, parse_result
 from workers.portal.routing import page
 
-_BACK: Final = ("Dispensing reports", "/reports")
+_BACK: Final = ("Submissions", "/reports")
 _PREFILL_FORM: Final = "carried"
 """The name of a posted form that only fills in this page's form."""
 
@@ -66,11 +66,16 @@ class _Mode:
 
 
 _MODES: Final = {
-    "new": _Mode("Report one fill", "Report the fill", "New fill (web form)", "We stored the fill"),
-    "correct": _Mode("Correct a fill", "Send the correction", "Correction (web form)", "We corrected the fill"),
-    "withdraw": _Mode("Withdraw a fill", "Withdraw the fill", "Withdrawal (web form)", "We withdrew the fill"),
+    "new": _Mode("Enter a prescription", "Submit prescription", "New fill (web form)", "Prescription accepted"),
+    "correct": _Mode("Correct a record", "Submit correction", "Correction (web form)", "Record corrected"),
+    "withdraw": _Mode("Void a record", "Void record", "Withdrawal (web form)", "Record voided"),
 }
-WEB_FORM_FILE_NAMES: Final = frozenset(mode.file_name for mode in _MODES.values())
+WEB_FORM_FILE_NAMES: Final = {
+    _MODES["new"].file_name: "New prescription (web form)",
+    _MODES["correct"].file_name: "Correction (web form)",
+    _MODES["withdraw"].file_name: "Void (web form)",
+}
+"""The label to display for each file name. Stored submissions are recognized by these names, so they cannot change."""
 
 
 @page("/reports/how", "anyone")
@@ -79,7 +84,7 @@ async def how_to_report(context: RequestContext) -> Response:
     if context.visitor is not None and "pharmacy" in context.visitor.rights:
         return context.redirect("/reports/fill")
     days = (await context.read_one("programme", ListedProgramme)).veterinarian_report_days
-    return context.render("pharmacy/how.html", "Report a drug that you dispensed", report_days=days)
+    return context.render("pharmacy/how.html", "How to report dispensations", report_days=days)
 
 
 @page("/reports/fill", "signed_in")
@@ -107,7 +112,7 @@ async def submit_fill_form(context: RequestContext) -> Response:
     if form.is_unanswered:  # The message is queued, but the back end has not replied in time.
         context.status = 202
         context.forms.clear()
-        return context.render("pharmacy/fill_waits.html", "Your fill is received, but not checked yet", back=_BACK)
+        return context.render("pharmacy/fill_waits.html", "Submission received, validation pending", back=_BACK)
     return context.render(
         "pharmacy/fill.html",
         mode.title,
@@ -170,10 +175,10 @@ async def _load_initial_answers(
 def _list_questions(state: str, pharmacies: Sequence[OwnPharmacy], answers: Mapping[str, str]) -> list[Field | Group]:
     options = {pharmacy.dispenser: f"{pharmacy.name} ({pharmacy.dispenser})" for pharmacy in pharmacies}
     parts: list[Field | Group] = [
-        Hidden("dispenser") if len(options) == 1 else Choice("dispenser", "Dispensed at", options=options)
+        Hidden("dispenser") if len(options) == 1 else Choice("dispenser", "Pharmacy or practice", options=options)
     ]
     if state != "new":
-        parts.append(build_reported_key_group("The fill as you reported it"))
+        parts.append(build_reported_key_group("Record as originally reported"))
     if state != "withdraw":
         parts += build_fill_groups(answers, is_correction=state == "correct")
     return parts
@@ -183,10 +188,10 @@ def _check_patient(form: Form) -> None:
     """Show an error where two answers about the patient contradict each other."""
     has_animal_name = form.values.get("PAT23")
     if has_animal_name and form.values["PAT20"] not in (ANIMAL, None):  # PAT20 is the species.
-        form.fail("Choose “An animal”, or remove the animal's name.", "PAT20")
+        form.fail("Select “Animal”, or remove the animal's name.", "PAT20")
     has_country = form.values.get("PAT22")
     if has_country and form.values["PAT15"] not in (ABROAD, None):  # PAT15 is the state.
-        form.fail("Choose “Outside the US” as the state, or remove the country.", "PAT22")
+        form.fail("Select “Outside the US” as the state, or remove the country.", "PAT22")
 
 
 def _default_to_reported_key(form: Form) -> None:
@@ -242,7 +247,7 @@ def _show_faults(form: Form, report: SubmissionReport, state: str) -> None:
             prefix = REPORTED if is_of_void else ""
             form.fail(format_form_error(fault), prefix + (fault.field or ""))
     if not form.errors:
-        form.fail("Nothing was changed. Check your answers, or contact the program office.")
+        form.fail("No changes were saved. Please review your entries, or contact the program office.")
 
 
 async def _render_confirmation(

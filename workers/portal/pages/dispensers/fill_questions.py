@@ -35,27 +35,41 @@ _PAYMENTS: Final = {
 }
 _PRESCRIPTION: Final = Group(
     "Prescription",
-    Text("DSP02", "Prescription number", hint="If you use none, give each prescription your own.", is_short=True),
+    Text(
+        "DSP02",
+        "Prescription number",
+        hint="If you do not use Rx numbers, assign a unique number to each prescription.",
+        is_short=True,
+    ),
     Date("DSP03", "Date written", hint=""),
     Date("DSP05", "Date filled", hint=""),
-    Date("DSP17", "Date picked up", hint="Only if it was after the date filled.", is_optional=True),
-    Text("DSP04", "Refills allowed", hint="0 if there are none.", is_short=True),
-    Text("DSP06", "Fill number", hint="0 for the first fill, 1 for the first refill.", is_short=True),
+    Date("DSP17", "Date picked up", hint="Enter only if later than the date filled.", is_optional=True),
+    Text("DSP04", "Refills authorized", hint="Enter 0 if there are no refills.", is_short=True),
+    Text(
+        "DSP06", "Fill number", hint="Enter 0 for the original fill, 1 for the first refill, and so on.", is_short=True
+    ),
     Text(
         "DSP13",
         "Partial fill number",
-        hint="Only if you dispense this fill in parts: 1 for the first part.",
+        hint="For partial fills only. Enter 1 for the first partial fill, 2 for the second, and so on.",
         is_optional=True,
         is_short=True,
     ),
 )
 _DRUG: Final = Group(
     "Drug",
-    Text("DSP08", "NDC", hint="The National Drug Code on the label, with its hyphens: 0093-0058-01.", is_short=True),
+    Text(
+        "DSP08",
+        "NDC",
+        hint="The National Drug Code from the package label, including hyphens, such as 0093-0058-01.",
+        is_short=True,
+    ),
     Text("DSP09", "Quantity", is_short=True),
     Choice("DSP11", "Unit", options={"01": "Each (tablets, capsules, patches)", "02": "Milliliters", "03": "Grams"}),
-    Text("DSP10", "Days' supply", hint="How many days it lasts if it is taken as directed.", is_short=True),
-    Choice("DSP16", "Payment", options=_PAYMENTS),
+    Text(
+        "DSP10", "Days' supply", hint="The number of days the quantity will last when taken as directed.", is_short=True
+    ),
+    Choice("DSP16", "Payment type", options=_PAYMENTS),
 )
 PRESCRIBER: Final = Group(
     "Prescriber",
@@ -64,13 +78,17 @@ PRESCRIBER: Final = Group(
     Text(
         "PRE02",
         "DEA number",
-        hint="Leave it empty only if the drug is not controlled.",
+        hint="Leave blank only if the drug is not a controlled substance.",
         is_optional=True,
         is_short=True,
     ),
     Text("PRE01", "NPI", is_optional=True, is_short=True),
     Text(
-        "PRE04", "State license number", hint="For a veterinarian without DEA number.", is_optional=True, is_short=True
+        "PRE04",
+        "State license number",
+        hint="For veterinarians who do not have a DEA number.",
+        is_optional=True,
+        is_short=True,
     ),
 )
 _RARE_PRESCRIPTION_FIELDS: Final = ("DSP17", "DSP13")
@@ -107,7 +125,7 @@ def build_fill_groups(typed: Mapping[str, str], *, is_correction: bool) -> tuple
 
 def _build_patient_group(*, is_animal: bool, is_abroad: bool) -> Group:
     person_fields: list[Field] = [
-        Text("PAT08", "First name", hint="For somebody with one name, enter FNU."),
+        Text("PAT08", "First name", hint="If the person has only one name, enter FNU (first name unknown)."),
         Text("PAT07", "Last name"),
         Date("PAT18", "Date of birth"),
         Choice("PAT19", "Sex", options={"F": "Female", "M": "Male", "U": "Unknown or other"}),
@@ -118,10 +136,10 @@ def _build_patient_group(*, is_animal: bool, is_abroad: bool) -> Group:
         "Patient",
         Choice(
             "PAT20",
-            "The patient is",
-            options={"01": "A person", ANIMAL: "An animal"},
-            hints={ANIMAL: "We also need the owner's details."},
-            errors={"missing": "Choose whether the patient is a person or an animal."},
+            "Patient type",
+            options={"01": "Human", ANIMAL: "Animal"},
+            hints={ANIMAL: "The owner's information is also required."},
+            errors={"missing": "Select the patient type: human or animal."},
         ),
         Text("PAT23", "Animal's name", is_optional=not is_animal),
         *person_fields,
@@ -137,7 +155,7 @@ def _build_prescription_group(*, is_correction: bool) -> Group:
     fields = []
     for field in _PRESCRIPTION.fields:
         if is_correction and field.name in INHERITED_KEY_FIELDS:
-            fields.append(replace(field, is_optional=True, hint="Leave it empty to keep the reported one."))
+            fields.append(replace(field, is_optional=True, hint="Leave blank to keep the original value."))
         else:
             fields.append(field)
     return Group(_PRESCRIPTION.legend, *fields)

@@ -19,7 +19,7 @@ from workers.portal.pages.dispensers.fill import prefill_from_fill
 from workers.portal.request_context import RequestContext
 from workers.portal.routing import page
 
-_BACK: Final = ("Dispensing reports", "/reports")
+_BACK: Final = ("Submissions", "/reports")
 
 
 @page("/reports/not-dispensed", "pharmacy")
@@ -33,14 +33,14 @@ async def confirm_not_dispensed(context: RequestContext) -> Response:
         context,
         Hidden("error_id", is_sent=False),
         Hidden("prescription_number", is_optional=True, is_sent=False),
-        button="Close the error",
+        button="Close error",
         initial={"error_id": error_id, "prescription_number": prescription_number},
     )
     if await form.send(DispenserErrorDismissed, error_id=int(error_id)):
-        return context.redirect("/reports", "This error is closed.")
+        return context.redirect("/reports", "The error has been closed.")
     return context.render(
         "pharmacy/not_dispensed.html",
-        "Confirm that it was not dispensed",
+        "Mark as not dispensed",
         form=form,
         error=await _find_error(context, int(error_id), prescription_number),
         answers_of=prefill_from_fill,

@@ -31,15 +31,15 @@ from workers.portal.request_context import RequestContext, parse_result
 from workers.portal.routing import page
 from workers.portal.site import PortalSettings
 
-_BACK: Final = ("Dispensing reports", "/reports")
+_BACK: Final = ("Submissions", "/reports")
 _OUTCOMES: Final = {
-    "accepted": ("Accepted", "good", "Your report is accepted"),
-    "partly_accepted": ("Partly accepted", "look", "Some records need a correction"),
-    "refused": ("Not accepted", "act", "Your report is not accepted"),
-    "failed": ("Not accepted", "act", "Your file is not accepted"),
-    "zero_report": ("Accepted", "good", "Your zero report is accepted"),
-    "test": ("Test only", "", "Your test file is checked"),
-    "void": ("Withdrawal", "", "We received your withdrawal"),
+    "accepted": ("Accepted", "good", "Submission accepted"),
+    "partly_accepted": ("Partially accepted", "look", "Some records need to be corrected"),
+    "refused": ("Rejected", "act", "Submission rejected"),
+    "failed": ("Rejected", "act", "File rejected"),
+    "zero_report": ("Accepted", "good", "Zero report accepted"),
+    "test": ("Test only", "", "Test file validated"),
+    "void": ("Void", "", "Void received"),
 }
 """For each result of a submission: the text of its tag, the tag's style, and the title of the page."""
 
@@ -86,7 +86,7 @@ async def show_submissions(context: RequestContext) -> Response:
     corrections = [_describe_open_error(error, names) for error in errors.items if isinstance(error, OpenError)]
     return context.render(
         "pharmacy/reports.html",
-        "Dispensing reports",
+        "Submissions",
         missing=missing_days,
         errors=errors,
         sent=submissions,
@@ -107,8 +107,8 @@ def _file_bytes_max(settings: PortalSettings) -> int:
 async def new_report(context: RequestContext) -> Response:
     """Take an ASAP file, and show its report."""
     bytes_max = _file_bytes_max(context.site.settings)
-    hint = f"The ASAP file from your pharmacy software, up to {wording.format_size(bytes_max)}."
-    form = Form(context, File("content", "Report file", bytes_max=bytes_max, hint=hint), button="Send the report")
+    hint = f"Upload the ASAP file exported from your pharmacy software, up to {wording.format_size(bytes_max)}."
+    form = Form(context, File("content", "ASAP file", bytes_max=bytes_max, hint=hint), button="Upload file")
     if form.is_valid:
         upload = form.values["content"]
         name = "".join(filter(str.isprintable, upload.name))[:200]
@@ -123,7 +123,7 @@ async def new_report(context: RequestContext) -> Response:
     open_errors = await context.read_list("open_errors")
     return context.render(
         "pharmacy/new.html",
-        "Send a report",
+        "Upload a file",
         form=form,
         pharmacies=await _load_pharmacies(context),
         waiting=open_errors,
@@ -144,10 +144,10 @@ async def zero_report(context: RequestContext) -> Response:
     form = Form(
         context,
         Choice("dispenser", "Pharmacy or practice", options=options),
-        Date("from_on", "First day", hint=example),
-        Date("to_on", "Last day", hint="For one day, repeat the first day."),
-        Checkbox("is_confirmed", "No controlled substance was dispensed on these days", is_sent=False),
-        button="Send the zero report",
+        Date("from_on", "Start date", hint=example),
+        Date("to_on", "End date", hint="To report a single day, enter the same date as the start date."),
+        Checkbox("is_confirmed", "No controlled substances were dispensed during this period", is_sent=False),
+        button="Submit zero report",
         initial={"dispenser": next(iter(options))} if len(options) == 1 else {},
     )
     if await form.send(DispensationZeroReported, is_from_form=True):
@@ -155,7 +155,7 @@ async def zero_report(context: RequestContext) -> Response:
         last_day = wording.format_date(form.values["to_on"])
         days = first_day if first_day == last_day else f"{first_day} to {last_day}"
         return context.redirect(
-            "/reports", f"Your zero report for {days} is accepted. You get a confirmation by email."
+            "/reports", f"Your zero report for {days} has been accepted. You will receive a confirmation email."
         )
     if form.is_unanswered:
         return _render_queued(context)
@@ -163,7 +163,7 @@ async def zero_report(context: RequestContext) -> Response:
     missing = [row for row in missing_page.items if isinstance(row, MissingDays)]
     return context.render(
         "pharmacy/zero.html",
-        "Report days with nothing dispensed",
+        "Submit a zero report",
         form=form,
         pharmacies=pharmacies,
         missing=missing,
@@ -180,7 +180,7 @@ def _render_queued(context: RequestContext) -> Response:
     """Say that a submission is queued but not processed yet. This page makes no query, because the back end may be down."""
     context.status = 202
     context.forms.clear()
-    return context.render("pharmacy/waits.html", "Your report is received, but not checked yet", back=_BACK)
+    return context.render("pharmacy/waits.html", "Submission received, validation pending", back=_BACK)
 
 
 def _describe_submission(submission: Submission) -> Outcome:
@@ -192,7 +192,7 @@ def _describe_submission(submission: Submission) -> Outcome:
         ]
         outcome = _describe_report(report.model_copy(update={"faults": tuple(faults)}))
         is_in_doubt = outcome.warnings and submission.fill is not None and submission.fill.is_active
-        return replace(outcome, tag="Stored with a warning", tone="look") if is_in_doubt else outcome
+        return replace(outcome, tag="Accepted with a warning", tone="look") if is_in_doubt else outcome
     return _describe_report(report)
 
 
@@ -233,7 +233,7 @@ def _describe_open_error(error: OpenError, names: dict[str, str]) -> Correction:
         correction = _build_correction(error.prescription_number, error.filled_on, faults, pharmacy)
         return replace(correction, answers=answers)
     advice = [problems()[check].cause for check in error.checks if check in problems()]
-    advice.append("Send this prescription again in a smaller file to see which field is wrong.")
+    advice.append("To see which field caused the error, resubmit this prescription in a smaller file.")
     return Correction(
         error.prescription_number, _format_date(error.filled_on), advice, pharmacy=pharmacy, answers=answers
     )
@@ -243,7 +243,9 @@ def _describe_failed_file(error: OpenError, pharmacy: str) -> Correction:
     faults = [ReportedFault.model_validate(fault) for fault in error.faults]
     correction = _build_correction("", "", faults, pharmacy)
     name = error.file_name or error.transaction
-    return replace(correction, heading=f"The whole file {name} failed on {wording.format_date(error.reported_on)}")
+    return replace(
+        correction, heading=f"The entire file {name} was rejected on {wording.format_date(error.reported_on)}"
+    )
 
 
 def _format_date(text: str) -> str:

@@ -17,10 +17,10 @@ async def check_card(context: RequestContext) -> Response:
     """Show whether a card is valid today. The result appears above the input, so that a typing error is easy to spot."""
     form = Form(
         context,
-        Text("number", "Card number", is_short=True, hint="Spaces and dashes do not matter."),
+        Text("number", "Medical marijuana card number", is_short=True, hint="Spaces and dashes are ignored."),
         Date("date_of_birth", "Cardholder's date of birth"),
-        button="Check card",
+        button="Verify card",
     )
     answer = await form.send(CardChecked, request_id=context.new_id())
     result = parse_result(answer, HistoryAnswer) if answer else None
-    return context.render("enforcement/cards.html", "Check a medical marijuana card", form=form, told=result)
+    return context.render("enforcement/cards.html", "Verify a card", form=form, told=result)

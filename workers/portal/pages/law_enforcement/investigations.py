@@ -31,14 +31,16 @@ async def list_cases(context: RequestContext) -> Response:
         "case_number",
         "Case number",
         is_short=True,
-        hint="As in your agency's records. Do not use a person's name.",
-        errors={"case_open": "You have an open case with this number already."},
+        hint="Enter the number used in your agency's records. Do not use a person's name.",
+        errors={"case_open": "You already have an open case with this number."},
     )
     form = Form(context, number_field, button="Open case")
     if await form.send(ReviewCaseOpened):
         needs_training = context.user.is_limited
-        subject = "After your training, you" if needs_training else "You"
-        return context.redirect("/cases", f"The case is open. {subject} can request a patient's history for it.")
+        subject = "After you complete training, you" if needs_training else "You"
+        return context.redirect(
+            "/cases", f"The case has been opened. {subject} can request patient reports for this case."
+        )
     return context.render("enforcement/cases.html", "Cases", form=form, cases=await context.read_list("cases"))
 
 
@@ -54,12 +56,12 @@ async def close_case(context: RequestContext) -> Response:
         button="Close case",
         name="confirm",
         initial={"case_number": number},
-        errors={"case_not_open": "This case is closed already."},
+        errors={"case_not_open": "This case is already closed."},
         is_dangerous=True,
     )
     if await form.send(ReviewCaseClosed):
-        return context.redirect("/cases", "The case is closed.")
-    lead = f"After you close case {number}, you cannot request, collect or open reports for it."
+        return context.redirect("/cases", "The case has been closed.")
+    lead = f"After you close case {number}, you will no longer be able to request, retrieve or view reports for it."
     return context.render("form.html", "Close this case?", form=form, lead=lead, back=("Cases", "/cases"))
 
 
@@ -67,7 +69,7 @@ async def close_case(context: RequestContext) -> Response:
 async def list_pending_requests(context: RequestContext) -> Response:
     """List the requests that wait for a decision, the oldest first."""
     answer = await context.read(HistoryRequestsListed, HistoryAnswer, is_waiting=True)
-    return context.render("enforcement/requests.html", "Investigators’ requests", requests=answer.requests)
+    return context.render("enforcement/requests.html", "Law enforcement requests", requests=answer.requests)
 
 
 @page("/admin/requests/{request}", "administer")
@@ -76,28 +78,35 @@ async def decide_request(context: RequestContext) -> Response:
     request = await read_request(context, context.path["request"], is_deciding=True)
     form = Form(
         context,
-        Choice("decision", "Your decision", options=_DECISIONS, hint="It cannot be changed later."),
+        Choice("decision", "Your decision", options=_DECISIONS, hint="Your decision cannot be changed later."),
         Group(
-            "Period that the report may cover",
-            Date("period.from_on", "First day", hint=""),
-            Date("period.to_on", "Last day", hint="", errors={"not_valid": "The last day cannot be before the first."}),
+            "Approved date range",
+            Date("period.from_on", "Start date", hint=""),
+            Date(
+                "period.to_on",
+                "End date",
+                hint="",
+                errors={"not_valid": "The end date cannot be before the start date."},
+            ),
         ),
-        Text("reason", "Reason", rows=3, is_optional=True, hint="The investigator will read this."),
+        Text("reason", "Reason", rows=3, is_optional=True, hint="The investigator will see this."),
         button="Save decision",
         initial={"period.from_on": request.period.from_on, "period.to_on": request.period.to_on},
-        errors={"nothing_to_decide": "This request no longer waits for a decision. Yours was not saved."},
+        errors={"nothing_to_decide": "This request is no longer pending, so your decision was not saved."},
     )
     if form.values.get("decision") == "approve":
         _check_approved_period(form, request.period.from_on, request.period.to_on)
     if await form.send(HistoryRequestDecided, request_id=request.request_id):
         verb = "approved" if form.values["decision"] == "approve" else "denied"
-        return context.redirect("/admin/requests", f"You {verb} the request. The investigator gets an email.")
+        return context.redirect(
+            "/admin/requests", f"You {verb} the request. The investigator will be notified by email."
+        )
     return context.render(
         "enforcement/decide.html",
-        "Request of an investigator",
+        "Law enforcement request",
         request=request,
         form=form,
-        back=("Investigators’ requests", "/admin/requests"),
+        back=("Law enforcement requests", "/admin/requests"),
     )
 
 
@@ -107,5 +116,5 @@ def _check_approved_period(form: Form, first_day: date, last_day: date) -> None:
         entered_day = form.values[name]
         if entered_day is not None and not first_day <= entered_day <= last_day:
             form.fail(
-                f"Enter a day within the request, from {format_date(first_day)} to {format_date(last_day)}.", name
+                f"Enter a date within the requested range, {format_date(first_day)} to {format_date(last_day)}.", name
             )
