@@ -86,7 +86,7 @@ async def test_an_unsure_match_is_chosen_in_the_portal(ehr):
     browser = await ehr.portal.browser()
     await browser.open(link)
     await browser.press("Sign in", {"Email address": ehr.doctor.email, "Password": ehr.doctor.password})
-    assert "Oxycodone" in (await browser.press("Show the report", {"Patient": "Robin"})).text
+    assert "Oxycodone" in (await browser.press("View report", {"Patient": "Robin"})).text
 
     ehr.has_portal = False
     answer = await ehr.ask(**moved)

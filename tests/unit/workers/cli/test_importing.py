@@ -263,11 +263,11 @@ async def first_sign_in(state):
     portal, address, password = state.portal, "doc@example.org", "Lighthouse-Keeper7"
     await state.invites(1)
     browser = await (await portal.browser()).open(await portal.link(address, "Set a password"))
-    await browser.press("Send the link", {"Email address": address})
+    await browser.press("Send link", {"Email address": address})
     await browser.open(link := await portal.link(address, "Set a new password"))
     await browser.press("Set", {"Link from": link, "New password": password, "Confirm": password})
     await browser.press("Sign in", {"Email address": address, "Password": password})
-    await browser.press("Add the app", {"Code": generate_code(key_of(browser), portal.clock())})
+    await browser.press("Verify and finish", {"Verification code": generate_code(key_of(browser), portal.clock())})
     await browser.follow("I have saved my codes")
     await browser.press("Accept", {"I have read": True})
     return browser
