@@ -43,6 +43,7 @@ class OldPaths:
             return ModuleSpec(name, _MovedModule(new))  # type: ignore[arg-type]
         if name not in self._old_names_by_module and (name not in self._parent_packages or path is None):
             return None
+        # The module either provides old names, or is a parent package of an old path.
         names = self._old_names_by_module.get(name, {})
         spec = PathFinder.find_spec(name, path)
         if spec is None or spec.origin is None:  # An upgrade may leave a folder with only ``__pycache__``.

@@ -6,6 +6,9 @@ Class attributes describe each message type (see ``Message``). ``rights`` is the
 ``about`` is the field that identifies the audited record; ``builds_on`` is the field whose record must already exist;
 ``refusals`` lists the handler's error codes; ``events`` lists the events that it publishes; ``returns`` is the type of
 the reply's result.
+
+``acted_by`` maps each field that can identify the acting user to that user's group, such as ``account_holders``.
+``refuses_with`` is the type of the result that some rejections carry.
 """
 
 from __future__ import annotations

@@ -113,7 +113,7 @@ def decode(envelope: Envelope, limits: Limits) -> Message:
         Malformed: The message ID is missing, or the content type is wrong, or the body cannot be read.
         Invalid: The JSON does not fit the kind. The error names all fields at fault, but no values.
     """
-    if not envelope.has_own_id:
+    if not envelope.has_own_id:  # The sender set no ID, so the envelope has one that was derived from its content.
         raise Malformed(
             "The message_id property is missing. It is required to identify the message if it is resent.",
             field="message_id",
@@ -130,7 +130,7 @@ def decode(envelope: Envelope, limits: Limits) -> Message:
             code="wrong_content_type",
         )
     body = _unpack(envelope, limits, model)
-    if model is DispensationFileSubmitted:
+    if model is DispensationFileSubmitted:  # The body is the ASAP file itself, and not JSON.
         return DispensationFileSubmitted(body=body, file_name=envelope.file_name)
     return _from_json(model, convert_json_to_utf8(body))
 
@@ -151,7 +151,8 @@ def unpacked_size(body: bytes, content_encoding: str) -> int:
     # Each zero byte of padding divides the number at the end by 256.
     may_be_padded = body.endswith(b"\0") and stated_size * 256 <= len(body) * _DEFLATE_RATIO_MAX
     try:
-        first_bytes = gunzip(body[:_LARGE_BYTES], _MEASURED_BYTES_MAX if may_be_padded else 4)
+        # ``gunzip`` stops as soon as the content exceeds ``bytes_max``. Four bytes are enough to recognize an archive.
+        first_bytes = gunzip(body[:_LARGE_BYTES], bytes_max=_MEASURED_BYTES_MAX if may_be_padded else 4)
     except Malformed:
         return largest if len(body) > _LARGE_BYTES else len(body)
     if is_archive(first_bytes) or len(first_bytes) > _MEASURED_BYTES_MAX:
@@ -167,6 +168,7 @@ def encode(message: Message) -> tuple[bytes, str]:
 
 
 def _unpack(envelope: Envelope, limits: Limits, model: type[Message]) -> bytes:
+    """Return the body, decompressed if necessary. Raise ``Malformed`` if it is too large or cannot be decompressed."""
     body, bytes_max = envelope.body, limits.body_bytes_max(model.kind)
     if envelope.size > bytes_max:
         raise Malformed(f"The body is larger than {bytes_max} bytes.", field="body", code="body_too_large")
@@ -186,7 +188,7 @@ def _unpack(envelope: Envelope, limits: Limits, model: type[Message]) -> bytes:
     if model.content_type == ASAP:
         bytes_max = limits.file_unpacked_bytes_max
     expected_bytes = unpacked_size(body, encoding)
-    unpacked = gunzip(body, min(expected_bytes, bytes_max))
+    unpacked = gunzip(body, bytes_max=min(expected_bytes, bytes_max))
     if len(unpacked) > bytes_max:
         raise Malformed(f"The uncompressed body is larger than {bytes_max} bytes.", field="body", code="body_too_large")
     if len(unpacked) > expected_bytes:
@@ -216,6 +218,7 @@ def _from_json(model: type[Message], body: bytes) -> Message:
 
 def _check_keys(body: bytes, kind: str) -> None:
     """Refuse a key that is given twice, and a body for which pydantic would need too much memory."""
+    # ``field_names`` has the fields of every message type, and not only those of this one.
     known_fields, object_count, unknown_count = field_names(), 0, 0
     if len(body) > _COUNTED_BYTES and (body.count(b",") > _VALUES_MAX or body.count(b"[") > _OBJECTS_MAX):
         raise Malformed("The body contains too many values.", field="body", code="too_many_parts")
@@ -225,7 +228,7 @@ def _check_keys(body: bytes, kind: str) -> None:
         names = {name for name, _ in pairs}
         if len(names) < len(pairs):
             repeated = Counter(name for name, _ in pairs).most_common(1)[0][0]
-            fault = FieldFault(safe_field_name(repeated), "field_twice", "appears twice")
+            fault = FieldFault(field=safe_field_name(repeated), code="field_twice", text="appears twice")
             raise Invalid(f"{kind} contains a duplicate field.", faults=(fault,))
         object_count += 1
         unknown_count += len(names - known_fields)
@@ -272,12 +275,14 @@ def fault_of(detail: ErrorDetails, document: object) -> FieldFault:
     """Describe one pydantic error without quoting the value. ``document`` is the parsed body, for locating unknown fields."""
     field, context = _format_field_path(detail["loc"]), detail.get("ctx", {})
     if detail["type"] == "value_error":  # raised by our own validators, whose texts contain no values
-        return FieldFault(field, "not_valid", detail["msg"].removeprefix("Value error, "))
+        return FieldFault(field=field, code="not_valid", text=detail["msg"].removeprefix("Value error, "))
     code, text = _ERROR_TEXTS.get(detail["type"], ("not_valid", "is not valid"))
     position = _find_field_position(document, detail["loc"]) if detail["type"] == "extra_forbidden" else 0
     allowed = ", ".join(re.findall(r"'([^']*)'", str(context.get("expected", ""))))
     name = field.rpartition(".")[2].replace("_", " ")
-    return FieldFault(field, code, text.format_map({**context, "allowed": allowed, "name": name, "place": position}))
+    return FieldFault(
+        field=field, code=code, text=text.format_map({**context, "allowed": allowed, "name": name, "place": position})
+    )
 
 
 def _format_field_path(location: tuple[int | str, ...]) -> str:

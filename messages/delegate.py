@@ -3,6 +3,8 @@
 Class attributes describe each message type (see ``Message``). ``rights`` is the role that the acting user must have;
 ``about`` is the field that identifies the audited record; ``refusals`` lists the handler's error codes; ``events`` lists
 the events that it publishes.
+
+``acted_by`` maps each field that can identify the acting user to that user's group, such as ``account_holders``.
 """
 
 from __future__ import annotations

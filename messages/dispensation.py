@@ -10,6 +10,10 @@ apply (``messages/asap/fields.csv``). There are three differences:
 Class attributes describe each message type (see ``Message``). ``rights`` is the role that the acting user must have;
 ``about`` is the field that identifies the audited record; ``refusals`` lists the handler's error codes; ``events`` lists
 the events that it publishes; ``returns`` is the type of the reply's result.
+
+A DEA (Drug Enforcement Administration) number or an NPI (National Provider Identifier) identifies a prescriber or a pharmacy.
+An NCPDP (National Council for Prescription Drug Programs) number identifies a pharmacy. ``refuses_with`` is the type of the
+result that some rejections carry.
 """
 
 from __future__ import annotations

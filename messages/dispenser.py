@@ -7,6 +7,9 @@ Class attributes describe each message type (see ``Message``). ``rights`` is the
 ``about`` is the field that identifies the audited record; ``builds_on`` is the field whose record must already exist;
 ``refusals`` lists the handler's error codes; ``events`` lists the events that it publishes; ``returns`` is the type of
 the reply's result.
+
+A DEA (Drug Enforcement Administration) number or an NPI (National Provider Identifier) identifies a prescriber or a pharmacy.
+An NCPDP (National Council for Prescription Drug Programs) number identifies a pharmacy.
 """
 
 from __future__ import annotations

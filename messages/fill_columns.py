@@ -3,6 +3,9 @@
 A column is named after its JSON field, such as ``patient.last_name``. Each row is converted to ASAP 5.0, the pharmacies'
 file format, so that the same code validates tables and files. An ASAP record consists of the segments PHA (pharmacy), PAT
 (patient), DSP (dispensation), PRE (prescriber), CDI (ingredient of a compound) and AIR (additional information).
+
+An NDC (National Drug Code) identifies a drug package, and an NCPDP (National Council for Prescription Drug Programs) number a
+pharmacy.
 """
 
 from __future__ import annotations
@@ -140,11 +143,12 @@ class FillRows:
                 cells[index] = cells[index].removesuffix(".0")
         status, ingredients = cells[_INDEX["status"]], cells[_INDEX[INGREDIENTS]]
         cells[_INDEX["status"]] = STATUSES.get(status.lower() or "new") or status.zfill(2)
+        # The qualifier is the type of the product ID. COMPOUND and NDC are its ASAP codes.
         cells[_INDEX["product_qualifier"]] = cells[_INDEX["product_qualifier"]] or (COMPOUND if ingredients else NDC)
         for index, converter in self._converters:
             if cells[index]:
                 try:
-                    cells[index] = converter[cells[index]]
+                    cells[index] = converter[cells[index]]  # A ``Memo`` calls its parser for a text that is not cached.
                 except ValueError as error:
                     raise WrongCell(COLUMNS[index], str(error)) from None
         if not is_as_is:
@@ -200,6 +204,7 @@ def convert_record_to_row(record: RawRecord, extracted_at: datetime) -> list[str
     values: dict[str, str] = {}
     ingredients = []
     escapes = Escapes(separator, terminator)
+    # ``hide`` replaces escaped delimiters with placeholders, so that they survive the splits. ``unescape`` restores them.
     for segment in escapes.hide(record.text.encode(), UTF_8).decode().split(terminator):
         name, *texts = segment.split(separator)
         segment_values = {
@@ -211,6 +216,7 @@ def convert_record_to_row(record: RawRecord, extracted_at: datetime) -> list[str
                 {key: segment_values[field] for key, field in INGREDIENT_FIELDS.items() if segment_values.get(field)}
             )
     cells = {column: values.get(FIELDS.get(column, ""), "") for column in COLUMNS}
+    # ``iso_date`` converts CCYYMMDD, and returns an empty string for an invalid date, which is then kept as it is.
     cells |= {column: iso_date(cells[column]) or cells[column] for column in DATES}
     cells["status"] = next((word for word, code in STATUSES.items() if code == cells["status"]), cells["status"])
     if header.version == OLD_VERSION and cells["partial_fill"].zfill(2) == "02":  # In ASAP 4.1, 02 means "not partial".

@@ -6,6 +6,10 @@ A launch is a session that an EHR (electronic health record system) opens for on
 Class attributes describe each message type (see ``Message``). ``rights`` is the role that the acting user must have;
 ``about`` is the field that identifies the audited record; ``refusals`` lists the handler's error codes; ``events`` lists
 the events that it publishes.
+
+A DEA (Drug Enforcement Administration) number or an NPI (National Provider Identifier) identifies a prescriber or a pharmacy.
+An NCPDP (National Council for Prescription Drug Programs) number identifies a pharmacy. ``refuses_with`` is the type of the
+result that some rejections carry.
 """
 
 from __future__ import annotations

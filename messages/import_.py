@@ -10,6 +10,9 @@ A fill is one dispensation record. An extract is one export of fills from the pr
 Class attributes describe each message type (see ``Message``). ``rights`` is the role that the acting user must have;
 ``about`` is the field that identifies the audited record; ``refusals`` lists the handler's error codes; ``returns`` is
 the type of the reply's result.
+
+A DEA (Drug Enforcement Administration) number or an NPI (National Provider Identifier) identifies a prescriber or a pharmacy.
+An NCPDP (National Council for Prescription Drug Programs) number identifies a pharmacy.
 """
 
 from __future__ import annotations

@@ -4,6 +4,8 @@ Replies to users are encrypted (rule 108). ``Shown`` is the base class of rows, 
 
 Class attributes describe each message type (see ``Message``). ``rights`` is the role that the acting user must have;
 ``about`` is the field that identifies the audited record; ``refusals`` lists the handler's error codes.
+
+``acted_by`` maps each field that can identify the acting user to that user's group, such as ``account_holders``.
 """
 
 from __future__ import annotations
@@ -150,6 +152,7 @@ class ListRequested(Message):
 
     @model_validator(mode="after")
     def _has_one_reader(self) -> ListRequested:
+        # The keys of ``acted_by`` are the names of the five fields that can identify the user.
         reader_count = sum(getattr(self, name) is not None for name in self.acted_by)
         if reader_count > 1 or (reader_count == 0 and self.list not in PUBLIC_LISTS):
             raise ValueError("requires exactly one of reader, applicant, administrator, staff or address")

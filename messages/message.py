@@ -166,6 +166,7 @@ class Message(BaseModel):
         """Set the kind from the names of the class and its module, and ``acted_by`` from ``rights``."""
         super().__pydantic_init_subclass__(**kwargs)
         if (rights := vars(cls).get("rights")) is not None and "acted_by" not in vars(cls):
+            # ``rights.standings`` maps each field that identifies an acting person to the role that this person must have.
             implied = {
                 field: _GROUP_BY_STANDING.get(standing, "account_holders")
                 for field, standing in rights.standings.items()
@@ -177,6 +178,7 @@ class Message(BaseModel):
             return  # This is a shared base class, not a message type.
         snake_case_name = re.sub(r"(?<!^)(?=[A-Z])", "_", unprefixed_name).lower()
         cls.family = family
+        # A version suffix gets its own dot, so that ``opened_v2`` becomes ``opened.v2``.
         cls.kind = f"{family}." + re.sub(r"_v(\d+)$", r".v\1", snake_case_name)
 
 

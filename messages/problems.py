@@ -69,6 +69,7 @@ def _collect_model_problems() -> Iterator[Problem]:
 def _collect_check_problems() -> Iterator[Problem]:
     """Explain each check by joining the texts of its variants, such as ``R17`` and ``R17.prescriber``."""
     for code, variant_ids in groupby(sorted(CHECKS), lambda check: check.partition(".")[0]):
+        # Each variant has two message templates: ``problem`` and ``what_to_do``.
         variants = [CHECKS[check] for check in variant_ids]
         causes, remedies = [variant.problem for variant in variants], [variant.what_to_do for variant in variants]
         yield Problem(code, "check", _generalize_texts(causes), _generalize_texts(remedies))

@@ -62,10 +62,10 @@ def to_segments(record: Record) -> RecordSegments:
     segments = {name: list(_BLANK[name]) for name in ("PAT", "DSP", "AIR")}
     _write_fields(_RECORD_FIELD_MAP, vars(record), segments)
     return RecordSegments(
-        segments["PAT"],
-        segments["DSP"],
-        tuple(to_segment("CDI", vars(ingredient), Ingredient) for ingredient in record.ingredients or ()),
-        None if record.additional is None else segments["AIR"],
+        pat=segments["PAT"],
+        dsp=segments["DSP"],
+        cdi=tuple(to_segment("CDI", vars(ingredient), Ingredient) for ingredient in record.ingredients or ()),
+        air=None if record.additional is None else segments["AIR"],
     )
 
 
@@ -93,9 +93,10 @@ def _normalize_model(part: _Part, field_map: _FieldMap) -> _Part:
                 updates[name] = tuple(_normalize_model(item, target) for item in value)
             elif value is not None:
                 updates[name] = _normalize_model(value, target)
-        elif target.write is str and isinstance(value, str):
+        elif target.write is str and isinstance(value, str):  # Dates, times and the status have other writers.
             updates[name] = normalize_value(f"{target.segment}{target.position:02}", value)
     if isinstance(part, Prescriber) and part.dea:
+        # A prescriber's DEA number may have its suffix attached, as in AS1234563-012.
         updates["dea"], updates["dea_suffix"] = split_dea_suffix(updates["dea"], updates.get("dea_suffix", ""))
     return part.model_copy(update=updates)
 
@@ -105,6 +106,7 @@ def translate_to_json_names(fault: Fault) -> Fault:
     ingredient_index = "N" if fault.ingredient is None else fault.ingredient
 
     def json_name(match: re.Match[str]) -> str:
+        # TH02 is a file's transaction control number.
         return "transaction" if match[0] == "TH02" else JSON_NAMES.get(match[0], match[0]).format(ingredient_index)
 
     return replace(
@@ -143,6 +145,7 @@ def _build_field_map(model: type[Part], names: str = "") -> _FieldMap:
 def _look_up_asap_field(name: str) -> _AsapField:
     segment, position = name[:-2], int(name[-2:])
     field = get_segment_fields(VERSION)[segment][position - 1]
+    # DSP01 is the reporting status. The types DT, TM and D are a date, a time and a decimal.
     write = _STATUSES.__getitem__ if name == "DSP01" else _WRITERS.get(field.type, str)
     return _AsapField(segment, position, write)
 

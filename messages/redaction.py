@@ -21,7 +21,7 @@ _FIELDS_MAX = 200
 def describe_redacted_body(body: bytes) -> list[tuple[str, str]]:
     """Return each field with the shape of its value. For an ASAP file, return each segment type with its count."""
     size, body = len(body), convert_json_to_utf8(body)
-    if body.startswith(b"TH"):
+    if body.startswith(b"TH"):  # An ASAP file begins with its transaction header.
         return _count_segments(body)
     try:
         document = json.loads(body)
@@ -40,6 +40,7 @@ def _walk_fields(value: object, path: str) -> Iterator[tuple[str, str]]:
     prefix = f"{path}." if path else ""
     if isinstance(value, dict) and value:
         for name, child in value.items():
+            # A name that no message type defines could be personal data, so ``safe_field_name`` replaces it.
             yield from _walk_fields(child, prefix + safe_field_name(name))
     elif isinstance(value, list) and value:
         for index, child in enumerate(value):

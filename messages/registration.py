@@ -5,6 +5,8 @@ A ``Sealed`` field is encrypted with the workers' public key. ``OrBlank`` makes 
 Class attributes describe each message type (see ``Message``). ``rights`` is the role that the acting user must have;
 ``about`` is the field that identifies the audited record; ``builds_on`` is the field whose record must already exist;
 ``refusals`` lists the handler's error codes; ``events`` lists the events that it publishes.
+
+``acted_by`` maps each field that can identify the acting user to that user's group, such as ``account_holders``.
 """
 
 from __future__ import annotations
@@ -94,6 +96,7 @@ class Applicant(Part):
 def _validate_names(form: Applicant) -> Applicant:
     for field in ("first_name", "middle_name", "last_name"):
         try:
+            # This raises ValueError if the name contains a web or email address.
             person_name(getattr(form, field) or "")
         except ValueError as error:
             raise ValueError(f"{field} {error}") from None

@@ -119,6 +119,7 @@ class Sender:
             "programme_short",
             "disclaimer",
         ):
+            # ``one_line`` removes line breaks, control characters and surrounding spaces.
             if one_line(getattr(self, name)) != getattr(self, name):
                 raise Misconfigured(f"sender.{name} must be one line without control characters")
         for name in ("list_id_domain", "message_id_domain", "language"):

@@ -90,7 +90,7 @@ def _parse_variables(declared: Mapping[str, object]) -> tuple[Fact, ...]:
 
 def _parse_variable(name: str, shape: object) -> Fact:
     if isinstance(shape, Mapping):
-        return Fact(name, "rows", fields=_parse_variables(shape))
+        return Fact(name, shape="rows", fields=_parse_variables(shape))
     if not isinstance(shape, str) or shape.removesuffix("?") not in SHAPES:
         raise ValueError(f"the variable {name} has an unknown type")
     return Fact(name, shape.removesuffix("?"), optional=shape.endswith("?"))

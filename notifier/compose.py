@@ -64,6 +64,8 @@ class Composer:
         self._html_environment = _create_environment(loader, is_html=True)
         for environment in (self._text_environment, self._html_environment):
             environment.globals.update(programme, page=page, rows_shown=ROWS_SHOWN, styles=mail_styles())
+            # These filters format values. ``brief`` shortens a date to its month and day, ``joined`` joins words with "and",
+            # and ``listed`` formats a row of the daily digest.
             environment.filters.update(
                 brief=brief,
                 joined=joined,
@@ -72,6 +74,7 @@ class Composer:
                 role_title=role_title,
                 without_weekday=without_weekday,
             )
+            # A reference is quotable if a person could read it out on the phone.
             environment.tests.update(quotable=is_quotable)
 
     def subject(self, template: Template, facts: Mapping[str, object]) -> str:
@@ -130,6 +133,7 @@ class Composer:
             yield str(_explain_error(error, file))
             return
         used_names = jinja2.meta.find_undeclared_variables(tree)
+        # A layout gets the path of the body template in the variable ``notice``.
         if file.startswith("layout") and "notice" not in used_names:
             yield f"{path}: the line {{% include notice %}} is missing"
         unknown_names = used_names - allowed_names - set(environment.globals)

@@ -59,7 +59,7 @@ def result_of_reply(stage: Stage, code: int, reply: str) -> SendResult:
 
     If the server rejects us before it knows the recipient, it would reject every email, so a setting must be wrong.
     """
-    reply = sanitize_reply(reply)
+    reply = sanitize_reply(reply)  # This removes email addresses, and shortens the text.
     if _can_continue(stage, code) and stage is Stage.CONTENT:
         return Accepted(reply)
     is_transient = (
@@ -69,24 +69,24 @@ def result_of_reply(stage: Stage, code: int, reply: str) -> SendResult:
         return ServerMisconfigured(f"{code} at {stage.value}: {reply}")
     if 400 <= code < 500:
         affects_all_emails = is_transient or code in _BUSY or stage in (Stage.CONNECT, Stage.SENDER)
-        return Temporary(code, reply, is_about_site=affects_all_emails)
+        return Temporary(code=code, reply=reply, is_about_site=affects_all_emails)
     if 500 <= code < 600:
         return _classify_rejection(stage, code, reply)
     if stage is Stage.CONTENT:
         return Unknown(f"the reply to {stage.value} was not a valid SMTP reply")
-    return Temporary(None, f"the reply to {stage.value} was not a valid SMTP reply")
+    return Temporary(code=None, reply=f"the reply to {stage.value} was not a valid SMTP reply")
 
 
 def _classify_rejection(stage: Stage, code: int, reply: str) -> Refused | ServerMisconfigured:
     if stage is Stage.CONNECT or (stage is Stage.SENDER and code not in _CODES_ABOUT_ONE_EMAIL):
         return ServerMisconfigured(f"{code} at {stage.value}: {reply}")
-    return Refused(code, reply, is_after_recipient=stage in (Stage.DATA, Stage.CONTENT))
+    return Refused(code=code, reply=reply, is_after_recipient=stage in (Stage.DATA, Stage.CONTENT))
 
 
 def _result_after_login(stage: Stage, code: int, reply: str) -> SendResult:
     """After the login, 454 means "too fast" (Amazon SES), unless its status says that we lack permission (RFC 3463 §3.8)."""
     if code == 454 and not reply.startswith(_PERMISSION_DENIED_STATUSES):
-        return Temporary(code, sanitize_reply(reply), is_about_site=True)
+        return Temporary(code=code, reply=sanitize_reply(reply), is_about_site=True)
     return result_of_reply(stage, code, reply)
 
 
@@ -118,7 +118,7 @@ async def deliver(
     """
     needs_utf8 = not mail.recipient.isascii()
     if needs_utf8 and not smtp.supports_extension("smtputf8"):
-        return Refused(553, "the mail server does not support international addresses (SMTPUTF8)")
+        return Refused(code=553, reply="the mail server does not support international addresses (SMTPUTF8)")
     options = b" SMTPUTF8 BODY=8BITMIME" if needs_utf8 else b""
     commands = (
         (Stage.SENDER, b"MAIL FROM:<%b>%b" % (mail.sender.encode(), options)),
@@ -132,7 +132,7 @@ async def deliver(
         except (SMTPServerDisconnected, SMTPTimeoutError, SMTPResponseException) as error:
             if may_have_expired and isinstance(error, SMTPServerDisconnected):
                 raise ConnectionExpired from error
-            return Temporary(None, f"the mail server sent no valid reply to {stage.value}")
+            return Temporary(code=None, reply=f"the mail server sent no valid reply to {stage.value}")
         if may_have_expired and reply.code == 421:  # The server is closing the connection.
             raise ConnectionExpired
         if not _can_continue(stage, reply.code):
@@ -144,10 +144,9 @@ async def deliver(
 async def _send_content(smtp: SMTP, content: bytes, final_seconds: float) -> SendResult:
     protocol = smtp.protocol
     if protocol is None or not protocol.is_connected:
-        return Temporary(None, "the connection was lost before the message was sent")
-    protocol.write(
-        content.replace(b"\r\n.", b"\r\n..") + b".\r\n"
-    )  # Dot stuffing and the end marker (RFC 5321 §4.5.2).
+        return Temporary(code=None, reply="the connection was lost before the message was sent")
+    # Double each dot that begins a line, and add the end marker (RFC 5321 §4.5.2).
+    protocol.write(content.replace(b"\r\n.", b"\r\n..") + b".\r\n")
     try:
         reply = await protocol.read_response(timeout=final_seconds)
     except SMTPTimeoutError:

@@ -130,19 +130,19 @@ def _split_by_recipient(block: Message) -> Iterator[Message]:
 
 
 def _parse_failure(block: Message, report_id: str, mail: Message) -> Failure | Invalid:
+    """Return the failure in one recipient's block of fields, or the reason that it cannot be read."""
     if not _read_field(block, "Action").lower().startswith("failed"):
         return Invalid("The delivery report has a missing or unknown Action field for a recipient.")
     status = _STATUS.match(_read_field(block, "Status"))
     if status is None or status[0].startswith("2"):
         return Invalid("The delivery report has no failure code in the Status field for a recipient.")
     actual_status = _correct_status(status[0], _read_field(block, "Diagnostic-Code"), mail)
-    for name in (
-        "Original-Recipient",
-        "Final-Recipient",
-    ):  # Prefer the address that we used, from before any forwarding.
+    # Prefer the address that we used, from before any forwarding.
+    for name in ("Original-Recipient", "Final-Recipient"):
         address = _read_field(block, name).split(";", 1)[-1].strip().removeprefix("<").removesuffix(">")
         address = re.sub(r"\\x\{([0-9A-Fa-f]{2,5})\}", lambda code: chr(int(code[1], 16)), address)  # RFC 6533 §3
         with suppress(ValidationError, UnicodeError):
+            # This is the message that reports the bounce to the workers. It raises if the address or the date is invalid.
             bounced = MailBounced(
                 address=address,
                 permanence="permanent" if is_mailbox_gone(actual_status) else "transient",

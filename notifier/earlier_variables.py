@@ -68,15 +68,16 @@ def _derive_files_with_errors(facts: Facts) -> Facts:
 
 def _derive_file_outcome(facts: Facts) -> Facts:
     """Derive the status of a submitted file, and the sentence about it, from its record counts and validation errors."""
-    record_counts = facts.get("in_all", ())
+    record_counts = facts.get("in_all", ())  # At most one row, with the totals of all pharmacies in the file.
     total = sum(counts["total"] for counts in record_counts)
     rejected = sum(counts["with_errors"] for counts in record_counts)
     if rejected:
-        status = status_of(total, rejected)
+        # This is "partly_accepted", or "refused" if every record was rejected.
+        status = status_of(parts=total, in_error=rejected)
         text = f"We rejected {rejected} of {total} records."
     elif any(error["severity"] != "warning" for error in facts.get("faults", ())):
         # No record was rejected, so the error is in a zero report ("nothing dispensed"). It counts as one rejected record.
-        status = status_of(total + 1, 1)
+        status = status_of(parts=total + 1, in_error=1)
         text = "Please correct the errors below."
     else:
         status = "accepted"

@@ -33,13 +33,13 @@ class FolderTransport:
 
     async def send(self, mail: Mail, before_final: BeforeFinal) -> SendResult:
         """Write the email into the folder. Return Temporary if that is impossible. See ``Transport.send``."""
-        await before_final()
+        await before_final()  # The caller records that the email may be delivered from now on.
         local_id, _, _ = mail.message_id.strip("<>").partition("@")
         name = f"{local_id}.eml"
         try:
             await asyncio.to_thread(self._write, name, mail.content)
         except OSError as error:
-            return Temporary(None, f"the mail folder is not writable: {error.strerror}")
+            return Temporary(code=None, reply=f"the mail folder is not writable: {error.strerror}")
         return Accepted(f"stored as {name}")
 
     async def probe(self) -> Temporary | ServerMisconfigured | None:

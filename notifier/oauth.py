@@ -94,9 +94,9 @@ class TokenCache:
                 f"the token server's certificate was not accepted: {explain_certificate_error(error)}"
             )
         except (OSError, http.client.HTTPException):
-            return Temporary(None, "the token server cannot be reached")
+            return Temporary(code=None, reply="the token server cannot be reached")
         if status in (408, 429) or status >= 500:
-            return Temporary(None, f"the token server responded with status {status}")
+            return Temporary(code=None, reply=f"the token server responded with status {status}")
         if status != 200:
             return ServerMisconfigured(f"the token server responded with status {status}{_error_code(body)}")
         try:
@@ -117,7 +117,7 @@ class TokenCache:
             form["scope"] = client.scope
         connection: http.client.HTTPConnection
         if url.scheme == "https":
-            ssl_context = self._context or client_context()
+            ssl_context = self._context or client_context()  # The default trusts the system's certificate authorities.
             connection = http.client.HTTPSConnection(url.netloc, timeout=self._timeout_seconds, context=ssl_context)
         else:
             connection = http.client.HTTPConnection(url.netloc, timeout=self._timeout_seconds)

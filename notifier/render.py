@@ -127,7 +127,7 @@ class Renderer:
         # The keys of this dictionary serve as an ordered set.
         errors = dict.fromkeys([*self._composer.find_unused_overrides(), *layout_errors])
         for name, template in self._templates.items():
-            if not self._composer.is_replaced(template):
+            if not self._composer.is_replaced(template):  # The site overrides neither its files nor the layout.
                 continue
             mistakes = list(self._composer.mistakes(template))
             errors |= dict.fromkeys(mistakes)
@@ -145,7 +145,9 @@ class Renderer:
         """Render a notice with these facts, or with those of its sample."""
         sample = self.template(name).sample if facts is None else facts
         planned_at = datetime(2026, 1, 2, 15, 0, tzinfo=UTC)
-        return self.render(Notice(name, "sample@example.org", "preview", sample, planned_at))
+        return self.render(
+            Notice(name=name, recipient="sample@example.org", key="preview", facts=sample, planned_at=planned_at)
+        )
 
     def render_all(self, notices: Sequence[Notice]) -> Mail:
         """Render notices to one person as one email. Several are combined into the notice that lists them."""
@@ -165,9 +167,11 @@ class Renderer:
         notice = _upgrade_variables(notice)
         facts = self._prepare_variables(template, notice)
         subject = shorten_subject(self._composer.subject(template, facts))
+        # ``template.disclaimer`` is true for an email about prescription data.
         layout_variables = {"disclaimer": self._disclaimer if template.disclaimer else "", "subject": subject}
         text = wrap_text(self._composer.text(template, facts, **layout_variables))
         html_body = _BLANK_LINES.sub("\n", self._composer.html(template, facts, **layout_variables))
+        # ``template.tables`` names the list variables that are also attached as CSV files.
         csv_files = build_csv_attachments(template.tables, notice.facts)
         attachments = (*csv_files, *notice.attachments)
         digest = hashlib.sha256("\0".join((notice.name, notice.key, recipient)).encode("utf-8", "replace"))
@@ -181,7 +185,9 @@ class Renderer:
             f"Date: {format_datetime(notice.planned_at.astimezone(UTC))}\r\nMessage-ID: {message_id}\r\n"
             f"{list_id}X-PMP-Notice: {notice.name}\r\n{mime_body}"
         )
-        return Mail(self._from, recipient, message_id, subject, content.encode())
+        return Mail(
+            sender=self._from, recipient=recipient, message_id=message_id, subject=subject, content=content.encode()
+        )
 
     def _prepare_variables(self, template: Template, notice: Notice) -> dict[str, object]:
         """Validate a notice's variables, and point its links to the site's own portal pages."""
@@ -199,6 +205,7 @@ class Renderer:
         rows = [self._summarize_notice(_upgrade_variables(notice)) for notice in notices]
         facts = dict(last.facts)
         for fact in template.facts:
+            # This variable has one row for each combined notice, and ``fact.fields`` declares its columns.
             if fact.name == LIST_VARIABLE:
                 facts[LIST_VARIABLE] = [{field.name: row.get(field.name) for field in fact.fields} for row in rows]
         return replace(last, name=template.name, facts={fact.name: facts.get(fact.name) for fact in template.facts})
@@ -215,6 +222,7 @@ class Renderer:
 
 
 def _upgrade_variables(notice: Notice) -> Notice:
+    """Convert variables that an earlier release stored in the outbox to the form that the template declares now."""
     return replace(notice, facts=upgrade_variables(notice.name, notice.facts))
 
 

@@ -144,6 +144,7 @@ class SmtpTransport:
         """Wait for a free connection and send the email. See ``Transport.send``."""
         async with self._connection_slots:
             if (idle := self._take_idle_connection()) is not None:
+                # If the server has closed the idle connection, nothing was sent, and a new connection is opened below.
                 with suppress(ConnectionExpired):
                     return await self._send(idle, mail, before_final)
             opened = await self._open()
@@ -184,6 +185,7 @@ class SmtpTransport:
         match outcome:
             case Accepted():
                 connection.reset_due = False
+            # A code means that the server replied, so the connection still works. It is kept only if it is the last one.
             case Temporary(code=int()) if self._in_use or self._idle:
                 connection.quit()
             case Refused() | Temporary(code=int()):
@@ -233,7 +235,7 @@ class SmtpTransport:
             await smtp.connect()
             if smtp.is_ehlo_or_helo_needed:
                 await smtp.ehlo()
-        except NoToken as error:
+        except NoToken as error:  # The OAuth server gave no token. ``result`` says whether that is temporary.
             connection.abort()
             return error.result
         except (SMTPException, OSError) as error:
@@ -258,7 +260,7 @@ def _classify_connect_error(error: SMTPException | OSError) -> Temporary | Serve
         if isinstance(outcome, Temporary | ServerMisconfigured):
             return outcome
     if isinstance(error, OSError | SMTPConnectError | SMTPTimeoutError | SMTPServerDisconnected):
-        return Temporary(None, "the mail server cannot be reached")
+        return Temporary(code=None, reply="the mail server cannot be reached")
     # aiosmtplib says that the server does not offer STARTTLS or AUTH.
     return ServerMisconfigured(
         "the mail server does not support the TLS mode or authentication that the settings require"

@@ -224,7 +224,7 @@ def _convert_link(value: str, field_path: str, portal_url: str) -> str:
 
 
 def _validation_error(field_path: str, code: str, text: str) -> Invalid:
-    return Invalid(f"{field_path} {text}", faults=(FieldFault(field_path, code, text),))
+    return Invalid(f"{field_path} {text}", faults=(FieldFault(field=field_path, code=code, text=text),))
 
 
 _CONVERTERS: Mapping[str, Callable[[object, str], object]] = {
@@ -249,7 +249,9 @@ def build_csv_attachments(tables: Mapping[str, CsvAttachmentRule], facts: Mappin
     for name, table in tables.items():
         rows = facts.get(table.fact.name)
         if isinstance(rows, Sequence) and len(rows) >= table.from_rows:
-            yield Attachment(name, "text/csv", _format_csv([field.name for field in table.fact.fields], rows))
+            yield Attachment(
+                name=name, media_type="text/csv", text=_format_csv([field.name for field in table.fact.fields], rows)
+            )
 
 
 def _format_csv(columns: Sequence[str], rows: Sequence[Mapping[str, object]]) -> str:

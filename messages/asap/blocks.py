@@ -7,6 +7,9 @@ patient "REPORT ZERO".
 
 A ``Finding`` names a failed check of ``checks.csv``. The ``ErrorCollector`` collects findings for the file status report.
 Throughout, ``line`` is the number of a segment in the file.
+
+A DEA (Drug Enforcement Administration) number or an NPI (National Provider Identifier) identifies a prescriber or a pharmacy.
+An NCPDP (National Council for Prescription Drug Programs) number identifies a pharmacy.
 """
 
 from __future__ import annotations
@@ -63,17 +66,19 @@ class ZeroReportReader:
 
         ``beside_records`` says that the same pharmacy block also has ordinary records.
         """
-        day = self._dates[dsp[DSP_DATE_FILLED]]
+        day = self._dates[dsp[DSP_DATE_FILLED]]  # The date in ISO 8601, or an empty string if it is invalid.
         if _SHOULD_BE_PERIOD.match(self._message):
             period = self._read_message_period()
         else:
             period = self._check_period("DSP05", day, day, line, pharmacy)
         is_valid = period.counts and pharmacy.is_valid
-        if dsp[DSP_STATUS] == VOID:
+        if dsp[DSP_STATUS] == VOID:  # A zero report cannot be voided.
             is_valid &= self._add_finding(Finding("R01.zero", "DSP01"), line, pharmacy)
-        if beside_records:
+        if beside_records:  # The records contradict the patient name "REPORT ZERO" (PAT07).
             is_valid &= self._add_finding(Finding("R27.zero", "PAT07"), patient_line, pharmacy)
-        return ZeroReport(pharmacy.index, period.begins_on, period.ends_on, line, is_valid)
+        return ZeroReport(
+            pharmacy=pharmacy.index, begins_on=period.begins_on, ends_on=period.ends_on, line=line, is_valid=is_valid
+        )
 
     def _read_message_period(self) -> Period:
         if self._message_period is None:
@@ -98,7 +103,7 @@ class ZeroReportReader:
         if ends_on > self._today:
             return Finding("R04.zero", field)
         days = (date.fromisoformat(ends_on) - date.fromisoformat(begins_on)).days + 1
-        return Finding("R12.zero", field, days) if days > _PERIOD_DAYS_MAX else None
+        return Finding("R12.zero", field, found=days) if days > _PERIOD_DAYS_MAX else None
 
     def _add_finding(self, finding: Finding, line: int, pharmacy: Pharmacy | None) -> bool:
         """Add a finding, and return whether the zero report is still valid. A finding in IS03 has no pharmacy."""
@@ -147,6 +152,7 @@ def read_pharmacy(
         dea=dea,
         ncpdp=ncpdp,
         npi=npi,
+        # This number is the pharmacy's key in the database.
         dispenser=dea or npi or ncpdp,
         name=pha[PHA_NAME].strip(),
         fields=pha,
@@ -185,6 +191,7 @@ class BlockReader:
         dsp = pre = air = ""
         cdi: list[str] = []
         line = dsp_line = 0
+        # A window is a batch of consecutive segments, each as one string.
         for window in self._frame.windows():
             for segment in window:
                 line += 1
@@ -206,7 +213,7 @@ class BlockReader:
                         patient = self._reader.patient(segment, line)
                     else:
                         self._end_block()
-                elif name == "TT":
+                elif name == "TT":  # The trailer of the whole file.
                     return  # A setting may allow data after the trailer (check F13), but it is never read.
                 else:
                     self._read_header_segment(name, segment, line)
@@ -220,16 +227,18 @@ class BlockReader:
             dsp, _is_clean = self._reader.segments["DSP"].read(dsp_text)
             self._pending_zero_reports.append((dsp, line, patient.line))
             return None
+        # The record belongs to the pharmacy whose PHA segment was read last.
         record = self._reader.record(self.pharmacies[-1], patient, texts, line)
         tally = self.tallies[-1]
         tally.total += 1
         if not record.is_valid:
             tally.with_errors += 1
-        elif record.faults:
+        elif record.faults:  # The faults of a valid record are all warnings.
             tally.with_warnings += 1
         return record
 
     def _read_header_segment(self, name: str, text: str, line: int) -> None:
+        """Read a TH (file header), IS (sender) or PHA (pharmacy) segment, and add its findings to the ledger."""
         if name not in {"TH", "IS", "PHA"}:  # an unknown segment that a setting allows (check F06)
             return
         fields = self._reader.segments[name].read_normalized(text)
@@ -239,7 +248,8 @@ class BlockReader:
             self.tallies.append(Tally())
             return
         if name == "IS":
-            self._zero_reader.set_message(message=fields[3], line=line)
+            sender_message = fields[3]  # IS03. Index 0 holds the segment's ID.
+            self._zero_reader.set_message(message=sender_message, line=line)
         for finding in self._reader.checks.segment(name, fields):
             self._ledger.note(finding, line, of="header")
 

@@ -3,6 +3,8 @@
 A ``Finding`` holds the ID of a failed check in ``checks.csv``, the field, and the values for the check's message. Values
 that might identify a patient are described ("8 digits") instead of shown. A compound is a drug that the pharmacy mixes,
 with one CDI segment for each ingredient. A void withdraws a record that was reported earlier.
+
+An NDC (National Drug Code) identifies a drug package. ``show_code_or_describe`` shows a value only if it is a short code.
 """
 
 from __future__ import annotations
@@ -85,8 +87,9 @@ class DispensingChecks:
         self._check_product(dsp, findings)
         self._check_pairs(dsp, findings)
         self._check_ingredient_count(dsp, ingredients, findings)
+        # The ``npi`` cache says whether a National Provider Identifier is valid.
         if dsp[DSP_PHARMACIST_NPI] and not self._fields.npi[dsp[DSP_PHARMACIST_NPI].strip()]:
-            findings.append(Finding("R19.pharmacist", "DSP14", describe_value(dsp[DSP_PHARMACIST_NPI])))
+            findings.append(Finding("R19.pharmacist", "DSP14", found=describe_value(dsp[DSP_PHARMACIST_NPI])))
         return tuple(findings)
 
     def void(self, dsp: Sequence[str]) -> tuple[Finding, ...]:
@@ -105,20 +108,23 @@ class DispensingChecks:
         if cdi[CDI_PRODUCT_ID_TYPE] == NDC:
             self._check_ndc("CDI03", cdi[CDI_PRODUCT_ID], findings)
         if cdi[CDI_QUANTITY].strip() and not self.quantities[cdi[CDI_QUANTITY]]:
-            findings.append(Finding("R11", "CDI04", _describe_quantity(cdi[CDI_QUANTITY])))
+            findings.append(Finding("R11", "CDI04", found=_describe_quantity(cdi[CDI_QUANTITY])))
         return tuple(finding._replace(ingredient=ordinal - 1) for finding in findings)
 
     def ingredients(self, dsp: Sequence[str], cdi: Sequence[Sequence[str]]) -> str:
         """Return the NDCs of a compound's ingredients, or an empty text if the product is no compound."""
         if dsp[DSP_PRODUCT_ID_TYPE] != COMPOUND:
             return ""
-        return " ".join((ingredient[2] == NDC and self.ndcs[ingredient[3]]) or NO_NDC for ingredient in cdi)
+        return " ".join(
+            (ingredient[CDI_PRODUCT_ID_TYPE] == NDC and self.ndcs[ingredient[CDI_PRODUCT_ID]]) or NO_NDC
+            for ingredient in cdi
+        )
 
     def _check_status_and_number(self, dsp: Sequence[str], findings: list[Finding]) -> None:
-        if dsp[DSP_STATUS] not in _STATUSES and (
-            dsp[DSP_STATUS] or self._version != "4.2"
-        ):  # Only 4.2 allows an empty status.
-            findings.append(Finding("R01", "DSP01", show_code_or_describe(dsp[DSP_STATUS])))
+        # Only ASAP 4.2 allows an empty status.
+        """Check the reporting status (R01) and the prescription number (R02)."""
+        if dsp[DSP_STATUS] not in _STATUSES and (dsp[DSP_STATUS] or self._version != "4.2"):
+            findings.append(Finding("R01", "DSP01", found=show_code_or_describe(dsp[DSP_STATUS])))
         if (
             not dsp[DSP_PRESCRIPTION_NUMBER].strip()
             or _CONTROL.search(dsp[DSP_PRESCRIPTION_NUMBER])
@@ -126,9 +132,10 @@ class DispensingChecks:
         ):
             findings.append(Finding("R02", "DSP02"))
         elif len(dsp[DSP_PRESCRIPTION_NUMBER]) > _PRESCRIPTION_NUMBER_CHARS:
-            findings.append(Finding("R02.length", "DSP02", f"{len(dsp[DSP_PRESCRIPTION_NUMBER])} characters"))
+            findings.append(Finding("R02.length", "DSP02", found=f"{len(dsp[DSP_PRESCRIPTION_NUMBER])} characters"))
 
     def _check_date_order(self, dsp: Sequence[str], findings: list[Finding]) -> None:
+        """Check that the prescription was written, filled and sold in this order (R05, R06)."""
         written_on, filled_on, sold_on = (
             self._dates[dsp[DSP_DATE_WRITTEN]],
             self._dates[dsp[DSP_DATE_FILLED]],
@@ -154,6 +161,7 @@ class DispensingChecks:
         return ()
 
     def _check_amounts(self, dsp: Sequence[str], findings: list[Finding]) -> None:
+        """Check the refills authorized and the fill number (R08), the quantity (R11), and the days' supply (R12)."""
         refills = parse_small_number(dsp[DSP_REFILLS_AUTHORIZED], maximum=99)
         fill = parse_small_number(dsp[DSP_FILL_NUMBER], maximum=99)
         for name, text, number in (
@@ -161,23 +169,24 @@ class DispensingChecks:
             ("DSP06", dsp[DSP_FILL_NUMBER], fill),
         ):
             if text.strip() and number is None:
-                findings.append(Finding("R08", name, show_code_or_describe(text)))
+                findings.append(Finding("R08", name, found=show_code_or_describe(text)))
         if refills is not None and fill is not None and fill > refills:
             findings.append(Finding("R08.refills", "DSP06"))
         if dsp[DSP_QUANTITY].strip() and not self.quantities[dsp[DSP_QUANTITY]]:
-            findings.append(Finding("R11", "DSP09", _describe_quantity(dsp[DSP_QUANTITY])))
+            findings.append(Finding("R11", "DSP09", found=_describe_quantity(dsp[DSP_QUANTITY])))
         days = parse_small_number(dsp[DSP_DAYS_SUPPLY], maximum=999)
         if days is not None and days > 365:
-            findings.append(Finding("R12.year", "DSP10", days))
+            findings.append(Finding("R12.year", "DSP10", found=days))
         elif dsp[DSP_DAYS_SUPPLY].strip() and not days:
-            findings.append(Finding("R12", "DSP10", show_code_or_describe(dsp[DSP_DAYS_SUPPLY])))
+            findings.append(Finding("R12", "DSP10", found=show_code_or_describe(dsp[DSP_DAYS_SUPPLY])))
 
     def _check_partial_fill(self, dsp: Sequence[str], findings: list[Finding]) -> None:
         # The field is optional, but it identifies the record (rule 48). An unreadable value must not count as a complete fill.
         if dsp[DSP_PARTIAL_FILL].strip() and parse_small_number(dsp[DSP_PARTIAL_FILL], maximum=99) is None:
-            findings.append(Finding("R13.identity", "DSP13", show_code_or_describe(dsp[DSP_PARTIAL_FILL])))
+            findings.append(Finding("R13.identity", "DSP13", found=show_code_or_describe(dsp[DSP_PARTIAL_FILL])))
 
     def _check_product(self, dsp: Sequence[str], findings: list[Finding]) -> None:
+        """Check that the product ID is present (R14) and has the format of its type (R09)."""
         qualifier, product = dsp[DSP_PRODUCT_ID_TYPE], dsp[DSP_PRODUCT_ID]
         if not product.strip():
             if self._version == "5.0" and qualifier != CANNABIS:  # Before 5.0, the single-field checks report this.
@@ -187,7 +196,7 @@ class DispensingChecks:
         elif qualifier == COMPOUND and not product.startswith(_COMPOUND_ID_PREFIX):
             findings.append(self._build_ndc_finding("R09", "DSP08", product))
         elif qualifier in _OTHER_CODES:
-            findings.append(Finding("R09.other_code", "DSP07", qualifier))
+            findings.append(Finding("R09.other_code", "DSP07", found=qualifier))
 
     def _check_pairs(self, dsp: Sequence[str], findings: list[Finding]) -> None:
         for first, second in _PAIRS:
@@ -205,7 +214,7 @@ class DispensingChecks:
             findings.append(self._build_ndc_finding("R09.hyphens", name, product))
 
     def _build_ndc_finding(self, check: str, name: str, product: str) -> Finding:
-        return Finding(check, name, describe_value(product), self._rules.ndc_digits)
+        return Finding(check, name, found=describe_value(product), expected=self._rules.ndc_digits)
 
     def _check_ingredient_count(self, dsp: Sequence[str], ingredients: int, findings: list[Finding]) -> None:
         if dsp[DSP_PRODUCT_ID_TYPE] == COMPOUND and not ingredients:

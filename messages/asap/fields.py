@@ -3,6 +3,9 @@
 The segments are PHA (pharmacy), PAT (patient), DSP (dispensation), PRE (prescriber) and AIR (additional information). A
 ``Finding`` holds the ID of a failed check in ``checks.csv``, the field, and the values for the check's message. Values
 that might identify a patient are described ("8 digits") instead of shown.
+
+A DEA (Drug Enforcement Administration) number or an NPI (National Provider Identifier) identifies a prescriber or a pharmacy.
+An NCPDP (National Council for Prescription Drug Programs) number identifies a pharmacy.
 """
 
 from __future__ import annotations
@@ -60,6 +63,7 @@ _ZIP = re.compile(r"[0-9]{5}(?:-?[0-9]{4})?")
 NO_FINDINGS: tuple[Finding, ...] = ()
 ANIMAL = "02"
 """PAT20 of an animal."""
+_TOO_MANY_FIELDS = "R16"
 _NO_DEA_OR_NPI = Finding("R23", "PRE02")
 
 
@@ -103,7 +107,10 @@ class FieldChecks:
         self.dea = Memo(dea_is_valid)
 
     def segment(self, segment: str, fields: Sequence[str]) -> tuple[Finding, ...]:
-        """Return the findings in single fields (checks R03, R04, R13 to R16)."""
+        """Return the findings in single fields: a missing value, an invalid value, or a value after the last field.
+
+        ``fields[0]`` is the segment's ID, such as ``PAT``, so a field's position is also its index.
+        """
         findings: list[Finding] = []
         for field in self._table[segment]:
             value = fields[field.position]
@@ -114,9 +121,10 @@ class FieldChecks:
                     findings.append(Finding(_choose_missing_value_check(field.name, fields), field.name))
             elif finding := self._check_value(field, value):
                 findings.append(finding)
-        width = len(self._table[segment])
-        if any(fields[width + 1 :]):
-            findings.append(Finding("R16", segment, len(fields) - 1, width))
+        defined_count = len(self._table[segment])
+        surplus_values = fields[defined_count + 1 :]
+        if any(surplus_values):
+            findings.append(Finding(_TOO_MANY_FIELDS, segment, found=len(fields) - 1, expected=defined_count))
         return tuple(findings)
 
     def _is_waived(self, field: Field, fields: Sequence[str]) -> bool:
@@ -124,6 +132,7 @@ class FieldChecks:
         return field.name in _REQUIRED_BY_R_CHECK or (field.name in _ADDRESS and bool(fields[PAT_FOREIGN_COUNTRY]))
 
     def _check_value(self, field: Field, value: str) -> Finding | None:
+        """Check a value against its field's code list (R13), format (R03, R04) and maximum length (R15)."""
         if field.name in _OWN_CHECK:
             return None
         if field.codes and value not in field.codes:
@@ -131,24 +140,24 @@ class FieldChecks:
             description = describe_value(value) if is_personal else show_code_or_describe(value)
             check = "R13" if field.required else "R13.optional"
             return Finding(check, field.name, found=description, expected=", ".join(sorted(field.codes)))
-        if field.type == "DT":
+        if field.type == "DT":  # A date. TM is a time of day.
             return self._check_date(field.name, value)
         if field.type == "TM" and not is_time(value):
-            return Finding("R03.time", field.name, describe_value(value))
+            return Finding("R03.time", field.name, found=describe_value(value))
         if len(value) > field.max_length:
-            return Finding("R15", field.name, len(value), field.max_length)
+            return Finding("R15", field.name, found=len(value), expected=field.max_length)
         return None
 
     def _check_date(self, name: str, value: str) -> Finding | None:
         day = self._dates[value]
         if not day:
-            return Finding("R03", name, describe_value(value))
+            return Finding("R03", name, found=describe_value(value))
         if day > self._today:
             return Finding("R04", name)
         return None
 
     def pharmacy(self, pha: Sequence[str]) -> tuple[Finding, ...]:
-        """Return the findings in a pharmacy's header (single fields, checks R17 to R20)."""
+        """Return the findings in a pharmacy's header (single fields, and a missing or invalid identifier)."""
         findings = list(self.segment("PHA", pha))
         npi, ncpdp, dea = pha[PHA_NPI].strip(), pha[PHA_NCPDP].strip(), pha[PHA_DEA].strip()
         # The first of these numbers that is present identifies the pharmacy in the database.
@@ -157,15 +166,19 @@ class FieldChecks:
         if not identifier or len(identifier) > IDENTIFIER_CHARS_MAX:
             findings.append(Finding("R18", id_field))
         if dea and not self.dea[dea.upper()]:
-            findings.append(Finding("R17", "PHA03", show_number_or_describe(dea)))
+            findings.append(Finding("R17", "PHA03", found=show_number_or_describe(dea)))
         if npi and not self.npi[npi]:
-            findings.append(Finding("R19", "PHA01", show_number_or_describe(npi)))
+            findings.append(Finding("R19", "PHA01", found=show_number_or_describe(npi)))
         if ncpdp and not ncpdp_is_valid(ncpdp):
-            findings.append(Finding("R20", "PHA02", show_number_or_describe(ncpdp)))
+            findings.append(Finding("R20", "PHA02", found=show_number_or_describe(ncpdp)))
         return tuple(findings)
 
     def patient(self, pat: Sequence[str]) -> tuple[Finding, ...]:
-        """Return the findings in a patient (single fields, checks R24 to R27)."""
+        """Return the findings in a patient (single fields, checks R24 to R27).
+
+        An ID's type and jurisdiction require the ID itself (R24). A US address needs a valid state and ZIP code (R25). The
+        species must agree with the animal's name (R26), and the patient's name must not be a placeholder (R27).
+        """
         findings = list(self.segment("PAT", pat))
         for qualifier, number in ((PAT_ID_TYPE, PAT_ID), (PAT_ADDITIONAL_ID_TYPE, PAT_ADDITIONAL_ID)):
             if pat[qualifier] and not pat[number]:
@@ -181,7 +194,11 @@ class FieldChecks:
         return (*findings, *_find_placeholder_names("PAT", (PAT_LAST_NAME, PAT_FIRST_NAME), pat))
 
     def prescriber(self, pre: Sequence[str]) -> tuple[Finding, ...]:
-        """Return the findings in a prescriber (single fields, checks R17, R19, R23, R24, R27)."""
+        """Return the findings in a prescriber (single fields, checks R17, R19, R23, R24, R27).
+
+        A prescriber needs a DEA number or an NPI (R23), and each must be valid (R17, R19). A DEA suffix requires a DEA number
+        (R24), and the name must not be a placeholder (R27).
+        """
         findings = list(self.segment("PRE", pre))
         npi, dea = pre[PRE_NPI].strip(), pre[PRE_DEA].strip()
         if not npi and not dea:
@@ -189,9 +206,9 @@ class FieldChecks:
         if pre[PRE_DEA_SUFFIX] and not dea:
             findings.append(Finding("R24.pairs", "PRE03"))
         if dea and not self.dea[dea.upper()]:
-            findings.append(Finding("R17.prescriber", "PRE02", describe_value(dea)))
+            findings.append(Finding("R17.prescriber", "PRE02", found=describe_value(dea)))
         if npi and not self.npi[npi]:
-            findings.append(Finding("R19", "PRE01", describe_value(npi)))
+            findings.append(Finding("R19", "PRE01", found=describe_value(npi)))
         return (*findings, *_find_placeholder_names("PRE", (PRE_LAST_NAME, PRE_FIRST_NAME), pre))
 
     def additional(self, air: Sequence[str]) -> tuple[Finding, ...]:
@@ -217,7 +234,7 @@ def _add_species_findings(
 ) -> list[Finding]:
     """Add the findings of check R26. They replace those of R13 and R15, because they explain an odd species better."""
     others = [finding for finding in findings if finding.field != "PAT20"]
-    if species_code(code) is None:
+    if species_code(code) is None:  # The species (PAT20) is not recognized.
         return [*others, Finding("R26.unknown", "PAT20")]
     if resolve_species(code, animal_name, own_names) != ANIMAL:
         return [*findings, Finding("R26.human", "PAT23")] if is_animal_name(animal_name, own_names) else findings

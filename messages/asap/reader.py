@@ -37,19 +37,19 @@ class FileReader:
         self.header: Header | None = None
         self.content_digest = ""  # Recognizes a file that is sent again.
         if len(body) > rules.body_bytes_max:
-            self._ledger.note(
-                Finding("F15", "", expected=f"{rules.body_bytes_max} bytes"), line=0
-            )  # Line 0 means the whole file.
+            too_large = Finding("F15", field="", expected=f"{rules.body_bytes_max} bytes")
+            self._ledger.note(too_large, line=0)  # Line 0 means the whole file.
             return
         frame = _unpack_and_open(body, rules)
-        if isinstance(frame, Finding):
+        if isinstance(frame, Finding):  # The file cannot be split into segments.
             self._ledger.note(frame, line=1)
             return
         self.header = read_header(frame, rules, self._ledger)
         if self.header.version in rules.versions:  # Other versions may order their segments differently.
             structure = StructureChecker(frame, self.header, rules, self._ledger)
-            structure.walk()
+            structure.walk()  # The first pass reports structural errors, and computes the digest ``structure.content``.
             self.content_digest = str(structure.content)
+            # This reader makes the second pass, later. It skips the search for spaces around fields if the first pass saw none.
             self._blocks = BlockReader(
                 frame, self.header, rules, self._ledger, may_be_padded=structure.content.may_be_padded
             )
@@ -97,6 +97,7 @@ class FileReader:
     def report(self) -> FileReport:
         """Return the file status report for everything that has been read."""
         blocks = self._blocks
+        # A tally has the record counts of one pharmacy.
         counts = zip(blocks.pharmacies, blocks.tallies, strict=True) if blocks else ()
         version = transaction = None
         if self.header:
@@ -120,7 +121,7 @@ def _unpack_and_open(body: bytes, rules: CheckRules) -> Frame | Finding:
         unpacked = unpack_single_file(body, ArchiveLimits(rules.body_bytes_max))
         return open_frame(convert_utf16_to_utf8(unpacked))
     except Malformed as error:
-        return Finding("F01.packed", "", error.text.removesuffix("."))
+        return Finding("F01.packed", field="", found=error.text.removesuffix("."))
 
 
 def check_file(body: bytes, rules: CheckRules) -> FileReport:

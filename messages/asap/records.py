@@ -124,7 +124,7 @@ class SegmentReader:
         """Return the fields, unescaped and normalized."""
         fields = text.split(self._separator)
         if PLACEHOLDER_PREFIX in text:
-            # HIDDEN begins the placeholder of an escaped delimiter.
+            # Turn the placeholders of escaped delimiters back into those delimiters.
             fields = [self._escapes.unescape(field) for field in fields]
         return normalize_fields([*fields, *self.blank[len(fields) :]])
 
@@ -162,16 +162,16 @@ class RecordReader:
             is_clean
             and born_on <= self._today
             and self.dates[born_on]
+            # Placeholders are words such as UNKNOWN or TEST that stand in for a real name.
             and last_name not in PLACEHOLDERS
             and first_name not in PLACEHOLDERS
             and (pat[PAT_ID] or not pat[PAT_ID_TYPE])
             and (pat[PAT_ADDITIONAL_ID] or not pat[PAT_ADDITIONAL_ID_TYPE])
-            and (
-                pat[PAT_ANIMAL_NAME].strip() if pat[PAT_SPECIES] == ANIMAL else not pat[PAT_ANIMAL_NAME]
-            )  # Only animals have one.
+            # An animal must have an animal name, and a person must not.
+            and (pat[PAT_ANIMAL_NAME].strip() if pat[PAT_SPECIES] == ANIMAL else not pat[PAT_ANIMAL_NAME])
             and (not pat[PAT_ID_JURISDICTION] or (pat[PAT_ID_TYPE] and pat[PAT_ID]))
         ):
-            return Patient(text, line, pat, NO_FINDINGS, False)
+            return Patient(text, line, pat, NO_FINDINGS, False)  # ``is_zero`` is passed by position, for speed.
         if last_name.strip() == "REPORT" and first_name.strip() == "ZERO":
             return Patient(text, line, pat, NO_FINDINGS, True)
         return Patient(text, line, pat, self.checks.patient(pat), False)
@@ -197,9 +197,12 @@ class RecordReader:
             ingredients = self._read_ingredients(cdi_texts, line + 2)
             cdi = tuple(ingredients.values())
             if dsp[DSP_STATUS] == VOID:
+                # In a void, only the fields that identify the record are checked.
                 findings_by_line = [(line, self._dispensing.void(dsp))]
             else:
                 findings_by_line = self._run_all_checks(patient, dsp, ingredients, line)
+                # A veterinarian may give a state license instead of a DEA number or an NPI, so the species affects the
+                # prescriber's findings.
                 species = resolve_species(pat[PAT_SPECIES], pat[PAT_ANIMAL_NAME], pat[PAT_NAMES])
                 pre_findings = filter_prescriber_findings(pre_findings, species, pre[PRE_LICENSE])
                 findings_by_line += [(line + 1, pre_findings), (line + 2 + len(cdi_texts), air_findings)]
@@ -220,6 +223,7 @@ class RecordReader:
     def _assemble(self, pharmacy: Pharmacy, pat: Sequence[str], dsp: Sequence[str], rest: Rest) -> Record:
         """Build the record. Its fields are passed by position, because keywords are slower."""
         product = dsp[DSP_PRODUCT_ID]
+        # ``ndcs`` normalizes a National Drug Code, and is empty for an invalid one.
         if dsp[DSP_PRODUCT_ID_TYPE] == NDC:
             product = self._dispensing.ndcs[product] or product
         cdi = rest[1]
@@ -227,8 +231,8 @@ class RecordReader:
         # The date sold of a void is not validated, so it must not count as a day that the dispenser reported (rule 42).
         sold_on = "" if dsp[DSP_STATUS] == VOID else self.dates[dsp[DSP_DATE_SOLD]]
         return Record(
-            pharmacy.index,
-            pharmacy.dispenser,
+            pharmacy.index,  # The pharmacy's position in the file.
+            pharmacy.dispenser,  # The pharmacy's key in the database.
             _STATUSES.get(dsp[DSP_STATUS], "new"),
             dsp[DSP_PRESCRIPTION_NUMBER].strip(),
             self.dates[dsp[DSP_DATE_FILLED]],
@@ -262,7 +266,7 @@ class RecordReader:
             and dsp[DSP_PRODUCT_ID]
             and self._dispensing.ndcs[dsp[DSP_PRODUCT_ID]] == dsp[DSP_PRODUCT_ID]
             and (not dsp[DSP_PHARMACIST_NPI] or self.checks.npi[dsp[DSP_PHARMACIST_NPI]])
-            # Each of these pairs must be both present or both empty.
+            # The RxNorm drug code and the electronic prescription (ERX) each have two fields: both or neither must be set.
             and (not dsp[DSP_RXNORM_TYPE]) is (not dsp[DSP_RXNORM_CODE])
             and (not dsp[DSP_ERX_REFERENCE]) is (not dsp[DSP_ERX_ORDER])
         )

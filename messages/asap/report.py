@@ -22,6 +22,9 @@ Form = Literal["records", "zero_report", "test", "void", "failed"]
 Verdict = Literal["accepted", "partly_accepted", "refused", "failed", "zero_report", "test", "void"]
 """One word for the result: the status if the file has records, and otherwise its form."""
 
+_CONTROL_NUMBER_REUSED = "F11"
+"""The check that fails if a different file already had this transaction control number."""
+
 
 @dataclass(frozen=True, slots=True)
 class PharmacyCounts:
@@ -66,7 +69,7 @@ class FileReport:
             return "refused"
         total = self._record_count + self.zero_reports + self.voids
         rejected = self._rejected_record_count + self.zero_reports_in_error
-        return status_of(total, rejected)
+        return status_of(parts=total, in_error=rejected)
 
     @property
     def verdict(self) -> Verdict:
@@ -90,7 +93,7 @@ class FileReport:
     @property
     def text(self) -> str:
         """Return the outcome for people, with what to do."""
-        if self.form == "failed" and any(fault.check == "F11" for fault in self.faults):
+        if self.form == "failed" and any(fault.check == _CONTROL_NUMBER_REUSED for fault in self.faults):
             return (
                 "This transaction control number has already been used, so no records were accepted. "
                 "Please resubmit the file with a new control number."

@@ -71,6 +71,7 @@ def split_records(stream: IO[bytes]) -> Iterator[RawRecord]:
     """
     blocks = _read_blocks(stream)
     start = next(blocks, b"")
+    # The file's delimiters, its encoding and the offset of TH, or else the check that failed.
     frame = open_frame(start)
     if isinstance(frame, Finding):
         raise Malformed(f"The first segment is not an ASAP header with a terminator in TH09 (check {frame.check}).")
@@ -151,7 +152,9 @@ class _RecordSplitter:
 
 
 def _read_header(text: str, separator: str, line: int) -> Header:
+    """Parse a TH segment. Raise ``Malformed`` if the transaction cannot be imported."""
     fields = [field.strip() for field in (*text.split(separator), *[""] * 7)]
+    # The two unused values are the segment's ID and the response ID (TH04).
     _, version, control_number, transaction_type, _, created_on, created_time, file_type = fields[:8]
     header = Header(
         version=version.upper(),
@@ -188,6 +191,7 @@ def _split_segments(blocks: Iterator[bytes], frame: Frame) -> Iterator[list[str]
         buffer = rest + block
         # Whether a terminator is escaped depends on the next byte, so one at the end waits for the next block.
         held_back = escaped_terminator if block and buffer.endswith(escaped_terminator) else b""
+        # ``hide`` replaces each escaped delimiter with a placeholder, so that only real terminators split the text.
         complete, _, rest = escapes.hide(buffer.removesuffix(held_back), frame.encoding).rpartition(terminator_bytes)
         rest += held_back
         if len(rest) > _SEGMENT_BYTES_MAX:

@@ -7,6 +7,10 @@ AIR). Both trailers state a segment count.
 A ``Finding`` holds the ID of a failed check in ``checks.csv``, the field, and the found and expected values. The
 ``ErrorCollector`` collects findings for the file status report, and ``ledger.failed`` says whether one of them rejects the whole
 file.
+
+The checks are: F03 (unknown terminator), F04 (missing terminator), F05 (incomplete file), F06 (unknown segment), F07 (wrong
+order), F08 (control number), F09 and F10 (segment counts), F13 (data after TT), F15 (size limits) and R16 (too many fields).
+``fails=True`` rejects the file whatever severity is configured.
 """
 
 from __future__ import annotations
@@ -49,7 +53,7 @@ class StructureChecker:
 
     def __init__(self, frame: Frame, header: Header, rules: CheckRules, ledger: ErrorCollector) -> None:
         self._frame, self._header, self._rules, self._ledger = frame, header, rules, ledger
-        self.content = ContentDigest(frame.separator)
+        self.content = ContentDigest(frame.separator)  # This hash recognizes a file that is sent again.
         self._line = 0  # The number of the current segment, from 1.
         self._block_start = 0  # The number of the latest PHA segment.
         self._previous_name, self._previous_text = "", ""
@@ -66,6 +70,7 @@ class StructureChecker:
         if self._header.voids:  # A file that voids an earlier one has only a header and a trailer.
             followers["TH"] = frozenset({"TT"})
         allowed: frozenset[str] = frozenset({"TH"})
+        # A window is a batch of consecutive segments, each as one string.
         for window in self._frame.windows():
             if self._exceeds_limit(window):
                 return
@@ -149,6 +154,7 @@ class StructureChecker:
                     if lost_before in FOLLOWERS[candidate]:
                         return True
                     continue
+                # ``title`` is the field's name in the ASAP standard, such as "Last Name".
                 is_name = position < len(fields) and "Name" in fields[position].title
                 behind_line_end = value[: -len(candidate)].rstrip(" ").endswith(("\r", "\n"))
                 if behind_line_end or not is_name or candidate not in {"PAT", "AIR"}:
@@ -199,8 +205,9 @@ class StructureChecker:
 
     def _check_width(self, name: str, segment: str) -> None:
         fields, width = segment.split(self._frame.separator), len(get_segment_fields(self._header.version)[name])
+        # Index 0 holds the segment's ID, so these are the values after the last defined field.
         if any(fields[width + 1 :]):
-            self._ledger.note(Finding("R16", name, len(fields) - 1, width), self._line, of="header")
+            self._ledger.note(Finding("R16", name, found=len(fields) - 1, expected=width), self._line, of="header")
 
     def _check_end(self) -> None:
         """Report a missing trailer, and any text after the last terminator (the tail)."""
@@ -224,7 +231,7 @@ class StructureChecker:
     def _add_finding(
         self, check: str, field: str, found: str = "", expected: str | int = "", *, fails: bool = False
     ) -> None:
-        self._ledger.note(Finding(check, field, found, expected), self._line, fails=fails)
+        self._ledger.note(Finding(check, field, found=found, expected=expected), self._line, fails=fails)
 
 
 def _describe_unknown_segment(name: str) -> str:

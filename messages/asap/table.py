@@ -64,7 +64,7 @@ def _load_fields() -> Mapping[str, Mapping[str, tuple[Field, ...]]]:
             plain_name=row["plain_name"],
             type=row["type"],
             max_length=int(row["max_length"]),
-            required=row["required"] == "R",
+            required=row["required"] == "R",  # The column has R for a required field.
             codes=frozenset(row["codes"].split()),
         )
         segments = tables.setdefault(row["version"], {})

@@ -128,6 +128,8 @@ class ErrorCollector:
         self.failed = self.failed or setting == "file"
         message, ending, for_vendor = _build_messages(finding, setting, line, pharmacy, of)
         fault = Fault(
+            # Reports omit a check's variant, so R17.prescriber becomes R17. The finding's field is either a field ID, such as
+            # PRE02, or only a segment ID, such as PRE.
             check=finding.check.partition(".")[0],
             severity=setting,
             segment=finding.field.rstrip("0123456789") or None,
@@ -168,6 +170,8 @@ def _build_messages(
     finding: Finding, severity: Severity, line: int, pharmacy: str | None, subject: Subject
 ) -> tuple[str, str, str]:
     """Return the message, its ending, and the line for the software vendor."""
+    # ``check`` is a row of ``checks.csv``, with the message templates. ``field`` is the definition of the ASAP field, if there
+    # is one.
     check, field = CHECKS[finding.check], get_field(finding.field)
     variables = {
         "found": finding.found,

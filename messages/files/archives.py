@@ -81,15 +81,19 @@ def open_members(file: IO[bytes], limits: ArchiveLimits) -> Iterator[Sequence[Me
             if _is_zip(signature):
                 archive = stack.enter_context(zipfile.ZipFile(file))
                 yield [
-                    Member(entry.filename, entry.file_size, stack.enter_context(_open_entry(archive, entry)))
+                    Member(
+                        name=entry.filename,
+                        size=entry.file_size,
+                        stream=stack.enter_context(_open_entry(archive, entry)),
+                    )
                     for entry in _list_entries(archive, limits)
                 ]
             elif signature.startswith(GZIP_START):
                 unpacked = stack.enter_context(io.BufferedReader(GunzipStream(file)))
-                _read_signature(unpacked)
-                yield [Member("", _measure_size(unpacked, limits), unpacked)]
+                _read_signature(unpacked)  # This raises if the decompressed content has an unsupported format.
+                yield [Member(name="", size=_measure_size(unpacked, limits), stream=unpacked)]
             else:
-                yield [Member("", size, file)]
+                yield [Member(name="", size=size, stream=file)]
     except _DAMAGE_ERRORS:
         raise Malformed("The archive is corrupted or incomplete. Download or copy it again.") from None
 
@@ -154,6 +158,7 @@ def _is_zip(start: bytes) -> bool:
 
 
 def _list_entries(archive: zipfile.ZipFile, limits: ArchiveLimits) -> list[zipfile.ZipInfo]:
+    """Return the files of an archive, without folders and system files. Reject a workbook, and enforce the limits."""
     if _is_xlsx(archive):
         raise _build_workbook_error("an Excel workbook (.xlsx)")
     for name in archive.namelist():

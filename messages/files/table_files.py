@@ -64,6 +64,7 @@ def open_parts(file: IO[bytes], limits: ArchiveLimits, *, with_hidden: bool = Fa
     with ExitStack() as stack:
         streams = [("", file)]
         if not is_workbook(file):
+            # The members are the files of a ZIP archive. A plain or gzip file is a single member without a name.
             streams = [(member.name, member.stream) for member in stack.enter_context(open_members(file, limits))]
         workbooks = [stream for _, stream in streams if is_workbook(stream)]
         parts, others = [], []
@@ -71,9 +72,9 @@ def open_parts(file: IO[bytes], limits: ArchiveLimits, *, with_hidden: bool = Fa
             path = PurePosixPath(name.lower())
             if stream in workbooks:
                 prefix = f"{name}, " if name else ""
-                for title, lines, is_hidden in stack.enter_context(
-                    open_worksheets(stream, limits, workbook_count=len(workbooks))
-                ):
+                # The size limits are divided equally among the workbooks of an archive.
+                worksheets = stack.enter_context(open_worksheets(stream, limits, workbook_count=len(workbooks)))
+                for title, lines, is_hidden in worksheets:
                     sheet = Part(f"{prefix}sheet {title}", lines, may_be_other=True, is_sheet=True)
                     if not is_hidden:
                         parts.append(sheet)
@@ -144,6 +145,7 @@ class _NonTable(NamedTuple):
 def _read_header(part: Part, layouts: Sequence[Layout]) -> Table | _NonTable:
     lines, lines_copy = tee(part.lines)  # The copy is dropped on return, so ``tee`` does not buffer the whole table.
     try:
+        # The constructor reads up to the header, and raises a ``Permanent`` error if no layout matches it.
         return Table(lines, layouts, is_sheet=part.is_sheet)
     except Permanent as error:
         first_lines: list[str] = []

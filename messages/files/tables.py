@@ -107,10 +107,12 @@ class Table:
         """Yield the rows that have any text."""
         indexes, width, rows = self._column_indexes, self.width, self._read_data_rows()
         if self._is_sheet:
+            # A row of a sheet is damaged only if it has text after the last named column.
             checked_rows: Iterator[tuple[int, list[str], bool]] = (
                 (line, cells, not self._shape.has_surplus(cells)) for line, cells, _ in rows
             )
         else:
+            # This compares each row with its neighbors, and adds whether the row is intact.
             checked_rows = self._shape.judged(rows)
         for line, cells, is_whole in checked_rows:
             padded = cells[:width] + [""] * (width + 1 - min(len(cells), width))  # the last stands for absent columns
@@ -133,7 +135,11 @@ class Table:
             yield row
 
     def _read_csv_rows(self) -> Iterator[RawRow]:
-        """Yield rows in which a quoted value may span lines. An unclosed quote is an error, because it hides rows."""
+        """Yield rows in which a quoted value may span lines. An unclosed quote is an error, because it hides rows.
+
+        Each row is a tuple of its first line number, its cells, and how it ends: with a line break, with the end of the file
+        ("none"), or inside a quoted value.
+        """
         ending: Ending = "line_break"
 
         def lines() -> Iterator[str]:
@@ -189,7 +195,7 @@ class Table:
 def build_cell_error(line: int, column: str, text: str) -> Invalid:
     """Return the error for one cell."""
     location = f"line {line}, {column}"
-    return Invalid(f"{location}: {text}.", faults=(FieldFault(location, "wrong_entry", text),))
+    return Invalid(f"{location}: {text}.", faults=(FieldFault(field=location, code="wrong_entry", text=text),))
 
 
 def build_damaged_row_error(line: int, width: int) -> Invalid:

@@ -90,6 +90,7 @@ def open_worksheets(
             sheets = [
                 Worksheet(title, stack.enter_context(closing(book.lines(part))), is_hidden)
                 for part, (title, is_hidden) in book.sheets.items()
+                # This enforces the limits, and is false for a sheet without text.
                 if book.check(part, title, needs_results=not is_hidden)
             ]
         yield sheets
@@ -221,6 +222,7 @@ class _Workbook:
             column = _parse_column(attributes["r"].rstrip(digits)) if "r" in attributes else column + 1
             width = max(width, column)
             cell_count += 1
+            # The attribute ``t`` is the type, where "n" means a number. The attribute ``s`` is the index of the style.
             cell_type = attributes.get("t", "n")
             # A blank result is valid only for a formula that returns a string.
             if has_formula and (value is None or not (value.strip() or cell_type in ("str", "inlineStr"))):

@@ -29,7 +29,7 @@ _ERRORS_MAX: Final = 5
 """More would repeat one mistake, and not fit above a form."""
 _STATUS_COLUMNS: Final = ("Status", "Card status", "Registration status")
 _LAYOUTS: Final = tuple(
-    Layout("a list of cards", names, _STATUS_COLUMNS, advice="Rename the columns in the file")
+    Layout(name="a list of cards", required=names, optional=_STATUS_COLUMNS, advice="Rename the columns in the file")
     for names in product(
         ("Card number", "Card no", "Card ID", "Registration number", "Card", "Number"),
         ("Date of birth", "Birth date", "DOB"),
@@ -63,12 +63,13 @@ def read_cards(content: bytes, *, today: date) -> CardFile:
         for row in opened.table:
             try:
                 card = _parse_card(row, layout, calendar)
-                line, first_card = cards_by_number.setdefault(normalize_identifier(card.number), (row.line, card))
+                number_key = normalize_identifier(card.number)  # Uppercase, without spaces and punctuation.
+                first_line, first_card = cards_by_number.setdefault(number_key, (row.line, card))
                 if (first_card.date_of_birth, first_card.valid_until) != (card.date_of_birth, card.valid_until):
                     raise build_cell_error(
-                        row.line,
-                        layout.columns[0],
-                        f"also appears on line {line} with different values. Keep only one of the two rows",
+                        line=row.line,
+                        column=layout.columns[0],
+                        text=f"also appears on line {first_line} with different values. Keep only one of the two rows",
                     )
             except Invalid as error:
                 errors.append(error)
@@ -80,13 +81,16 @@ def read_cards(content: bytes, *, today: date) -> CardFile:
         raise combine_errors(errors)
     if not cards_by_number:
         raise Invalid("The file has a header, but no cards.")
-    return CardFile(tuple(card for _, card in cards_by_number.values()), (*opened.table.unknown, *opened.left_out))
+    ignored_columns, ignored_sheets_and_files = opened.table.unknown, opened.left_out
+    cards = tuple(card for _, card in cards_by_number.values())
+    return CardFile(cards, left_out=(*ignored_columns, *ignored_sheets_and_files))
 
 
 def _parse_card(row: Row, layout: Layout, calendar: DateParser) -> Card:
+    """Return the card in a row. ``row.cells`` and ``layout.columns`` (the column names) are in the order of ``_LAYOUTS``."""
     if not row.is_whole:
         raise build_cell_error(
-            row.line, "columns", "the row is truncated, or has more or fewer columns than the header"
+            line=row.line, column="columns", text="the row is truncated, or has more or fewer columns than the header"
         )
 
     def read_cell(index: int, read: Callable[[str], T]) -> T:
@@ -94,7 +98,7 @@ def _parse_card(row: Row, layout: Layout, calendar: DateParser) -> Card:
             return read(row.cells[index])
         except ValueError as error:
             raise build_cell_error(
-                row.line, layout.columns[index], str(error) if row.cells[index] else "is empty"
+                line=row.line, column=layout.columns[index], text=str(error) if row.cells[index] else "is empty"
             ) from None
 
     number, born_on, valid_until = (
@@ -104,9 +108,9 @@ def _parse_card(row: Row, layout: Layout, calendar: DateParser) -> Card:
     )
     if born_on > min(calendar.today, valid_until):
         raise build_cell_error(
-            row.line,
-            layout.columns[1],
-            "is in the future or after the card's expiration date. Check that the columns are not swapped",
+            line=row.line,
+            column=layout.columns[1],
+            text="is in the future or after the card's expiration date. Check that the columns are not swapped",
         )
     status_indexes = range(len(layout.required), len(layout.columns))
     if any(read_cell(index, _has_ended) for index in status_indexes):

@@ -61,15 +61,18 @@ class ColumnMap:
         # The vendor may use one of our names for something else, such as `state` for a place.
         vendor_names = {name.casefold() for name in self.columns.values()}
         layout = Layout(
-            f"a table of {sheet.name}",
-            tuple(self.name_of(column.name) for column in required),
-            tuple(f"{column.name} (not mapped)" if column.name in vendor_names else column.name for column in optional),
+            name=f"a table of {sheet.name}",
+            required=tuple(self.name_of(column.name) for column in required),
+            optional=tuple(
+                f"{column.name} (not mapped)" if column.name in vendor_names else column.name for column in optional
+            ),
             advice=_ADVICE,
         )
         return layout, (*required, *optional)
 
     def translate_cells(self, columns: Sequence[Column], cells: Sequence[str]) -> list[str]:
         """Return a row's cells with formula escaping removed, the vendor's values translated, and defaults applied."""
+        # An export puts an apostrophe before a cell that a spreadsheet would run as a formula.
         texts = [unescape_formula(cell) for cell in cells] if "'" in "".join(cells) else list(cells)
         if not self.values and not self.defaults:  # The common case, kept fast.
             return ["" if text in self.empty else text for text in texts] if self.empty else texts
@@ -135,10 +138,10 @@ def _parse_empty_words(setting: Any) -> frozenset[str]:
     return frozenset(word.strip() for word in words)
 
 
-def _parse_decimal_mark(mark: Any) -> str:
-    if mark not in ("", ".", ","):
+def _parse_decimal_mark(setting: Any) -> str:
+    if setting not in ("", ".", ","):
         raise Invalid('decimal_mark must be "." or ",".')
-    return str(mark)
+    return str(setting)
 
 
 def _parse_date_format(text: Any, *, two_digit_years: Any) -> str:

@@ -126,6 +126,7 @@ class RowReader:
         document, cell_faults = self._parse_cells(texts)
         dropped = [fault for fault in cell_faults if self._can_drop_cell(fault, document)]
         faults = [fault for fault in cell_faults if fault not in dropped]
+        # ``split`` changes the document in place: it separates the cells that hold several values.
         warnings = list(self._sheet.split(document))
         body = to_json(_convert_indexes_to_lists(document) if self._sheet.repeats else document)
         try:
@@ -155,7 +156,7 @@ class RowReader:
             try:
                 parent[column.path[-1]] = read(text)
             except ValueError as error:
-                faults.append(FieldFault(column.name, "not_valid", str(error)))
+                faults.append(FieldFault(field=column.name, code="not_valid", text=str(error)))
         return document, faults
 
     def _can_drop_cell(self, fault: FieldFault, document: Mapping[str, Any]) -> bool:
@@ -176,7 +177,7 @@ class RowReader:
             decode(envelope, Limits(json_bytes_max=2 * len(body) + 100))
         except Invalid as error:
             return [
-                FieldFault(fault.field.removeprefix("rows.0").lstrip("."), fault.code, fault.text)
+                FieldFault(field=fault.field.removeprefix("rows.0").lstrip("."), code=fault.code, text=fault.text)
                 for fault in error.faults
             ]
         raise AssertionError("A batch has accepted a row that its model refuses.")
@@ -189,6 +190,7 @@ def _choose_reader(column: Column, calendar: DateParser) -> Reader:
     if get_origin(column_type) is Literal and all(isinstance(word, str) for word in get_args(column_type)):
         words = {word.casefold(): word for word in get_args(column_type)}
         return lambda text: words.get(text.casefold().replace(" ", "_"), text)
+    # The calendar's methods return a date (``day``) or a timestamp (``moment``) as text in ISO 8601.
     by_type: dict[Any, Reader] = {
         date: calendar.day,
         datetime: calendar.moment,

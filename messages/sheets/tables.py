@@ -1,6 +1,10 @@
 """Define the tables that are imported from the previous system at cutover, in the order of their import.
 
 Each ``Sheet`` names the message that carries its rows, and the parsers of the columns that need special handling.
+
+A ``FieldFault`` with the code ``understood`` is a warning that a cell was imported in a changed form. An NCPDP (National
+Council for Prescription Drug Programs) number identifies a pharmacy, and a CSP number is a practitioner's state controlled
+substance registration.
 """
 
 from __future__ import annotations
@@ -76,9 +80,9 @@ def _keep_first_email(cells: dict[str, Any]) -> Iterator[FieldFault]:
     if address != cell:
         cells["contact_email"] = address
         yield FieldFault(
-            "contact_email",
-            "understood",
-            "contains more than a single email address. Only the first address was imported",
+            field="contact_email",
+            code="understood",
+            text="contains more than a single email address. Only the first address was imported",
         )
 
 
@@ -90,30 +94,35 @@ def _split_dea_numbers(cells: dict[str, Any]) -> Iterator[FieldFault]:
         cells["further_dea_numbers"] = further
         if len(numbers) < len(texts):
             yield FieldFault(
-                "dea_number",
-                "understood",
-                "contains text other than valid DEA numbers. Only the valid numbers were imported",
+                field="dea_number",
+                code="understood",
+                text="contains text other than valid DEA numbers. Only the valid numbers were imported",
             )
 
 
 DISPENSERS: Final = Sheet(
-    "dispensers", ImportDispensers, {"ncpdp": ncpdp, "npi": parse_identifier}, split=_keep_first_email
+    name="dispensers",
+    batch=ImportDispensers,
+    readers={"ncpdp": ncpdp, "npi": parse_identifier},
+    split=_keep_first_email,
 )
 LICENSES: Final = Sheet(
-    "licenses",
-    ImportLicenses,
+    name="licenses",
+    batch=ImportLicenses,
     # Not even an NPI that a spreadsheet has rounded may block a revocation, so the NPI is not checked here.
-    {"csp_number": parse_identifier, "status": _parse_license_status, "npi": str},
+    readers={"csp_number": parse_identifier, "status": _parse_license_status, "npi": str},
     expected=("name",),
 )
 ACCOUNTS: Final = Sheet(
-    "accounts",
-    ImportAccounts,
-    {"ncpdp": ncpdp} | dict.fromkeys(("csp_number", "license_number", "npi"), parse_identifier),
+    name="accounts",
+    batch=ImportAccounts,
+    readers={"ncpdp": ncpdp} | dict.fromkeys(("csp_number", "license_number", "npi"), parse_identifier),
     first=("account_id", "email", "role", "state", "approved_on"),
     split=_split_dea_numbers,
 )
-DELEGATES: Final = Sheet("delegates", ImportDelegates)
+DELEGATES: Final = Sheet(name="delegates", batch=ImportDelegates)
 REVIEWS: Final = Sheet(
-    "reviews", ImportReviews, {"patient.zip": zip_code, "patient.gender": gender, "patient.species": species}
+    name="reviews",
+    batch=ImportReviews,
+    readers={"patient.zip": zip_code, "patient.gender": gender, "patient.species": species},
 )
