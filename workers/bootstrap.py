@@ -71,10 +71,11 @@ async def run(
         processor = process.processor
         is_worker = "worker" in roles
         await _check_site_configuration(settings, processor, roles)
-        await monitor_host_ownership(
-            process, is_worker=is_worker
-        )  # This checks that the virtual host belongs to this database.
+        # This checks that RabbitMQ's virtual host belongs to this database.
+        await monitor_host_ownership(process, is_worker=is_worker)
         bulk = BulkProcess(process, roles, bulk_command) if is_worker and bulk_command else BulkWork(process, roles)
+        # Interactive consumers read the queues for which users wait. They wake the bulk work when they set a message aside for
+        # it.
         consumers = (
             ConsumerBuilder(settings, processor, process.watchdog).interactive(bulk.wake_backlog) if is_worker else []
         )
@@ -89,12 +90,13 @@ async def run(
             await report_ready(roles, consumers, on_ready)
 
         services = web_services(settings, roles, processor, consuming, process.stopping)
+        # This starts the consumers. Below, ``start`` runs a task that a shutdown waits for, ``start_until_exit`` runs one that
+        # is canceled at the exit, and ``serve`` calls a function in a background loop.
         await process.begin([*consumers, *bulk.consumers])
         if renderer is not None:
             await _start_relay(process, renderer)
-        elif (
-            url := settings.amqp_url.get_secret_value()
-        ):  # The relay runs in another process, so wake it through RabbitMQ.
+        elif url := settings.amqp_url.get_secret_value():
+            # The relay runs in another process, so wake it through RabbitMQ.
             process.start_until_exit(call_relays(url, process.new_work.subscribe()))
         for service in await process.stack.enter_async_context(services):
             process.start(service)
@@ -125,7 +127,7 @@ async def _check_site_configuration(settings: Settings, processor: Processor, ro
 async def refuse_bad_topology(settings: Settings) -> None:
     """Refuse to start on a broker that would lose messages."""
     findings = await examine(
-        plan(),
+        plan(),  # These are the queues, exchanges and policies that must exist.
         settings.amqp_url.get_secret_value(),
         build_management_client(settings),
         Examination(
@@ -156,11 +158,12 @@ async def _start_relay(process: Process, renderer: Renderer) -> None:
         clock=processor.clock,
         leased_by=settings.machine,
         lease_seconds=settings.lease_seconds,
-        rules=RecipientRules(settings.programme.mails_per_recipient_hour, renderer.urgent),
+        rules=RecipientRules(per_hour=settings.programme.mails_per_recipient_hour, urgent=renderer.urgent),
         open_links=partial(decrypt_links, vault=processor.programme.vault),
         connections=settings.smtp_connections,
-        policy=settings.programme,
+        policy=settings.programme,  # This setting has the program's deadlines, thresholds and time zone.
     )
+    # Each reply or event is published only after its commit is in the recovery journal (``notes``).
     journaled_store = JournaledStore(process.notes)
     publisher = OutboxPublisher(
         journaled_store,
@@ -171,7 +174,9 @@ async def _start_relay(process: Process, renderer: Renderer) -> None:
         legacy=settings.legacy_publishers,
     )
     process.stack.push_async_callback(publisher.close)
-    deferred_processor = DeferredProcessor(processor, settings.lease_seconds, process.watchdog.limit)
+    deferred_processor = DeferredProcessor(
+        processor, lease_seconds=settings.lease_seconds, limit=process.watchdog.limit
+    )
     services = {"mail": mail_sender.run_once, "publish": publisher.run_once, "waiting": deferred_processor.run_once}
     for name, run_once in services.items():
         process.serve(name, process.pauses.unless_paused(name, run_once), on_new_work=True)

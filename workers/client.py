@@ -168,9 +168,8 @@ class Publisher:
     ) -> Answer:
         """Publish bytes unchanged and return the answer, as ``ask`` does. For gzipped bytes ``content_encoding`` is ``gzip``."""
         answer: Answer | None = None
-        timeout_error = (
-            BrokerAway  # Until RabbitMQ confirms the message, a timeout means that the broker is unavailable.
-        )
+        # Until RabbitMQ confirms the message, a timeout means that the broker is unavailable.
+        timeout_error = BrokerAway
         try:
             with self.answers_to(message_id) as answers:
                 async with asyncio.timeout(timeout_seconds):
@@ -248,11 +247,13 @@ class Publisher:
 
         async def publish() -> None:
             channel = await self._channel.open()
+            # If the connection is lost, the AMQP library cancels this task. That is raised as BrokerAway instead.
             with translate_cancellation(), _translate_size_refusal(len(body)):
                 exchange = await channel.get_exchange(INBOUND, ensure=False)
                 await exchange.publish(message, kind, mandatory=True, timeout=_CONFIRM_SECONDS)
 
         permanent_errors = (PublishError, ChannelAccessRefused)
+        # The errors in ``never_after`` are not retried, although they are subclasses of errors that are.
         with_retries = retrying(
             *_NOT_CONFIRMED, never_after=permanent_errors, stop=stop_after_attempt(self._attempts_max)
         )

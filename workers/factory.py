@@ -87,27 +87,34 @@ async def _examine_ownership(settings: Settings) -> list[Finding]:
             async with open_store(settings) as store:
                 database_identity = await store.read(identity.get)
     except (PmpError, OSError) as error:
+        # The arguments are the name of a check in findings.toml, its subject, and a value for its text.
         return [finding("database.unseen", "database", error=error)]
     conflict = find_mismatch(database_identity, host)
     return [conflict] if conflict else []
 
 
 def build_programme(settings: Settings) -> Programme:
-    """Return the program's rules and people for handlers and sweeps."""
+    """Return the rules and people of the state's monitoring program, for handlers and scheduled jobs (sweeps)."""
     return Programme(
         policy=settings.programme,
         vault=Vault(settings.private_keys()),
         administrators=settings.administrators,
+        # This maps each broker user that sends files to the address for its file status reports.
         submitters=settings.submitters,
         roles=load_roles(settings.roles_file),
-        publishers=Publishers(settings.publishers, settings.speaks_for, settings.legacy_publishers),
+        # These say which message types each broker user may send, on whose behalf, and who may still use old formats.
+        publishers=Publishers(
+            allowed=settings.publishers, speaks_for=settings.speaks_for, legacy=settings.legacy_publishers
+        ),
         audit_keys=settings.keys_of_audit(),
         report_keys=settings.keys_of_reports(),
         support_staff=settings.support_staff,
+        # The first group is notified of critical tickets, and the second of urgent operator alerts.
         on_call=settings.on_call,
         operators_on_call=settings.operators_on_call,
         programme_manager=settings.programme_manager or None,
         contact=f"the {settings.programme_name} at {settings.contact_phone}",
+        # These are the contact details of the program office.
         office=Office(
             programme_name=settings.programme_name,
             programme_short=settings.programme_short,
@@ -122,7 +129,7 @@ def build_programme(settings: Settings) -> Programme:
 
 def build_operator(settings: Settings) -> Operator:
     """Return the person at this command line. The audit trail names this person (rule 60)."""
-    return Operator(settings.operator, settings.keys_of_audit(), f"uid:{os.getuid()}")
+    return Operator(name=settings.operator, audit_keys=settings.keys_of_audit(), system_user=f"uid:{os.getuid()}")
 
 
 def build_renderer(settings: Settings) -> Renderer:

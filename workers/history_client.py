@@ -28,7 +28,7 @@ _TIMEOUT_SECONDS = 30.0
 
 
 class NotAnswered(Permanent):
-    """The question was refused, or it waits. ``answer`` says why."""
+    """A reply arrived without a result, because the request was refused or deferred. ``answer`` is that reply."""
 
     def __init__(self, answer: Answer) -> None:
         super().__init__(answer.text or "No patient report was returned.", field=answer.field, code=answer.code)
@@ -79,6 +79,7 @@ async def ask_privately(publisher: Publisher, kind: type[Message], answers: type
         NotAnswered: there is no encrypted answer.
         Malformed: the answer belongs to another question.
     """
+    # The key pair is used only once. The reply's field ``sealed`` is encrypted with its public half.
     private_key = make_key()
     message_id = new_message_id()
     public_key = AnswerKey.model_validate(public_part(private_key))

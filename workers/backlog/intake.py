@@ -5,6 +5,9 @@ a queue is emptied much faster than its files are processed.
 
 A message that waited in the broker is backdated, so that our delay does not make a pharmacy late. Only the sender's timestamp
 shows how long it waited, so that is checked against the queue's *checkpoint*: the last time at which the queue was found empty.
+
+An *envelope* is an undecoded message. Its ``kind`` is the message type, and its ``key`` is the sender and the message ID. The
+database calls a checkpoint a *watermark*. ``StoreAway`` means that the database is temporarily unavailable.
 """
 
 from __future__ import annotations
@@ -33,9 +36,8 @@ BULK_KINDS: Final = frozenset({*DEDICATED_QUEUES[FILES], "dispensation.records_s
 _AT_ONCE_BYTES = 768 * 1024  # A lone file of this size keeps the queue waiting for a fraction of a second.
 _CACHE_SECONDS = 1.0
 _CLOCK_SKEW_MAX = timedelta(minutes=5)
-_TIMESTAMP_TOLERANCE = timedelta(
-    seconds=2
-)  # A timestamp has whole seconds, so a younger one does not show that its message waited.
+_TIMESTAMP_TOLERANCE = timedelta(seconds=2)
+"""A timestamp has whole seconds, so a younger one does not show that its message waited."""
 _WAIT_MAX_WITHOUT_CHECKPOINT = timedelta(days=1)
 
 
@@ -77,7 +79,8 @@ class Intake:
             await self.process(deliveries)
             return
 
-        await self.processor.refresh_senders(envelopes)  # Only the messages of authorized senders are stored.
+        # Reload the senders' permissions, because only the messages of authorized senders are stored.
+        await self.processor.refresh_senders(envelopes)
         slow_kinds = BULK_KINDS if is_bulk_slow else ()
         to_process: list[Delivery] = []
         to_store: list[Arrival] = []

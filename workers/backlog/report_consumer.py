@@ -75,12 +75,14 @@ class ReportConsumer(QueueConsumer):
         reads_alone: bool,
     ) -> None:
         super().__init__(amqp_url, settings, self._receive, failures)
-        self._reception = reception
+        self._intake = reception
         self._turns = turns
         self._reads_alone = reads_alone
         self._has_work = WakeSignal()
         if turns is not None:
             reception.wake = turns.wake = self._has_work.send
+            # The base class sets ``_halted`` during a pause or a shutdown. Its ``turns`` and ``deliveries`` track the progress
+            # of the backlog and of the queue, for the check that detects stalls.
             turns.halted = self._halted
             self.turns = turns.progress
         self._buffer: DeliveryBuffer | None = None
@@ -118,9 +120,7 @@ class ReportConsumer(QueueConsumer):
             return 0
         checkpoint = self._checkpoint
         if checkpoint is not None and self._is_worth_storing(checkpoint):
-            await self._reception.processor.store.write(
-                lambda tx: unprocessed.set_watermark(tx, self.queue, checkpoint)
-            )
+            await self._intake.processor.store.write(lambda tx: unprocessed.set_watermark(tx, self.queue, checkpoint))
             self._stored_checkpoint = checkpoint
         return 0
 
@@ -128,7 +128,7 @@ class ReportConsumer(QueueConsumer):
         stored = self._stored_checkpoint
         if stored is None or abs(checkpoint - stored) >= _CHECKPOINT_INTERVAL:
             return True
-        policy = self._reception.processor.programme.policy
+        policy = self._intake.processor.programme.policy
         return policy.local_date(checkpoint) != policy.local_date(stored)
 
     async def _check_paused_queue(self) -> bool:
@@ -137,13 +137,14 @@ class ReportConsumer(QueueConsumer):
         If so, store that fact, so that patient reports can warn that they are incomplete. If a paused queue is empty, advance the
         checkpoint.
         """
-        processor = self._reception.processor
+        processor = self._intake.processor
         if not self.is_paused:
             self._has_paused_messages = False
             await self._paused_channel.close()
             return False
         checked_at = processor.clock()
         try:
+            # If the connection is lost, the AMQP library cancels this task. That is raised as BrokerAway instead.
             with translate_cancellation():
                 message_count, _ = await self._query_counts(await self._paused_channel.open())
         except (AMQPError, Misconfigured, OSError, RuntimeError) as error:
@@ -165,7 +166,7 @@ class ReportConsumer(QueueConsumer):
         """
         started = time.monotonic()
         while self._is_storing_files():
-            wait_seconds_max = _GIVE_WAY_SECONDS if self._reception.has_several_senders else _GIVE_WAY_ALONE_SECONDS
+            wait_seconds_max = _GIVE_WAY_SECONDS if self._intake.has_several_senders else _GIVE_WAY_ALONE_SECONDS
             if time.monotonic() - started >= wait_seconds_max:
                 break
             await asyncio.sleep(_GIVE_WAY_STEP_SECONDS)
@@ -177,7 +178,7 @@ class ReportConsumer(QueueConsumer):
         return self._reads_alone and not self._waits_for_room and has_unacknowledged
 
     async def _receive(self, batch: Sequence[Delivered]) -> None:
-        while not self._halted.is_set() and await self._reception.is_full():
+        while not self._halted.is_set() and await self._intake.is_full():
             self._waits_for_room = True
             self.deliveries.wait("The backlog is full.")
             await wait_for_any(self._halted, seconds=_LOOK_SECONDS)
@@ -185,7 +186,7 @@ class ReportConsumer(QueueConsumer):
         with self._read_ahead.batch(batch) as envelopes:
             redelivered_flags = (delivered.redelivered for delivered in batch)
             deliveries = list(map(Delivery, envelopes, redelivered_flags))
-            await self._reception.receive(deliveries)
+            await self._intake.receive(deliveries)
 
     def _peek_next_batch(self) -> Sequence[Delivered]:
         return () if self._buffer is None else self._buffer.peek(self._settings.batch_max)
@@ -224,6 +225,8 @@ class ReportConsumer(QueueConsumer):
     async def _track_checkpoint(self, connection: AbstractConnection) -> None:
         """Advance the checkpoint each time the queue is found empty, once the deliveries before that time are acknowledged.
 
+        The buffer counts the deliveries that have arrived (``taken``) and those that are acknowledged (``released``).
+
         Raises:
             _RedundantReader: the queue has two readers and nothing for them to do.
         """
@@ -231,7 +234,7 @@ class ReportConsumer(QueueConsumer):
         assert buffer is not None
         channel = await connection.channel(publisher_confirms=False)  # It ends with the connection.
         while not self._stopping.is_set():
-            checked_at = self._reception.processor.clock()
+            checked_at = self._intake.processor.clock()
             message_count, consumer_count = await self._query_counts(channel)
             # In Python 3.11, a reply that arrives with a cancellation swallows it.
             task = asyncio.current_task()
@@ -245,7 +248,8 @@ class ReportConsumer(QueueConsumer):
                 delivered_count = buffer.taken
                 while buffer.released < delivered_count:  # noqa: ASYNC110 - a signal would cost every batch something
                     await asyncio.sleep(_LOOK_SECONDS)
-                self._checkpoint = self._reception.read_to = checked_at
+                self._checkpoint = checked_at
+                self._intake.read_to = checked_at  # The intake checks senders' timestamps against this time.
 
     async def _query_counts(self, channel: AbstractChannel) -> tuple[int, int]:
         """Return the number of ready (undelivered) messages and the number of consumers."""

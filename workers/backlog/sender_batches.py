@@ -75,6 +75,7 @@ class SenderBatches:
         # Nothing runs beside a message that may have crashed the previous process.
         self._may_be_overtaken = turn.unpacked_bytes > BATCH_BYTES_MAX and turn.attempts == 1
         if self._may_be_overtaken:
+            # The other loop can now process small turns with ``run_small_batch``.
             self.wake()
         try:
             await self._hold_and_process(turn)
@@ -140,13 +141,14 @@ class SenderBatches:
                 with suppress(StoreAway):
                     await self._process(turn)
                     return
+                # Retry with backoff until the database is available or the queue is halted.
                 await retrying(StoreAway, stop=stop, on_failure=self._log_outage)(self._process, turn)
         except (StoreAway, asyncio.CancelledError):
             with suppress(StoreAway):
                 await self.quarantine.processor.store.write(lambda tx: backlog.release(tx, turn))
             raise
         finally:
-            self.progress.advance()
+            self.progress.advance()  # This tells the check for stalled queues that the backlog is moving.
             renewing.cancel()
             await asyncio.wait([renewing])
 
@@ -159,7 +161,9 @@ class SenderBatches:
     async def _process(self, turn: SenderBatch) -> None:
         messages = list(turn.messages.values())
         envelopes = [message.envelope for message in messages]
-        await self.quarantine.run(Attempt(envelopes, messages[0].received_at, turn.attempts, turn=turn))
+        await self.quarantine.run(
+            Attempt(envelopes, received_at=messages[0].received_at, number=turn.attempts, turn=turn)
+        )
 
     def _log_outage(self, state: RetryCallState) -> None:
         if state.outcome is not None and (error := state.outcome.exception()) is not None:

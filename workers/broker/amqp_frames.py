@@ -164,9 +164,8 @@ class DeliveryStream(asyncio.StreamReader):
         delivery = self._partial
         if delivery is None or delivery.channel != channel:
             return False
-        if (
-            frame_type == _HEADER_FRAME
-        ):  # It has the class and weight (4 bytes), the body size (8 bytes) and the properties.
+        if frame_type == _HEADER_FRAME:
+            # It has the class and weight (4 bytes), the body size (8 bytes) and the properties.
             delivery.missing = delivery.size = _unpack_uint64(chunk, start + 4)[0]
             delivery.properties = parse_properties(chunk[start + 12 : end])
             if delivery.size > BEGINNING_BYTES and self._is_too_large(delivery):

@@ -1,4 +1,7 @@
-"""A channel for publishing that is opened when it is needed, and again after a loss."""
+"""A channel for publishing that is opened when it is needed, and again after a loss.
+
+``BrokerAway`` means that RabbitMQ is temporarily unavailable.
+"""
 
 from __future__ import annotations
 
@@ -55,6 +58,7 @@ class PublishingChannel:
             await self.close()
             self._connection = await open_connection(self._url, name=self._name)
             try:
+                # If the connection is lost, the AMQP library cancels this task. That is raised as BrokerAway instead.
                 with translate_cancellation():
                     channel = await self._connection.channel(
                         publisher_confirms=self._confirms, on_return_raises=self._confirms

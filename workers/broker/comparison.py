@@ -4,6 +4,10 @@ The first argument of ``finding`` names a check in ``findings.toml``, which has 
 ``unseen`` mean that the management API did not reveal something. A *terminal* queue (``DEAD`` or ``UNROUTED``) has no dead-letter
 exchange of its own. ``INBOUND`` is the exchange that receives all messages, and ``JOURNAL`` is an optional stream that copies
 them.
+
+The second argument of ``finding`` is the queue, exchange or node concerned. A ``severity`` of None selects the check's default,
+and the other keywords fill in its text. A queue state's ``applied`` returns the effective value of a key, from the queue's
+arguments and policies together.
 """
 
 from __future__ import annotations
@@ -183,7 +187,7 @@ def _compare_queue(queue: Queue, state: QueueState) -> Iterator[Finding]:
 def _compare_dead_letters(queue: Queue, state: QueueState) -> Iterator[Finding]:
     """Yield wrong dead-lettering. Strategy, overflow and exchange must all be right to lose nothing."""
     name = queue.name
-    target = state.applied("dead-letter-exchange")  # This is the effective value, from the arguments and the policies.
+    target = state.applied("dead-letter-exchange")
     if state.applied("overflow") != "reject-publish":
         yield finding("dead_letter.overflow", name)
     if queue.terminal:
@@ -192,7 +196,7 @@ def _compare_dead_letters(queue: Queue, state: QueueState) -> Iterator[Finding]:
             yield finding("dead_letter.cycle" if is_cycle else "dead_letter.unexpected", name, target=target)
         return
     if _DEAD_LETTER_ARGUMENT in state.arguments:
-        yield finding("dead_letter.argument", name, "warning" if target == DEAD else None, target=target)
+        yield finding("dead_letter.argument", name, severity="warning" if target == DEAD else None, target=target)
     elif target is None:
         yield finding("dead_letter.absent", name)
     elif target != DEAD:
@@ -208,7 +212,7 @@ def _compare_delivery_limit(
     is_unlimited = isinstance(limit, int) and limit < 0
     if limit is None or (is_unlimited and not queue.terminal):
         drops_messages = queue.terminal and version >= (4, 0)  # By default, RabbitMQ 4 does so after 20 deliveries.
-        yield finding("delivery_limit.absent", queue.name, "loses_messages" if drops_messages else None)
+        yield finding("delivery_limit.absent", queue.name, severity="loses_messages" if drops_messages else None)
     elif isinstance(limit, int) and isinstance(planned_limit, int) and 0 <= limit < planned_limit:
         yield finding("delivery_limit.low", queue.name, limit=limit, planned=planned_limit)
 
@@ -242,7 +246,7 @@ def _compare_policy(policy: Policy, broker: BrokerState) -> Iterator[Finding]:
     elif state.policy != name:
         winner = _find_policy(broker.policies, state.policy)
         severity = _rate_override(policy, winner, broker.version) if winner else None
-        yield finding("policy.overridden", name, severity, other=state.policy)
+        yield finding("policy.overridden", name, severity=severity, other=state.policy)
     if actual := _find_policy(broker.policies, name):
         yield from _compare_definition(policy, actual, broker.version)
         yield from _find_priority_ties(policy, actual, broker)
@@ -258,14 +262,16 @@ def _compare_definition(policy: Policy, actual: PolicyState, version: Version) -
     changed_keys = {key for key in all_keys if planned.get(key) != actual.definition.get(key)}
     if changed_keys:
         severity: Severity | None = "fault" if changed_keys & _ESSENTIAL_KEYS else None
-        yield finding("policy.changed", policy.name, severity, keys=", ".join(sorted(changed_keys)))
+        yield finding("policy.changed", policy.name, severity=severity, keys=", ".join(sorted(changed_keys)))
 
 
 def _find_priority_ties(policy: Policy, actual: PolicyState, broker: BrokerState) -> Iterator[Finding]:
     """Yield the other matching policies with the same priority. RabbitMQ may apply any of them."""
     for other in broker.policies or ():
         if other is not actual and other.priority == actual.priority and other.matches(policy.name, policy.applies_to):
-            yield finding("policy.tie", policy.name, _rate_override(policy, other, broker.version), other=other.name)
+            yield finding(
+                "policy.tie", policy.name, severity=_rate_override(policy, other, broker.version), other=other.name
+            )
 
 
 def _find_policy(policies: Sequence[PolicyState] | None, name: str) -> PolicyState | None:

@@ -124,11 +124,8 @@ def translate_connection_errors(amqp_url: str) -> Iterator[None]:
             "RabbitMQ denied access to the virtual host in the AMQP URL. "
             "Either it does not exist, or the user has no permissions on it."
         ) from error
-    except (
-        AMQPConnectionError,
-        OSError,
-        StopAsyncIteration,
-    ) as error:  # aiormq raises the last one for a cut during login.
+    except (AMQPConnectionError, OSError, StopAsyncIteration) as error:
+        # aiormq raises StopAsyncIteration if the connection is lost during the login.
         if reason := explain_certificate_error(error):
             raise Misconfigured(
                 f"This machine does not trust RabbitMQ's certificate: {reason}. To use your own certificate authority, "
@@ -174,8 +171,10 @@ def to_envelope(message: Delivered) -> Envelope:
         reply_to=_sanitize(properties.get("reply_to")),
         file_name=_sanitize(headers.get("file_name"))[:_HEADER_CHARS_MAX],
         whole=oversized and OriginalBody(oversized.size, compute_digest(oversized.digest.encode(), kind)),
+        # This is the ID of the public key with which the sender encrypted the body, if it did.
         sealed_with=_sanitize(headers.get("sealed_with"))[:_HEADER_CHARS_MAX],
     )
+    # A message without an ID gets one that is derived from its content.
     return envelope if envelope.message_id else envelope.with_derived_id()
 
 

@@ -4,6 +4,9 @@ The marker is an exchange that routes nothing. RabbitMQ keeps it on every node a
 argument ``alternate-exchange``, the only one that RabbitMQ compares: the first declaration wins, and the error for any different
 declaration quotes the winner's value. So claiming is atomic. It needs neither the management API nor a publish, which a resource
 alarm would block.
+
+``BrokerAway`` means that RabbitMQ is temporarily unavailable. ``CANARY_PREFIX`` begins the names that the workers' user may
+declare.
 """
 
 from __future__ import annotations
@@ -92,6 +95,7 @@ class DatabaseMarker:
         try:
             channel = await self._channel.open()
             async with asyncio.timeout(_ANSWER_SECONDS):
+                # If the connection is lost, the AMQP library cancels this task. That is raised as BrokerAway instead.
                 with translate_cancellation():
                     yield channel
         except (AMQPError, ChannelInvalidStateError, OSError) as error:

@@ -59,6 +59,7 @@ async def declare(
         raise Misconfigured(NO_MANAGEMENT)
     broker = await management.snapshot()
     has_journal = journal or JOURNAL in broker.queues
+    # The changes are listed first, from the snapshot. Declaring something that already exists has no effect.
     planned_changes = _list_changes(plan, broker, has_journal=has_journal)
     try:
         async with asyncio.timeout(DECLARE_SECONDS), _open_channel(url_or_connection) as channel:

@@ -2,6 +2,9 @@
 
 The management API shows everything except ``rabbitmq.conf``. Without it, the checks use only AMQP, which shows whether the queues
 and exchanges exist and whether a message arrives.
+
+``finding`` takes the name of a check in ``findings.toml`` and its subject. ``INBOUND`` is the exchange to which senders
+publish, and ``EVENTS`` is the one to which the workers publish events.
 """
 
 from __future__ import annotations
@@ -55,9 +58,11 @@ async def examine(
         if examination.probe_permissions:
             findings += await find_unreadable(connection, plan, timeout_seconds)
         for exchange in (INBOUND, EVENTS):
-            findings.append(await send_canary(connection, exchange, 0, timeout_seconds))
+            findings.append(await send_canary(connection, exchange, size=0, seconds=timeout_seconds))
         if examination.body_bytes_max:
-            findings.append(await send_canary(connection, INBOUND, examination.body_bytes_max, timeout_seconds))
+            findings.append(
+                await send_canary(connection, INBOUND, size=examination.body_bytes_max, seconds=timeout_seconds)
+            )
     # Each queue and exchange without a problem gets a "good" finding.
     faulty_names = {result.subject for result in findings if result.severity != "good"}
     findings += [finding("queue", queue.name) for queue in plan.queues if queue.name not in faulty_names]

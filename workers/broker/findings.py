@@ -38,6 +38,7 @@ def finding(check: str, subject: str, severity: Severity | None = None, **facts:
     """Return the finding of a check, with its default severity unless one is given. ``facts`` fills in its text."""
     default_severity, effect, action = _load_checks()[check]
     if default_severity == "depends":
+        # A problem with the inbound exchange, or with the queues for dead letters and unrouted messages, loses messages.
         default_severity = "loses_messages" if subject in {DEAD, UNROUTED, INBOUND} else "fault"
     sentence = f"{effect} {action}".strip().format(name=subject, **facts)
     return Finding(check, severity or default_severity, subject, sentence)

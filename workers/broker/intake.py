@@ -99,16 +99,17 @@ class IntakeCheck:
         """Publish a test message. Return the number of ready messages in each queue, or a description of the failure."""
         depths = {}
         try:
+            # If the connection is lost, the AMQP library cancels this task. That is raised as BrokerAway instead.
             with translate_cancellation():
                 channel = await self._channel.open()
                 await channel.default_exchange.publish(Message(b"?", type="doctor.canary"), self._sink)
-                for queue in plan().queues:
+                for queue in plan().queues:  # These are all the queues that the workers need.
                     try:
                         declared = await channel.declare_queue(queue.name, passive=True)
                     except ChannelNotFoundEntity:
                         return f"The queue {queue.name} is missing"
                     depths[queue.name] = declared.declaration_result.message_count or 0
-        except PmpError as error:
+        except PmpError as error:  # Our own errors have texts that are written for operators.
             return str(error).removesuffix(".")
         except (AMQPError, ChannelInvalidStateError, OSError) as error:
             await self._channel.close()

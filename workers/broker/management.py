@@ -126,6 +126,7 @@ class Management:
             nodes=await self.nodes(),
             stopped_nodes=await self.list_stopped_nodes() or (),
         )
+        # For a queue without statistics, the effective policy is computed from the lists of policies.
         return with_computed_policies(state)
 
     async def nodes(self) -> tuple[str, ...] | None:

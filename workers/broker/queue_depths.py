@@ -60,16 +60,15 @@ async def _with_management(management: Management, amqp_counts: list[Depth]) -> 
 async def _count_over_amqp(url: str, names: list[str]) -> list[Depth]:
     counts = []
     try:
-        async with connected(url, 10.0) as connection:
-            for (
-                name
-            ) in names:  # Each queue needs a new channel, because the broker closes it if the queue does not exist.
+        async with connected(url, timeout_seconds=10.0) as connection:
+            for name in names:
+                # Each queue needs a new channel, because the broker closes it if the queue does not exist.
                 channel = await connection.channel()
                 try:
                     declared = (await channel.declare_queue(name, passive=True)).declaration_result
-                    counts.append(Depth(name, declared.message_count, declared.consumer_count))
+                    counts.append(Depth(name, depth=declared.message_count, consumers=declared.consumer_count))
                 except ChannelNotFoundEntity:
-                    counts.append(Depth(name, None, None))
+                    counts.append(Depth(name, depth=None, consumers=None))
                 else:
                     await channel.close()
     except (AMQPError, TimeoutError) as error:

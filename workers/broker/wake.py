@@ -33,18 +33,14 @@ async def call_relays(amqp_url: str, has_new_work: asyncio.Event) -> None:
             try:
                 channel = await publishing.open()
                 raw_channel = await channel.get_underlay_channel()
+                # If the connection is lost, the AMQP library cancels this task. That is raised as BrokerAway instead.
                 with translate_cancellation():
                     await raw_channel.basic_publish(
                         b"", exchange=_EXCHANGE, routing_key=_ROUTING_KEY, timeout=_PUBLISH_SECONDS
                     )
                 await asyncio.sleep(_SIGNAL_INTERVAL_SECONDS)
-            except (
-                BrokerAway,
-                Misconfigured,
-                AMQPError,
-                OSError,
-                RuntimeError,
-            ):  # The relays report an outage themselves.
+            except (BrokerAway, Misconfigured, AMQPError, OSError, RuntimeError):
+                # The relays report an outage themselves.
                 await publishing.close()
                 await asyncio.sleep(_RETRY_SECONDS)
     finally:

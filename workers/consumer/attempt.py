@@ -109,6 +109,7 @@ class Wait:
     @property
     def is_retry(self) -> bool:
         """Return whether the message waits because an attempt failed. The next one comes soon, so there is no interim reply."""
+        # ``RETRIED`` has the codes for a write conflict and for a bug in a handler.
         return self.code in RETRIED
 
 
@@ -136,7 +137,7 @@ class PreparedMessage(NamedTuple):
 
 def build_dead_letter_reason(error: Permanent) -> Reason:
     """Convert a permanent error into the reason for a dead letter."""
-    return Reason(error.code, error.text, error.field, error.faults, is_senders_mistake=True)
+    return Reason(error.code, error.text, field=error.field, faults=error.faults, is_senders_mistake=True)
 
 
 def check_poison_message(attempt: Attempt) -> Dead | None:
@@ -147,7 +148,9 @@ def check_poison_message(attempt: Attempt) -> Dead | None:
 
 def decide_after_crashes(attempts: int) -> Dead:
     """Return the decision about a message that crashed the process in each attempt."""
-    return Dead(Reason("ends_the_process", f"The process exited during each of {attempts} attempts."), attempts)
+    return Dead(
+        Reason("ends_the_process", f"The process exited during each of {attempts} attempts."), attempts=attempts
+    )
 
 
 def decide_after_failure(error: Exception, attempt: Attempt, now: datetime, policy: Policy) -> Wait | Dead:
@@ -156,18 +159,20 @@ def decide_after_failure(error: Exception, attempt: Attempt, now: datetime, poli
     A permanent error makes it a dead letter immediately. Any other error is a bug or a write conflict, so the message is
     retried with exponential backoff until it runs out of attempts. A private message (a query about a patient) is never stored
     for a retry (rule 111).
+
+    The policy's ``retry_seconds`` is the first delay, and its ``defer_days`` is the longest time that a message may wait.
     """
     assert not isinstance(error, OUTAGE_ERRORS)
     failures = attempt.failures
     if isinstance(error, Permanent):
-        return Dead(build_dead_letter_reason(error), failures)
+        return Dead(build_dead_letter_reason(error), attempts=failures)
     code = "conflict" if isinstance(error, Conflict) else "handler_failed"
     if is_private(attempt.envelopes[0].kind):
         text = f"Processing failed with {type(error).__name__}. Send the request again with a new message_id."
-        return Dead(Reason(code, text, place=find_code_location(error)), failures)
+        return Dead(Reason(code, text, place=find_code_location(error)), attempts=failures)
     if failures >= policy.retry_attempts_max:
         text = f"Processing failed {failures} times, most recently with {type(error).__name__}."
-        return Dead(Reason(code, text, place=find_code_location(error)), failures)
+        return Dead(Reason(code, text, place=find_code_location(error)), attempts=failures)
     return Wait(
         code,
         f"Processing failed with {type(error).__name__}.",
@@ -191,7 +196,7 @@ def decide_after_defer(
     gives_up_at = attempt.gives_up_at or now + timedelta(days=policy.defer_days)
     if now >= gives_up_at:
         text = f"{outcome.text} The prerequisite had not arrived by {format_datetime(gives_up_at)}."
-        return Dead(Reason(outcome.code, text), attempt.number)
+        return Dead(Reason(outcome.code, text), attempts=attempt.number)
     earlier_attempts = max(attempt.number - 1, 0)
     delay = timedelta(seconds=min(policy.defer_seconds * 2**earlier_attempts, _DEFER_DELAY_SECONDS_MAX))
     return Wait(
@@ -209,4 +214,6 @@ def wait_behind_earlier_messages(prerequisite: str, now: datetime, policy: Polic
     """Let a message wait behind earlier ones with the same prerequisite. It is due when they are gone."""
     text = "Earlier messages are waiting for the same prerequisite."
     gives_up_at = now + timedelta(days=policy.defer_days)
-    return Wait("in_line", text, now + CHECK_AGAIN, gives_up_at, waits_for=prerequisite, is_ordered=True)
+    return Wait(
+        "in_line", text, due_at=now + CHECK_AGAIN, gives_up_at=gives_up_at, waits_for=prerequisite, is_ordered=True
+    )

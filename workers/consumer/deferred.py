@@ -1,4 +1,7 @@
-"""Process deferred messages when they are due. They wait in the store for a retry, a prerequisite or an operator's replay."""
+"""Process deferred messages when they are due. They wait in the store for a retry, a prerequisite or an operator's replay.
+
+``StoreAway``, a ``Transient`` error, means that the database is temporarily unavailable.
+"""
 
 from __future__ import annotations
 
@@ -52,6 +55,7 @@ class DeferredProcessor:
         attempt = Attempt(
             [message.envelope], received_at=message.handed_in_at, number=message.attempts, deferred=message
         )
+        # A database timeout is stored as a failure of this message, and is not raised as an outage.
         await process_or_fail(self.processor, attempt)
 
     async def _lease(self) -> Deferred | None:

@@ -108,6 +108,7 @@ class OutcomeWriter:
             await self._refuse_reused_id(item._replace(envelope=envelope.with_reused_id()))
             return
         was_accepted = original.state == "done"
+        # The reply to a read-only query is not stored, so its handler runs again.
         if was_accepted and item.message is not None and handlers()[envelope.kind].reply.is_read_only:
             await self._run_handler(envelope.kind, [(original.seq, item)])
             return
@@ -148,6 +149,7 @@ class OutcomeWriter:
         if message is None:
             return True
         handler = handlers()[message.kind]
+        # A reply gives access if it has private data or signs a user in.
         if not handler.gives_access(message):
             return True
         prepared = item.decision if isinstance(item.decision, Refuse) else item.prepared
@@ -194,7 +196,9 @@ class OutcomeWriter:
                 changes += email_changes((outgoing.key for outgoing in context.outgoing), audit_key)
             await self._write_outcome(seq, item, outcome, changes)
         if has_shared_entry and bulk_recorder.changes:
-            self._audit_entries.append(audit.AuditEntry("pmp", kind, "done", changes=bulk_recorder.changes))
+            self._audit_entries.append(
+                audit.AuditEntry(actor="pmp", act=kind, outcome="done", changes=bulk_recorder.changes)
+            )
 
     def _build_context(self, seq: int, item: PreparedMessage, tx: Transaction) -> HandlerContext[Any, Any]:
         return HandlerContext(
@@ -217,8 +221,11 @@ class OutcomeWriter:
         match outcome:
             case Done():
                 self.summary.outcomes.append((envelope.kind, "done"))
+                # ``brings`` lists the prerequisites that this message has created.
                 self._new_prerequisites.update(outcome.brings)
-                self._audit_entries.append(build_audit_entry(envelope, item.message, "done", changes, outcome.record))
+                self._audit_entries.append(
+                    build_audit_entry(envelope, item.message, "done", changes, record=outcome.record)
+                )
                 self._reply_to_accepted(seq, item, outcome)
             case Refuse(code):
                 self._audit_entries.append(build_audit_entry(envelope, item.message, f"refused {code}", changes))
@@ -241,8 +248,9 @@ class OutcomeWriter:
                 self._first_waiting[wait.waits_for] = min(seq, self._first_waiting.get(wait.waits_for, seq))
         self.summary.outcomes.append((envelope.kind, "waiting"))
         self.summary.has_new_work = True
-        self._outcomes.append(InboxOutcome(seq, "waiting", None))
+        self._outcomes.append(InboxOutcome(seq, state="waiting", answer=None))
         await deferred.put(
+            # The envelope is the undecoded message, which is stored whole for its next attempt.
             self.tx,
             seq=seq,
             envelope=envelope,
@@ -256,6 +264,7 @@ class OutcomeWriter:
             is_ordered=wait.is_ordered,
             code_location=wait.place,
         )
+        # The attempt log is the history of a message that operators see.
         await attempt_log.add(
             self.tx,
             envelope.key,
@@ -272,7 +281,7 @@ class OutcomeWriter:
         """Store a dead letter, and tell the sender why. It is left open for an operator unless the sender must correct it."""
         is_refused = needs_correction(envelope, dead.reason, self.programme)
         state: Literal["refused", "dead"] = "refused" if is_refused else "dead"
-        self._audit_entries.append(build_audit_entry(envelope, None, f"{state} {dead.reason.code}"))
+        self._audit_entries.append(build_audit_entry(envelope, message=None, outcome=f"{state} {dead.reason.code}"))
         self._reject(seq, envelope, state, dead.reason)
         await dead_letters.put(
             self.tx,
@@ -292,8 +301,8 @@ class OutcomeWriter:
             await self.answer_duplicate(item)
             return
         text = "This message_id was already used for a message with different content. Use a new message_id."
-        reason = Reason("message_id_reused", text, "message_id", is_senders_mistake=True)
-        await self._write_outcome(claimed[item.envelope.key], item, Dead(reason, self.attempt.number))
+        reason = Reason("message_id_reused", text, field="message_id", is_senders_mistake=True)
+        await self._write_outcome(claimed[item.envelope.key], item, Dead(reason, attempts=self.attempt.number))
 
     def _reply_to_accepted(self, seq: int, item: PreparedMessage, outcome: Done) -> None:
         """Arrange the reply to an accepted message, as its handler's reply policy says."""
@@ -317,7 +326,7 @@ class OutcomeWriter:
     def _reject(self, seq: int, envelope: Envelope, state: Literal["refused", "dead"], reason: Refuse | Reason) -> None:
         self.summary.outcomes.append((envelope.kind, state))
         reply = answers.rejected(envelope, "refused" if state == "refused" else "failed", reason)
-        self._outcomes.append(InboxOutcome(seq, state, reply))
+        self._outcomes.append(InboxOutcome(seq, state=state, answer=reply))
         self._stage_reply(seq, envelope, reply)
 
     async def _repeat_interim_reply(self, seq: int, envelope: Envelope) -> None:

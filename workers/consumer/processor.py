@@ -3,6 +3,10 @@
 An *attempt* is a group of messages that share one transaction. If it fails, each message is processed alone, so that a bad one
 does not block the others. The *inbox* is the table of all received messages, which detects duplicates. The *journal* is an
 optional RabbitMQ stream with a change record for each commit, from which a restored backup is brought up to date.
+
+An *envelope* is an undecoded message, and its ``kind`` is the message type. A handler may have a ``prepare`` function for slow
+work, such as hashing a password, and a ``read_first`` function that loads what ``prepare`` needs from the database. The
+decision ``Wait`` defers a message, and ``Dead`` makes it a dead letter.
 """
 
 from __future__ import annotations
@@ -140,7 +144,7 @@ class Processor:
         """Step 3: run the handlers, answer duplicates and write all outcomes."""
         if claim is None:
             return Summary()
-        writer = OutcomeWriter(tx, self.programme, attempt, now, claim.inbox_numbers.anyone_waits)
+        writer = OutcomeWriter(tx, self.programme, attempt, now, anyone_waits=claim.inbox_numbers.anyone_waits)
         await writer.handle_claimed(claim.recorded, claim.inbox_numbers)
         for message in claim.unrecorded:
             await handle_unrecorded(tx, message, self.programme, now, writer.summary)
@@ -149,14 +153,14 @@ class Processor:
 
     async def _commit(self, attempt: Attempt, write: Callable[[Transaction, datetime], Awaitable[Summary]]) -> Summary:
         """Step 4: run ``write`` in a transaction and commit it. Return when the journal has the change, too."""
-        await self._journal.catch_up()
+        await self._journal.catch_up()  # This raises while earlier commits cannot be written to the journal.
         now = self.clock()
         started = time.monotonic()
         start_read_ahead = read_ahead.during_commit(self._decode, len(attempt.envelopes))
 
         async def transaction(tx: Transaction) -> tuple[Summary, EncryptedChangeRecords | None]:
             summary = await write(tx, now)
-            change_records = await self._journal.seal_within(tx)
+            change_records = await self._journal.seal_within(tx)  # This encrypts and stores the changed rows.
             start_read_ahead()  # The next batch is decoded while this one waits for the disk.
             return summary, change_records
 
@@ -215,6 +219,7 @@ class Processor:
         unlisted_senders = authorized.may_be_added(envelope.sender for envelope in envelopes)
         if unlisted_senders:
             active_senders = await self.store.read(lambda tx: publishers.select_active(tx, unlisted_senders))
+            # This updates the cache: of the senders that were looked up, only the active ones are authorized.
             authorized.learn(unlisted_senders, active_senders)
 
     async def _prepare_message(self, envelope: Envelope, attempt: Attempt) -> PreparedMessage:
@@ -229,6 +234,7 @@ class Processor:
             return PreparedMessage(envelope, message)
         read_first = handler.read_first
         snapshot = None if read_first is None else await self.store.read(lambda tx: read_first(tx, message))
+        # A sealed field is one that the sender has encrypted. Earlier releases used another format for them.
         has_secrets = bool(sealed_fields(type(message)))
         is_from_before_upgrade = has_secrets and await attempt.source.is_from_before_upgrade(self.store)
         context = PrepareContext(

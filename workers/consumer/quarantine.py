@@ -2,6 +2,9 @@
 
 A redelivered message is suspect because it may have crashed the previous process. Its attempts are counted in the store, so that
 it becomes a dead letter if it keeps doing so. The messages of a batch that timed out are also retried one by one.
+
+An *envelope* is an undecoded message, and its ``key`` is the sender and the message ID. The *inbox* table has a row for each
+processed message. ``StoreAway`` means that the database is temporarily unavailable.
 """
 
 from __future__ import annotations
@@ -57,7 +60,7 @@ class Quarantine:
         for is_redelivered, group in groupby(deliveries, lambda delivery: delivery.is_redelivered):
             envelopes = [delivery.envelope for delivery in group]
             if not is_redelivered:
-                await self.run(Attempt(envelopes, self.processor.clock()))
+                await self.run(Attempt(envelopes, received_at=self.processor.clock()))
                 continue
             for envelope in envelopes:
                 await self._process_alone(envelope)
@@ -70,6 +73,7 @@ class Quarantine:
         except StoreTooSlow:
             for envelope in attempt.envelopes:
                 with self.limit():
+                    # This stores another timeout as a failure of the message, instead of raising it.
                     await process_or_fail(self.processor, replace(attempt, envelopes=[envelope]))
 
     async def _process_alone(self, envelope: Envelope) -> None:
@@ -77,7 +81,7 @@ class Quarantine:
             inbox_row = await self.processor.store.read(lambda tx: inbox.find_message(tx, *envelope.key))
             is_duplicate = inbox_row is not None
             number = 1 if is_duplicate else await self._count_attempt(envelope)
-        await self.run(Attempt([envelope], self.processor.clock(), number, is_counted=True))
+        await self.run(Attempt([envelope], received_at=self.processor.clock(), number=number, is_counted=True))
         self._numbers.pop(envelope.key, None)
 
     async def _count_attempt(self, envelope: Envelope) -> int:

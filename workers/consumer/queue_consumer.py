@@ -158,6 +158,7 @@ class QueueConsumer(Consumer):
                 await self._connect_and_consume()
             except _CONNECTION_ERRORS as error:
                 log.warning("connection_lost", queue=self._settings.queue, error=type(error).__name__)
+                # ``cause`` is set if something else, such as a database outage, blocks the queue.
                 if not self.deliveries.cause:  # RabbitMQ has taken the batch back, so it no longer waits here.
                     self.deliveries.advance()
                 failed_connections = 0 if self.consuming.is_set() else failed_connections + 1
@@ -171,7 +172,7 @@ class QueueConsumer(Consumer):
             except Misconfigured as error:  # The login worked before, so the broker may be restarting.
                 log.error("broker_refuses_us", queue=self._settings.queue, reason=str(error))
             except Exception as error:  # noqa: BLE001 - a bug: nothing is acknowledged, so RabbitMQ delivers again
-                self.deliveries.fail(error)
+                self.deliveries.fail(error)  # An alert about a stalled queue will name this error.
                 retry_seconds = await self._failures.record(self._component, error)  # This returns the backoff.
             finally:
                 self.other_readers = 0
@@ -181,6 +182,7 @@ class QueueConsumer(Consumer):
     async def _connect_and_consume(self) -> None:
         buffer = DeliveryBuffer(self._settings.held_bytes, self._settings.body_bytes_max)
         connection = await open_connection(self._url, name=f"pmp {self._settings.queue}", intake=buffer)
+        # If the connection is lost, the AMQP library cancels this task. That is raised as BrokerAway instead.
         with translate_cancellation():
             try:
                 await self._consume(connection, buffer)
@@ -203,6 +205,7 @@ class QueueConsumer(Consumer):
         connection.close_callbacks.add(on_close)
         channel.close_callbacks.add(on_close)
         raw_channel = await channel.get_underlay_channel()
+        # The connection puts deliveries straight into the buffer, so this callback is never called.
         await raw_channel.basic_consume(
             self._settings.queue, _refuse_delivery, consumer_tag=_CONSUMER_TAG, arguments=dict(self._settings.arguments)
         )

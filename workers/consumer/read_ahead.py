@@ -6,6 +6,9 @@ This is only a cache. A message that is missing from it is decoded when its own 
    so the layers in between need not pass it along.
 2. At the end of its transaction, the processor calls the function from ``during_commit``, which decodes the waiting deliveries.
 3. In the next batch, the processor finds those messages with ``decoded``.
+
+A ``Delivered`` is a raw AMQP delivery, an ``Envelope`` has its sanitized properties and undecoded body, and a ``Message`` is
+the decoded and validated body.
 """
 
 from __future__ import annotations

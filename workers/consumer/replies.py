@@ -48,9 +48,11 @@ async def send_replies(summary: Summary, store: Store, send: Callable[[Envelope,
         policy = handlers()[context.envelope.kind].reply
         with _log_lost_reply(context.envelope):
             if result is None and (build_result := policy.build_result) is not None:
+                # A query that is known to be slow gets a longer time limit.
                 with long_reads(policy.is_slow(context.message)):
                     result = await store.read(lambda tx: build_result(replace(context, tx=tx)))
-            await send(context.envelope, accepted(context.envelope, Done(result)))
+            reply_json = accepted(context.envelope, Done(result))
+            await send(context.envelope, reply_json)
 
     if summary.private_answers:  # They run concurrently, so that they wait for the store only once.
         await asyncio.gather(*starmap(reply, summary.private_answers))

@@ -98,6 +98,7 @@ class DeferredRow(Redelivery):
     def __init__(self, row: Deferred) -> None:
         super().__init__(row.lost_attempts)
         self._row = row
+        # ``RETRIED`` has the codes for a write conflict and for a bug in a handler.
         self.follows_failure = row.code in RETRIED
         self.gives_up_at = row.gives_up_at
         self.waits_for = row.waits_for
@@ -111,7 +112,7 @@ class DeferredRow(Redelivery):
         """Lock the deferred row, and reset the existing inbox row to the state of a newly claimed one."""
         if not await deferred.lock(tx, self._row):
             return None
-        await inbox.settle(tx, self._row.seq, "done", None, now)
+        await inbox.settle(tx, self._row.seq, state="done", answer=None, now=now)
         claimed = Claimed({self._row.envelope.key: self._row.seq})
         claimed.anyone_waits = True  # Other deferred messages may be waiting behind this one.
         return claimed

@@ -105,10 +105,11 @@ class StallCheck:
         unknown_readers = await self._check_readers()
         for queue, description in unknown_readers.items():
             stall_by_queue[queue] = stall_by_queue[queue] or description
+        # Each result is stored under the text form of its alert key, which names this process as HOST:PID.
         machine = self.failures.machine
-        await self.failures.report(AlertKey("disk_full", "database", machine).text, disk_failure)
+        await self.failures.report(AlertKey("disk_full", subject="database", machine=machine).text, disk_failure)
         for queue, stall in stall_by_queue.items():
-            await self.failures.report(AlertKey("queue_stalled", queue, machine).text, stall)
+            await self.failures.report(AlertKey("queue_stalled", subject=queue, machine=machine).text, stall)
         return 0
 
     async def _check_readers(self) -> dict[str, str]:

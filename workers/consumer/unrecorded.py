@@ -48,12 +48,13 @@ async def handle_unrecorded(
         programme=programme,
         now=now,
         message=item.message,
-        prepared=item.prepared,
+        prepared=item.prepared,  # This is the result of the handler's work before the transaction.
         envelope=envelope,
         seq=0,  # The message has no row in the inbox.
         received_at=now,
     )
     (outcome,) = await handlers()[envelope.kind].handle_all([context])
+    # ``Defer`` asks to wait for something, and ``outgoing`` has the emails and events that the handler wants to send.
     if isinstance(outcome, Defer) or context.outgoing:
         raise RuntimeError(f"{envelope.kind} leaves no record, so it can neither wait nor send anything.")
     if isinstance(outcome, Done):

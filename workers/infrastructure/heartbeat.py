@@ -48,6 +48,7 @@ class Heartbeat:
         now = self.clock()
         counts = metrics.read_counts()
         for queue, is_consuming in self.consuming().items():
+            # This is a Prometheus gauge.
             metrics.CONSUMING.labels(queue).set(is_consuming)
             last_consumed_at = self._last_consumed.get(queue)
             # A time in the future means that the clock was set back.
@@ -60,7 +61,7 @@ class Heartbeat:
             version=version,
             started_at=self._started_at,
             seen_at=now,
-            queues=self._last_consumed,
+            queues=self._last_consumed,  # Each queue has the last time at which it was being consumed.
             is_stopped=self._is_stopped,
         )
         await self.store.write(lambda tx: flow.write_heartbeat(tx, process, counts - self._stored))

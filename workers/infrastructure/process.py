@@ -1,4 +1,7 @@
-"""Start a process, wait for its database (the store), and exit when a handler is stuck."""
+"""Start a process, wait for its database (the store), and exit when a handler is stuck.
+
+``StoreAway`` means that the database is locked or temporarily unavailable.
+"""
 
 from __future__ import annotations
 
@@ -80,7 +83,8 @@ async def open_migrated_store(
             nonlocal is_new
             async with AsyncExitStack() as attempt_cleanup:
                 store = await attempt_cleanup.enter_async_context(open_store())
-                is_new = is_new or not await store.read(age.applied_migrations)  # another process may make them first
+                # A database without applied migrations is new. Ask before migrating, and remember that across retries.
+                is_new = is_new or not await store.read(age.applied_migrations)
                 await store.migrate()
                 if is_new:
                     await store.write(identity.flag_as_created)
@@ -120,7 +124,7 @@ class _Times(NamedTuple):
 class Watchdog:
     """Ends the process when a handler takes too long. It runs in a thread, because the event loop itself may be stuck.
 
-    Only this works forevery cause: an endless loop, a native call, a dead disk. RabbitMQ then delivers the messages again, and
+    Only this works for every cause: an endless loop, a native call, a dead disk. RabbitMQ then delivers the messages again, and
     each is handled alone. After its counted attempts a message is a dead letter.
 
     Its clock stands still while the process gets no CPU, because no message is to blame for that.

@@ -115,7 +115,7 @@ async def run_until_stopped(
         Misconfigured: trying again cannot help. After any other error the loop waits and tries again.
     """
     woken = wake_signal.subscribe() if wake_signal else asyncio.Event()
-    component = AlertKey(COMPONENT_FAILS, f"service {name}", failures.machine).text
+    component = AlertKey(alert=COMPONENT_FAILS, subject=f"service {name}", machine=failures.machine).text
     transient_errors = 0
     while not stopping.is_set():
         woken.clear()

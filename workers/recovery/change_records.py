@@ -7,6 +7,10 @@ large set of changes spans several records, which are restored together or not a
 
 To seal a record is to encrypt it, and the result is called a box. Boxes stay in the database until RabbitMQ has
 confirmed them.
+
+A head's ``note_no`` and ``note_id`` are the number and ID of that record. Its ``format`` is the number of schema migrations
+when the triggers were created, or 0 without triggers, and ``migrations`` is the current number. ``StoreAway`` and
+``BrokerAway`` mean that the database or RabbitMQ is temporarily unavailable.
 """
 
 from __future__ import annotations
@@ -232,7 +236,7 @@ class ChangeRecordWriter(Journal):
         self._confirmed = confirmed
         await journal.delete_records(tx, confirmed)
         unconfirmed = [] if head.note_no == confirmed else await journal.list_records(tx)
-        lines = await changes.take(tx)
+        lines = await changes.take(tx)  # This removes and returns one page of captured changes.
         is_new_chain = not head.note_id  # A chain gets its first record even if nothing has changed.
         if not lines and not is_new_chain:
             return unconfirmed
@@ -248,7 +252,7 @@ class ChangeRecordWriter(Journal):
         now = self.clock()
         for start in range(0, len(compressed), ROWS_BYTES_MAX):
             end = start + ROWS_BYTES_MAX
-            note = ChangeRecord(
+            record = ChangeRecord(
                 no=head.note_no + 1,
                 note_id=secrets.token_hex(12),
                 after=head.note_id,
@@ -256,10 +260,10 @@ class ChangeRecordWriter(Journal):
                 is_last=end >= len(compressed),
                 rows=bytes(compressed[start:end]),
             )
-            box = note.sealed(self.keys)
-            unconfirmed.append((note.no, box))
-            await journal.add_record(tx, note.no, box)
-            head = replace(head, note_no=note.no, note_id=note.note_id, noted_at=now)
+            box = record.sealed(self.keys)
+            unconfirmed.append((record.no, box))
+            await journal.add_record(tx, record.no, box)
+            head = replace(head, note_no=record.no, note_id=record.note_id, noted_at=now)
         await journal.move_head(tx, head)
         return unconfirmed
 

@@ -81,7 +81,7 @@ class JournalSurvey:
         async def handle(batch: Sequence[Delivered]) -> None:
             # The end mark was just set. Later, the queues would also hold messages that this survey never sees.
             if self._depths is None and self.chain.backup.note_id:
-                self._depths = {queue.name: queue.depth or 0 for queue in await depths(amqp_url, None)}
+                self._depths = {queue.name: queue.depth or 0 for queue in await depths(amqp_url, management=None)}
             await self._handle(batch)
 
         return await _read(self.processor, amqp_url, machine, since, handle)
@@ -116,8 +116,8 @@ class JournalSurvey:
         for envelope, delivery in zip(envelopes, deliveries, strict=True):
             if envelope.key in new_keys:
                 self._routing_keys[envelope.key] = delivery.routing_key
-        for note in filter(_is_note, batch):
-            self.chain.add(note.body)
+        for delivery in filter(_is_note, batch):
+            self.chain.add(delivery.body)
 
 
 async def _find_new_keys(processor: Processor, envelopes: Sequence[Envelope]) -> set[Key]:
@@ -212,7 +212,8 @@ class Replay:
             self._replayed[envelope.key] = sanitize_kind(envelope.kind)
             if envelope.sent_at is None:
                 self._without_time.add(envelope.key)
-            deliveries.append(Delivery(envelope, self.is_careful))
+            # A message that is flagged as redelivered is processed in its own transaction.
+            deliveries.append(Delivery(envelope, is_redelivered=self.is_careful))
         await self._quarantine.process(deliveries)
 
     def _choose_replay_time(self, envelope: Envelope) -> datetime:
@@ -234,10 +235,10 @@ async def is_ahead(processor: Processor, amqp_url: str, machine: str, keys: Mapp
 
     def inspect_note(box: bytes) -> None:
         nonlocal newest_number, is_last_unreadable
-        note = ChangeRecord.opened(box, keys)
-        is_last_unreadable = note is None  # Only the last one counts: an earlier one may have a retired key.
-        if note is not None:
-            newest_number = max(newest_number, note.no)
+        record = ChangeRecord.opened(box, keys)
+        is_last_unreadable = record is None  # Only the last one counts: an earlier one may have a retired key.
+        if record is not None:
+            newest_number = max(newest_number, record.no)
 
     if not await _read_notes(processor, amqp_url, machine, head.noted_at, inspect_note):
         return None
@@ -258,6 +259,7 @@ async def refuse_unrecovered_backup(
     if not keys:  # then no change record can be read, and none is written
         return
     store = processor.store
+    # ``chain.backup`` is the database's newest change record. ``note_id`` is its ID and ``noted_at`` is its time.
     with await RecoveryChain.after(store, keys) as chain:
         took_over_at = (await store.read(identity.get)).began_at
         last_recovery_at = await store.read(journal.last_finding_at)
@@ -270,6 +272,7 @@ async def refuse_unrecovered_backup(
                     await _read_notes(processor, amqp_url, machine, chain.backup.noted_at or settled_until, chain.add)
         except (Transient, TimeoutError):
             log.warning("journal_not_compared", reason="the journal could not be read to its end")
+        # The database is behind if there are records that follow its own, or later ones (strays) beyond a gap.
         is_behind = chain.has_notes or chain.has_strays(settled_until, processor.clock())
         if is_behind and (await store.read(journal.head)).note_id == chain.backup.note_id:
             raise Misconfigured(
@@ -280,21 +283,21 @@ async def refuse_unrecovered_backup(
 
 async def _has_journal(amqp_url: str) -> bool:
     """Ask without publishing, so that an alarm of the broker does not delay a site without a journal."""
-    notes = JournalPublisher(amqp_url)
+    publisher = JournalPublisher(amqp_url)
     try:
-        return await notes.send(b"")
+        return await publisher.send(b"")
     finally:
-        await notes.close()
+        await publisher.close()
 
 
 async def _read_notes(
-    processor: Processor, amqp_url: str, machine: str, noted_at: datetime | None, on_note: Callable[[bytes], None]
+    processor: Processor, amqp_url: str, machine: str, noted_at: datetime | None, on_record: Callable[[bytes], None]
 ) -> bool:
-    """Call ``on_note`` with each encrypted record from the time ``noted_at`` on. Return False if there is no journal."""
+    """Call ``on_record`` with each encrypted record from the time ``noted_at`` on. Return False if there is no journal."""
 
     async def handle(batch: Sequence[Delivered]) -> None:
         for delivery in filter(_is_note, batch):
-            on_note(delivery.body)
+            on_record(delivery.body)
 
     since = noted_at - _CLOCK_SKEW if noted_at else None
     return await _read(processor, amqp_url, machine, since, handle)
@@ -323,11 +326,15 @@ async def _read(
 ) -> bool:
     """Pass the journal to ``handle`` in batches, up to its current end. Return False if there is no journal."""
     end_id = f"{machine} {processor.clock().isoformat()}"
-    async with connected(amqp_url, 10.0) as connection, connection.channel(on_return_raises=True) as channel:
+    async with (
+        connected(amqp_url, timeout_seconds=10.0) as connection,
+        connection.channel(on_return_raises=True) as channel,
+    ):
         end_marker = aio_pika.Message(
             b"", type=END_MARKER_TYPE, message_id=end_id, delivery_mode=aio_pika.DeliveryMode.PERSISTENT
         )
         try:
+            # ``JOURNAL`` is the name of the stream. The message is returned as unroutable if the stream does not exist.
             await channel.default_exchange.publish(end_marker, JOURNAL)
         except PublishError:
             return False

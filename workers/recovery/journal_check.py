@@ -6,6 +6,10 @@ checkpoint (a mark): an empty message near the end of the journal, with the numb
 
 While a connection lasts, the broker has not lost power, so it is enough to find the checkpoint. On a new connection,
 the records after the checkpoint are read too.
+
+``note_no`` is the number of a change record, and the *head* is the database's newest one. The head's ``format`` is the schema
+version for which changes are captured, or 0 if they are not. The *coverage* is the stored state of this check: the head, the
+checkpoint and the last backup. ``BrokerAway`` means that RabbitMQ is temporarily unavailable.
 """
 
 from __future__ import annotations
@@ -40,6 +44,7 @@ class JournalCheck:
 
     amqp_url: str = field(repr=False)
     notes: ChangeRecordWriter
+    """Publishes the change records. Its ``is_on`` says whether this site has a journal."""
     failures: FailureTracker
     _connection: AbstractConnection | None = None
     _is_new_connection: bool = True
@@ -76,12 +81,13 @@ class JournalCheck:
             except (BrokerAway, Misconfigured):  # the intake check reports this
                 return {}
             self._is_new_connection = True
-        marks = JournalCheckpoints(self._connection)
+        checkpoints = JournalCheckpoints(self._connection)
         is_confirming = False
         try:
-            await marks.publish()
+            # This appends an empty message, and waits for RabbitMQ's confirm.
+            await checkpoints.publish()
             is_confirming = True
-            await self._verify_journal(marks)
+            await self._verify_journal(checkpoints)
         except NoJournal:
             await self.close()
             await self.notes.stop()
@@ -96,50 +102,53 @@ class JournalCheck:
             return {_UNREADABLE: str(error)}
         return {}
 
-    async def _verify_journal(self, marks: JournalCheckpoints) -> None:
+    async def _verify_journal(self, checkpoints: JournalCheckpoints) -> None:
         """Look for lost records, move the checkpoint to the end of the journal, and store the results."""
         state = await self.notes.store.read(coverage.read)
-        old_mark = state.mark
-        if old_mark is not None and old_mark.note_no == state.head.note_no:
+        old_checkpoint = state.mark
+        if old_checkpoint is not None and old_checkpoint.note_no == state.head.note_no:
             is_idle = True  # Nothing was committed since the last check, so the checkpoint can stay.
-            new_mark = old_mark
+            new_checkpoint = old_checkpoint
         else:
             is_idle = False
-            new_mark = await marks.place(self._publish_notes)
+            # This publishes the pending change records, and then a new checkpoint after them.
+            new_checkpoint = await checkpoints.place(self._publish_notes)
 
         lost_number = 0  # the number of the newest lost record
-        if old_mark is not None:
-            last_to_read = new_mark.note_no if self._is_new_connection else old_mark.note_no
-            lost_number = await marks.find_newest_lost_record(old_mark, last_to_read, self.notes.keys)
+        if old_checkpoint is not None:
+            last_to_read = new_checkpoint.note_no if self._is_new_connection else old_checkpoint.note_no
+            lost_number = await checkpoints.find_newest_lost_record(old_checkpoint, last_to_read, self.notes.keys)
         if lost_number:
-            new_mark = await marks.place(self._publish_notes)
+            new_checkpoint = await checkpoints.place(self._publish_notes)
             if not self._is_new_connection:  # The records after the old checkpoint were not read, so any may be lost.
-                lost_number = new_mark.note_no
+                lost_number = new_checkpoint.note_no
 
-        if new_mark != old_mark:
-            await self._store_checkpoint(old_mark, new_mark, lost_number, schema_version=state.head.format)
+        if new_checkpoint != old_checkpoint:
+            await self._store_checkpoint(old_checkpoint, new_checkpoint, lost_number, schema_version=state.head.format)
         self._is_new_connection = False
         if state.backup and not is_idle and not lost_number:
-            await self._verify_backup_is_reached(marks, state.backup)
+            await self._verify_backup_is_reached(checkpoints, state.backup)
 
     async def _store_checkpoint(
-        self, old_mark: Checkpoint | None, new_mark: Checkpoint, lost_number: int, *, schema_version: int
+        self, old_checkpoint: Checkpoint | None, new_checkpoint: Checkpoint, lost_number: int, *, schema_version: int
     ) -> None:
         """Store the new checkpoint and any loss, unless another process has moved the checkpoint meanwhile."""
 
         async def move_checkpoint(tx: Transaction) -> None:
-            expected_mark = old_mark
-            if lost_number and (await coverage.read(tx)).mark == old_mark:
+            expected_checkpoint = old_checkpoint
+            if lost_number and (await coverage.read(tx)).mark == old_checkpoint:
                 await coverage.record_loss(tx, lost_number)
-                expected_mark = None  # Recording a loss clears the stored checkpoint.
-            await coverage.move_checkpoint(tx, expected_mark, new_mark, format_=schema_version, now=self.notes.clock())
+                expected_checkpoint = None  # Recording a loss clears the stored checkpoint.
+            await coverage.move_checkpoint(
+                tx, expected_checkpoint, new_checkpoint, format_=schema_version, now=self.notes.clock()
+            )
 
         await self.notes.store.write(move_checkpoint)
 
-    async def _verify_backup_is_reached(self, marks: JournalCheckpoints, backup: Backup) -> None:
+    async def _verify_backup_is_reached(self, checkpoints: JournalCheckpoints, backup: Backup) -> None:
         """Store it if the journal has dropped the records that directly follow the last backup."""
         offset = backup.offset
-        if offset is not None and not backup.is_outgrown and await marks.has_dropped(offset):
+        if offset is not None and not backup.is_outgrown and await checkpoints.has_dropped(offset):
             await self.notes.store.write(lambda tx: coverage.record_outgrown(tx, offset))
 
     async def _publish_notes(self) -> int:
@@ -158,14 +167,17 @@ async def check_journal(store: Store, amqp_url: str, keys: Mapping[str, bytes]) 
     """
     state = await store.read(coverage.read)
     is_capturing_changes = bool(state.head.format)
+    # ``is_given_up`` means that an operator has chosen to run without a journal.
     if not is_capturing_changes or state.is_given_up:
         return True
     confirmed_number = await store.read(coverage.newest_confirmed)
     async with connected(amqp_url, ANSWER_SECONDS) as connection:
-        marks = JournalCheckpoints(connection)
+        checkpoints = JournalCheckpoints(connection)
         try:
-            await marks.publish()
-            lost_number = await marks.find_newest_lost_record(state.mark, confirmed_number, keys) if state.mark else 0
+            await checkpoints.publish()
+            lost_number = (
+                await checkpoints.find_newest_lost_record(state.mark, confirmed_number, keys) if state.mark else 0
+            )
         except NoJournal:
             return False
     if lost_number:

@@ -42,13 +42,13 @@ class JournalCheckpoints:
 
     async def publish(self) -> str:
         """Append a checkpoint, and return its ID when RabbitMQ has confirmed it."""
-        mark_id = secrets.token_hex(12)
-        mark = Message(b"", type=END_MARKER_TYPE, message_id=mark_id, delivery_mode=DeliveryMode.PERSISTENT)
+        checkpoint_id = secrets.token_hex(12)
+        checkpoint = Message(b"", type=END_MARKER_TYPE, message_id=checkpoint_id, delivery_mode=DeliveryMode.PERSISTENT)
         async with _translate_errors(), asyncio.timeout(ANSWER_SECONDS):
             channel = await self.connection.channel(on_return_raises=True)
-            await channel.default_exchange.publish(mark, JOURNAL)
+            await channel.default_exchange.publish(checkpoint, JOURNAL)
             await channel.close()  # after an error this could hang, so the caller closes the connection
-        return mark_id
+        return checkpoint_id
 
     async def place(self, publish_notes: Callable[[], Awaitable[int]]) -> Checkpoint:
         """Publish and return a new checkpoint.
@@ -57,11 +57,10 @@ class JournalCheckpoints:
         confirmed.
         """
         async with self._reading("next") as next_message:
-            note_no = (
-                await publish_notes()
-            )  # after the reading has begun, so all later change records follow the offset
-            mark_id = await self.publish()
-            return Checkpoint(mark_id, _read_offset(await next_message()), note_no)
+            # The reading has already begun, so all later change records follow the offset.
+            note_no = await publish_notes()
+            checkpoint_id = await self.publish()
+            return Checkpoint(message_id=checkpoint_id, offset=_read_offset(await next_message()), note_no=note_no)
 
     async def find_newest_lost_record(self, mark: Checkpoint, note_no: int, keys: Mapping[str, bytes]) -> int:
         """Look for the checkpoint, and for the change records after it up to the number ``note_no``.
@@ -69,21 +68,22 @@ class JournalCheckpoints:
         Return the number of the newest lost record, or 0 if none is lost. If the checkpoint itself is missing, the
         journal was truncated before it or declared again, so any record may be lost.
         """
-        is_mark_found = False
+        is_checkpoint_found = False
         missing_numbers = set(range(mark.note_no + 1, note_no + 1))
         async with self._reading(mark.offset) as next_message:
             end_id = await self.publish()  # A stream never ends, so this message shows where to stop.
-            while missing_numbers or not is_mark_found:
+            while missing_numbers or not is_checkpoint_found:
                 message = await next_message()
                 if message.routing_key != JOURNAL:  # a copy of a sender's message
                     continue
                 if message.message_id == end_id:
-                    return max(missing_numbers) if is_mark_found else max(note_no, mark.note_no)
+                    return max(missing_numbers) if is_checkpoint_found else max(note_no, mark.note_no)
                 if message.message_id == mark.message_id:
-                    is_mark_found = True
+                    is_checkpoint_found = True
                 if message.type == CHANGE_RECORD_TYPE and missing_numbers:
-                    if note := ChangeRecord.opened(message.body, keys):
-                        missing_numbers.discard(note.no)
+                    # ``opened`` decrypts a record, or returns None if no key fits. ``no`` is the record's number.
+                    if record := ChangeRecord.opened(message.body, keys):
+                        missing_numbers.discard(record.no)
                     else:  # another machine has a newer key, which is no loss
                         missing_numbers.remove(min(missing_numbers))
         return 0
@@ -126,6 +126,7 @@ def _read_offset(message: AbstractIncomingMessage) -> int:
 @asynccontextmanager
 async def _translate_errors() -> AsyncIterator[None]:
     try:
+        # If the connection is lost, the AMQP library cancels this task. That is raised as BrokerAway instead.
         with translate_cancellation():
             yield
     except PublishError as error:

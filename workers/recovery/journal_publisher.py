@@ -44,6 +44,7 @@ class JournalPublisher:
         )
         try:
             channel = await self._channel.open()
+            # If the connection is lost, the AMQP library cancels this task. That is raised as BrokerAway instead.
             with translate_cancellation():
                 if box:
                     raw_channel = await channel.get_underlay_channel()

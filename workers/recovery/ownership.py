@@ -5,6 +5,9 @@ Without this, one start with an unmounted disk or a mistyped ``PMP_STORE`` would
 The database (the store) and the virtual host both keep the same random ID. The copy in RabbitMQ is called the host's
 mark. A database ``is_created`` if it has no ID and was created only because none was found. It ``is_used`` if it has
 received a message.
+
+``finding`` takes the name of a check in ``findings.toml``, its subject, and values for its text. ``BrokerAway`` means that
+RabbitMQ is temporarily unavailable.
 """
 
 from __future__ import annotations
@@ -35,11 +38,11 @@ class HostState:
 
 async def inspect_host(amqp_url: str) -> HostState:
     """Return the state of the virtual host. Read it before the store: whoever marks a host has stored the ID first."""
-    async with aclosing(DatabaseMarker(amqp_url)) as mark:
-        owner = await mark.read()
+    async with aclosing(DatabaseMarker(amqp_url)) as marker:
+        owner = await marker.read()
     if owner is not None:
         return HostState(owner)
-    return HostState(None, sum(queue.depth or 0 for queue in await depths(amqp_url, None)))
+    return HostState(None, sum(queue.depth or 0 for queue in await depths(amqp_url, management=None)))
 
 
 def find_mismatch(database: StoreIdentity, host: HostState) -> Finding | None:
@@ -142,8 +145,10 @@ async def move_host(store: Store, amqp_url: str, *, operator: Operator, reason: 
     """
 
     async def record_claim(tx: Transaction) -> str:
+        # This stores the new ID only if the database has none, and returns the ID that it has now.
         store_id = await identity.propose(tx, new_id())
         if not (await identity.get(tx)).is_used:
+            # Store when this new database took over, because the journal before that time is not its own.
             await identity.begin(tx, now)
         await record_operator_action(
             tx, "host claimed", f"database {store_id}", operator=operator, reason=reason, now=now
@@ -151,9 +156,9 @@ async def move_host(store: Store, amqp_url: str, *, operator: Operator, reason: 
         return store_id
 
     store_id = await store.write(record_claim)  # first, so that no move lacks its audit entry
-    async with aclosing(DatabaseMarker(amqp_url)) as mark:
-        await mark.remove()
-        if await mark.claim(store_id) != store_id:
+    async with aclosing(DatabaseMarker(amqp_url)) as marker:
+        await marker.remove()
+        if await marker.claim(store_id) != store_id:
             raise MarkRefused(
                 "A process that uses another database is still running on this virtual host. Stop that process and try again."
             )

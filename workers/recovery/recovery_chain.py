@@ -6,6 +6,9 @@ newest record that the backup already contains.
 
 For example, if the head is B and the journal has A, B, C and D, each naming the one before it, then C and D are restored. If C
 is missing, D does not descend from the backup, so nothing is restored and a finding reports the gap.
+
+A record's ``no``, ``note_id`` and ``noted_at`` are its number, ID and time. ``is_last`` is false if its rows continue in the
+next record. A ``RecoveryFinding`` has a code and a sentence for the operator.
 """
 
 from __future__ import annotations
@@ -94,33 +97,33 @@ class RecoveryChain:
         """Take the next change record of the journal. A change record may come more than once."""
         if not box:
             return
-        note = ChangeRecord.opened(box, self.keys)
-        if note is None:
+        record = ChangeRecord.opened(box, self.keys)
+        if record is None:
             self._unreadable += 1
-        elif note.note_id in self._following:
+        elif record.note_id in self._following:
             return
-        elif note.note_id == self.backup.note_id:
+        elif record.note_id == self.backup.note_id:
             self._reach_backup()
-        elif self._descends_from_backup(note):
+        elif self._descends_from_backup(record):
             self._reach_backup()
-            self._spool(note, box)
-        elif note.no > self.backup.note_no:
-            self._strays[note.note_id] = note.noted_at
+            self._spool(record, box)
+        elif record.no > self.backup.note_no:
+            self._strays[record.note_id] = record.noted_at
         elif not self.reaches_backup:
-            self._earlier.append(note.note_id)
-        elif note.after in self._foreign or note.note_id not in self._earlier:
-            self._foreign[note.note_id] = note.noted_at
+            self._earlier.append(record.note_id)
+        elif record.after in self._foreign or record.note_id not in self._earlier:
+            self._foreign[record.note_id] = record.noted_at
 
-    def _descends_from_backup(self, note: ChangeRecord) -> bool:
-        follows_backup = bool(note.after) and note.after == self.backup.note_id
-        return follows_backup or note.after in self._following
+    def _descends_from_backup(self, record: ChangeRecord) -> bool:
+        follows_backup = bool(record.after) and record.after == self.backup.note_id
+        return follows_backup or record.after in self._following
 
-    def _spool(self, note: ChangeRecord, box: bytes) -> None:
+    def _spool(self, record: ChangeRecord, box: bytes) -> None:
         offset = self._file.tell()
         size = self._file.write(box)
-        self._following[note.note_id] = _SpooledNote(replace(note, rows=b""), offset, size)
-        if note.is_last:
-            self._tip = note.note_id
+        self._following[record.note_id] = _SpooledNote(replace(record, rows=b""), offset, size)
+        if record.is_last:
+            self._tip = record.note_id
 
     def _reach_backup(self) -> None:
         if not self.reaches_backup:  # whatever came before is older than the backup
@@ -133,9 +136,9 @@ class RecoveryChain:
         path: list[ChangeRecord] = []
         note_id = self._tip
         while note_id in self._following:  # Walk back from the tip to the backup.
-            note = self._following[note_id].note
-            path.append(note)
-            note_id = note.after
+            record = self._following[note_id].note
+            path.append(record)
+            note_id = record.after
         path.reverse()
         findings = self._describe_losses(path)
         if not path:
@@ -162,6 +165,7 @@ class RecoveryChain:
         if self.backup.noted_at and backup_coverage:
             await coverage.record_backup(tx, backup_coverage, self.backup.noted_at)
             await coverage.clear_checkpoint(tx)
+        # ``take`` removes and returns a page of the changes that the database's triggers have captured.
         in_backup: set[str] = set()
         while lines := await changes.take(tx):
             in_backup.update(lines)
@@ -170,6 +174,7 @@ class RecoveryChain:
             new_lines = [line for line in lines if line not in in_backup]
             in_backup.difference_update(lines)
             await changes.apply(tx, tables, new_lines)
+        # The restored rows have their own IDs, so the database's sequences must continue after them.
         await changes.advance_sequences(tx, tables)
         await changes.start_capturing(tx)
         last = path[-1]
@@ -184,12 +189,12 @@ class RecoveryChain:
         for header in path:
             spooled = self._following[header.note_id]
             self._file.seek(spooled.offset)
-            note = ChangeRecord.opened(self._file.read(spooled.size), self.keys)
-            assert note is not None
-            text = partial_line + decompressor.decompress(note.rows)
+            record = ChangeRecord.opened(self._file.read(spooled.size), self.keys)
+            assert record is not None
+            text = partial_line + decompressor.decompress(record.rows)
             *lines, partial_line = text.split(b"\n")
             yield [line.decode() for line in lines]
-            if note.is_last:
+            if record.is_last:
                 decompressor = zlib.decompressobj()
 
     def _describe_losses(self, path: Sequence[ChangeRecord]) -> list[RecoveryFinding]:
@@ -218,9 +223,9 @@ class RecoveryChain:
                 "Add the missing key and restore again."
             )
             findings.append(RecoveryFinding("unreadable_notes", text))
-        restored_ids = {note.note_id for note in path}
+        restored_ids = {record.note_id for record in path}
         skipped = [spooled.note for spooled in self._following.values() if spooled.note.note_id not in restored_ids]
-        other_branch_times = [note.noted_at for note in skipped if note.is_last]
+        other_branch_times = [record.noted_at for record in skipped if record.is_last]
         if other_branch_times:
             text = (
                 "Two databases were started from this backup. The one with the most recent changes was restored. "

@@ -58,7 +58,7 @@ class HandoverLog:
         self._committing: asyncio.Task[PmpError | None] | None = None
 
     def hold(self, numbers: Iterable[int]) -> None:
-        """Remember the leased emails. ``renewing`` keeps their leases until each is settled or released."""
+        """Remember the leased emails. ``keep_renewing_leases`` keeps them until each is settled or released."""
         self._held = set(numbers)
 
     async def mark(self, number: int) -> None:
@@ -149,8 +149,10 @@ class HandoverLog:
 
         async def write_group(tx: Transaction) -> set[int]:
             await outbox.settle_all(tx, group.outcomes, self._leased_by, now)
+            # The corrected emails get their last attempt back, and are due again.
             await outbox.undo_attempts(tx, group.corrections)
             await outbox.release_all(tx, group.released, self._leased_by)
+            # This sets the marks, and returns the numbers of the emails on which this process still has the lease.
             return await outbox.hand_over_all(tx, tuple(group.marks), self._leased_by, until)
 
         try:
@@ -161,7 +163,7 @@ class HandoverLog:
                     marked.set_exception(error)
             return error
         else:
-            count_outgoing("mail", (outcome.state for outcome in group.outcomes))
+            count_outgoing("mail", (outcome.state for outcome in group.outcomes))  # This updates the metrics.
             for number, marked in group.marks.items():
                 if not marked.done():
                     marked.set_result(until if number in still_leased else None)

@@ -3,6 +3,10 @@
 A *notice* is one outbox row, with a template (``name``), its variables (``facts``) and a row number (``no``). Several notices to
 one recipient may be combined into one email. An email is *handed over* just before the final SMTP step, so that after a crash we
 know which emails may have been sent. To *settle* a notice is to store its result and end its lease.
+
+A ``SendingOutcome`` has a notice's row number, its new state, its attempt count, the time of its next attempt, and an
+explanation. The state "due" means that it is tried again, "held" that it waits for an operator, and "unknown" that it may have
+been sent. The transport reports a ``Temporary`` failure or a permanent one (``Refused``), with the SMTP ``code`` and ``reply``.
 """
 
 from __future__ import annotations
@@ -143,7 +147,7 @@ class MailSender:
         if backoff_seconds > _SLEEP_MAX_SECONDS:
             return 0
         await asyncio.sleep(backoff_seconds)
-        self._pace.rests_until = None
+        self._pace.rests_until = None  # The backoff is over.
         now = self.clock()
         await self.store.write(lambda tx: outbox.expire_leases(tx, now))
         await self._resend_or_hold(now)
@@ -156,6 +160,7 @@ class MailSender:
                 leased_until=now + timedelta(seconds=self.lease_seconds),
                 leased_by=self.leased_by,
                 limit=lease_limit,
+                # Emails with these templates are leased before all others.
                 first=self._priority_templates,
             )
         )
@@ -169,6 +174,7 @@ class MailSender:
         batch = self._build_batch(leased)
         renewing = asyncio.create_task(self.handovers.keep_renewing_leases())
         try:
+            # ``most`` is the configured maximum of concurrent sends.
             concurrency = min(self._pace.most, len(batch.waiting))
             senders = (self._run_sender(batch) for _ in range(concurrency))
             failures = await asyncio.gather(*senders, self._yield_to_urgent(batch), return_exceptions=True)
@@ -242,6 +248,7 @@ class MailSender:
         emails: dict[object, list[LeasedMessage]] = defaultdict(list)
         for notice in leased:
             template = self._find_template(notice.name)
+            # ``listed_in`` names the template that combines several notices of this type into one email.
             summary_template = template is not None and template.listed_in
             email_key = (summary_template, notice.destination.casefold()) if summary_template else notice.no
             emails[email_key].append(notice)
@@ -393,9 +400,10 @@ class MailSender:
     def _slow_down(self, refused: LeasedMessage, batch: _Batch) -> None:
         """Lower the concurrency after a site-wide refusal. If no other send is running, back off."""
         self._pace.record_refusal(self.clock())
+        # ``in_work`` is the number of sends in progress.
         if self._pace.in_work:
             return
-        self._pace.rest(self.clock())
+        self._pace.rest(self.clock())  # This begins a backoff period.
         if refused.name in self._priority_templates:
             # This email would be first in every batch. Only trying an ordinary one shows whether this one is the cause.
             batch.skip(self._priority_templates)

@@ -39,6 +39,7 @@ class PrivateAnswers:
             PermissionError: ``reply_to`` names the queue of another user.
         """
         is_legacy = envelope.sender in self._legacy
+        # The check returns the reason why the sender may not use this queue, or None.
         if refusal := check_reply_queue(envelope.reply_to, envelope.sender, is_legacy=is_legacy):
             log.warning("not_published", kind=envelope.kind, reason=refusal)
             raise PermissionError(refusal)
@@ -53,6 +54,7 @@ class PrivateAnswers:
             delivery_mode=aio_pika.DeliveryMode.NOT_PERSISTENT,
         )
         channel = await self._channel.open()
+        # If the connection is lost, the AMQP library cancels this task. That is raised as BrokerAway instead.
         with translate_cancellation():
             await channel.default_exchange.publish(
                 message, envelope.reply_to, mandatory=False, timeout=_PUBLISH_SECONDS

@@ -6,6 +6,9 @@ An outbox row's ``channel`` is its type ("event" or "answer"), not an AMQP chann
 All messages of one call are settled in one transaction. If the process is killed before that, they are published again with the
 same ``message_id``, so receivers can detect the duplicates. Groups of 100 were 25 to 45% slower: the confirms arrive together,
 and each additional commit only adds waiting time.
+
+A ``SendingOutcome`` has the row's number (``no``), its new state, its attempt count, the time of its next attempt, and that
+explanation. ``BrokerAway`` means that RabbitMQ is temporarily unavailable.
 """
 
 from __future__ import annotations
@@ -173,6 +176,7 @@ class OutboxPublisher:
         # A direct reply-to is not a queue. RabbitMQ would return a mandatory message although it has delivered it.
         is_mandatory = is_answer and not leased.destination.startswith(_DIRECT_REPLY)
         try:
+            # If the connection is lost, the AMQP library cancels this task. That is raised as BrokerAway instead.
             with translate_cancellation():
                 await exchange.publish(message, leased.destination, mandatory=is_mandatory, timeout=_CONFIRM_SECONDS)
         except Exception as error:  # noqa: BLE001 - one message must not stop the others

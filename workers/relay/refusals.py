@@ -8,6 +8,9 @@ For example, emails to A and B get "550 5.7.1" and are treated as refused. When 
 B become due again. An email that keeps being refused while others are accepted in between is eventually blamed after all.
 
 An email is a sequence of *notices*, which are the outbox rows that it combines.
+
+The server's refusal is either ``Temporary`` or permanent (``Refused``). A notice's ``no`` is its row number, and its
+``destination`` is the recipient's address.
 """
 
 from __future__ import annotations
@@ -63,6 +66,7 @@ class Refusals:
 
     def judge(self, notices: Sequence[LeasedMessage], refusal: Temporary | Refused) -> SiteWideRefusal | None:
         """Classify the refusal of an email. Return None if it concerns this email alone."""
+        # The transport sets ``is_about_site`` if the SMTP step or the code already shows that all our emails are affected.
         if isinstance(refusal, Temporary) and refusal.is_about_site:
             return SiteWideRefusal()
         first_notice = notices[0]

@@ -130,7 +130,9 @@ def _check_series(
         return _discard(reminder, "the same reminder was already sent today", now)
     if any(entry.leased_by not in (None, leased_by) for entry in series):
         reason = "delayed: another relay is working on an earlier reminder"
-        return SendingOutcome(reminder.no, "due", reminder.attempts, now + _EARLIER_REMINDER_DELAY, reason)
+        return SendingOutcome(
+            reminder.no, state="due", attempts=reminder.attempts, due_at=now + _EARLIER_REMINDER_DELAY, reply=reason
+        )
     return None
 
 
@@ -142,6 +144,7 @@ async def _load_current_facts(
     facts = reminder.facts
     is_from_earlier_day = key["position"] < today.isoformat()
     match reminder.name:
+        # This lists a prescriber's patients whose prescription histories are due for review.
         case "review.due_digest":
             return await refresh_review_reminder(tx, owner, facts, today, policy)
         case "credential.expiring":
@@ -152,6 +155,7 @@ async def _load_current_facts(
             is_true = not is_from_earlier_day and await account_reminders.is_password_expiring(tx, owner, facts, today)
         case "account.password_expired":
             is_true = await account_reminders.is_password_expired(tx, owner, facts)
+        # A supervisor must confirm the list of delegates who may act on their behalf.
         case "delegate.roster_due":
             is_true = await account_reminders.is_roster_unconfirmed(tx, owner, today, policy)
         case "registration.reminder":
@@ -162,4 +166,6 @@ async def _load_current_facts(
 
 
 def _discard(reminder: LeasedMessage, reason: str, now: datetime) -> SendingOutcome:
-    return SendingOutcome(reminder.no, "discarded", reminder.attempts, now, f"not sent: {reason}")
+    return SendingOutcome(
+        reminder.no, state="discarded", attempts=reminder.attempts, due_at=now, reply=f"not sent: {reason}"
+    )

@@ -21,7 +21,7 @@ _GOLDEN_RATIO_FRACTION = 0.6180339887498949
 
 
 def add_jitter(delay: timedelta, seed: int) -> timedelta:
-    """Lengthen a delay by up to 50%, depending on the seed ``seed``. The golden ratio spreads consecutive seeds evenly."""
+    """Lengthen a delay by up to 50%, depending on the seed. The golden ratio spreads consecutive seeds evenly."""
     fraction = (seed - 1) * _GOLDEN_RATIO_FRACTION % 1
     return delay * (1 + fraction / 2)
 

@@ -1,6 +1,8 @@
 """Run the integrity check, `pmp prove`, every night. A lease in the store decides which machine does it.
 
 A night is done only when the check has stored its result. If it is interrupted, the lease expires and the check starts again.
+
+The log and the table of scheduled job runs (``sweep_runs``) call this check "proof".
 """
 
 from __future__ import annotations

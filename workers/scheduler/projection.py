@@ -49,7 +49,8 @@ _BACKLOG_MAX = 70_000  # Records and reviews that are sorted together. This limi
 _PATIENTS_RECOMPUTED_AT_ONCE = 200
 _PATIENTS_FLAGGED_AT_ONCE = 2000
 _LATE_MESSAGES_AT_ONCE = 50
-_NUMBER_PAIRS = 200  # Pairs of DEA number and NPI that are matched with accounts in one transaction.
+_NUMBER_PAIRS = 200
+"""Pairs of DEA number and National Provider Identifier (NPI) that are matched with accounts in one transaction."""
 _UNPROJECTED_ROWS_AT_ONCE = 500  # Each of these rows nearly fills a page of the database, so few are deleted at once.
 _PAUSE_FACTOR = 9  # While messages arrive, the search for duplicates gets a tenth of the time. Nobody waits for it.
 _PAUSE_STEP_SECONDS = 0.5  # New records must not wait for the whole pause.
@@ -59,6 +60,7 @@ class _State(NamedTuple):
     """What the database says about the projection at the start of a step."""
 
     progress: Progress
+    """Its ``passed_seq`` is the cursor, and ``rebuild_to`` is the last message of a running rebuild, or None."""
     horizon: Horizon
     """The newest message, and the transactions that may still commit an older one."""
     late_seqs: Sequence[int]
@@ -120,6 +122,8 @@ class TreatmentsProjection:
     async def _project(self, state: _State) -> int:
         """Read new and late messages, and recompute stale patients. Return how much was done."""
         progress = state.progress
+        # The cursor is the last message that was read. During a rebuild, ``rebuild_to`` is the last one that must be read
+        # again.
         cursor = progress.passed_seq
         has_new_messages = cursor < self._safe_seq
         is_rebuilding = progress.rebuild_to is not None and cursor < progress.rebuild_to
@@ -257,6 +261,7 @@ class TreatmentsProjection:
         await self._add_number_pairs(backlog)
         for name_variants in backlog.identities():
             await self._write(partial(identities.add_identities, rows=name_variants))
+        # The backlog yields what it has read in portions that each fit into one transaction.
         for records, reviews in backlog.new():
             if is_rebuilding:
                 await self._write(partial(treatments.add_records, records=records))
@@ -276,6 +281,7 @@ class TreatmentsProjection:
 
     async def _rematch_prescribers(self) -> None:
         """Match all stored prescriber numbers with accounts again, before every patient is recomputed."""
+        # Paging begins before the first pair. A pair has a prescriber's number, such as a DEA number, and the NPI.
         after = ("", "")
         while pairs := await self.store.read(partial(prescriber_numbers.list_pairs, after=after, limit=_NUMBER_PAIRS)):
             await self._write(partial(prescriber_numbers.rematch_page, after=after, limit=_NUMBER_PAIRS))
@@ -338,6 +344,7 @@ class TreatmentsProjection:
 
     async def _delete_orphaned_missed_reviews(self) -> None:
         """Delete the missed reviews that no course of treatment lists any longer."""
+        # Paging begins before the first missed review, whose key has three parts.
         after = ("", "", "")
         while page := await self.store.read(partial(treatments.missed_page, after=after, limit=_PAGE_RECORDS)):
             orphans = [missed_review for missed_review, has_course in page.items() if not has_course]

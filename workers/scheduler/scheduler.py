@@ -6,6 +6,10 @@ and events) into the outbox. A ``ChoreSweep`` deletes old rows once a day.
 A sweep reads outside the write transaction, and its results are written in short steps. A run counts as done when its last step
 is committed. Until then any machine may run it too, because the outbox drops duplicate emails, and each change checks that it
 is still due. So a crash leaves no lock that somebody must wait for.
+
+A sweep's ``at`` is its scheduled time of day, and ``notices`` is its function. In the log and the database, ``notices`` is a
+count of notifications. ``tx.run`` and ``tx.row`` execute named SQL statements. ``programme`` has the settings of the state's
+monitoring program, and its ``policy`` has the deadlines, thresholds and time zone.
 """
 
 from __future__ import annotations
@@ -109,6 +113,7 @@ class Scheduler:
         the end of that day and has no notification yet.
         """
         stopping = stopping or asyncio.Event()
+        # Queries in this block get a longer time limit.
         with long_reads():
             match sweep:
                 case Sweep():
@@ -187,9 +192,8 @@ class Scheduler:
     async def _run_daily_sweep(self, sweep: Sweep, on: date, stopping: asyncio.Event) -> int | None:
         if await self.store.read(lambda tx: sweep_runs.has_run(tx, sweep.name, on)):
             return None
-        if (
-            sweep.catches_up
-        ):  # It counts missed days from its last complete run, so interrupted runs are finished first.
+        if sweep.catches_up:
+            # Such a sweep covers the days since its last complete run, so interrupted runs are finished first.
             interrupted_days = await self.store.read(lambda tx: sweep_runs.list_interrupted_dates(tx, sweep.name, on))
             for day in interrupted_days:
                 await self._run_for_day(sweep, day, stopping)
@@ -211,7 +215,7 @@ class Scheduler:
     async def _write_daily_step(self, tx: Transaction, sweep: Sweep, on: date, step: Step) -> int:
         """Write one step of a daily run, and return the number of notifications of all its steps so far."""
         # An empty step comes first, because it locks the run's row and so waits for the step of another machine.
-        await sweep_runs.add_step(tx, sweep.name, on, 0)
+        await sweep_runs.add_step(tx, sweep.name, on, notices=0)
         if step.is_last:
             is_open = await self._claim_run(tx, sweep, on)
         else:
@@ -219,7 +223,7 @@ class Scheduler:
         if not is_open:
             raise _CompletedElsewhere
         count = await self._write_step(tx, sweep, on, step)
-        total = await sweep_runs.add_step(tx, sweep.name, on, count)
+        total = await sweep_runs.add_step(tx, sweep.name, on, notices=count)
         if step.is_last:
             await sweep_runs.end_steps(tx, sweep.name, on)
             await self._finish_run(tx, sweep, on, total)
@@ -231,6 +235,7 @@ class Scheduler:
         today = self.programme.policy.local_date(now)
         slot = format_db_timestamp(sweep.slot(now))
         latest_plausible_time = format_db_timestamp(now + _CLOCK_SKEW_MAX)
+        # The statements ignore a stored run that is later than the parameter "unbelievable".
         run_parameters = {"sweep": sweep.name, "slot": slot, "unbelievable": latest_plausible_time}
 
         async def write_interval_step(tx: Transaction, step: Step, earlier_count: int) -> int:

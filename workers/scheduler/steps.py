@@ -44,10 +44,12 @@ async def plan_steps(
 
     Another run may repeat any step but the last. So a message without a deduplication key waits for the last step.
     """
+    # Each query gets its own read-only snapshot. The sweep adds its writes to ``context.changes``, as functions to run later.
     context = ReadingContext(tx=SnapshotPerQuery(store), programme=programme, now=now)
     keyed: list[OutgoingMessage] = []
     unkeyed: list[OutgoingMessage] = []
     try:
+        # A page is a list of the emails and events that the sweep wants to send.
         async for page in run_in_pages(sweep, context):
             keyed += [message for message in page if message.key is not None]
             unkeyed += [message for message in page if message.key is None]

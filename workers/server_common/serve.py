@@ -150,6 +150,7 @@ async def serve(
         config.ssl = certificate
     server = _Server(config)
     serving = asyncio.create_task(server.serve(sockets=[listening]))
+    # This task ends when the process stops, and fails if the listening socket is closed before that.
     stop = asyncio.create_task(until_stopped_or_closed(listening, stopping))
     try:
         await asyncio.wait([serving, stop], return_when=asyncio.FIRST_COMPLETED)

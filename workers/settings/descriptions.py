@@ -57,14 +57,22 @@ def describe_settings(settings: Settings) -> Sequence[SettingDescription]:
             value = format_value(name, getattr(settings, name))
             rows.append(
                 SettingDescription(
-                    f"PMP_{name.upper()}", value, find_origin((name,), file_values), info.description or ""
+                    name=f"PMP_{name.upper()}",
+                    value=value,
+                    source=find_origin((name,), file_values),
+                    meaning=info.description or "",
                 )
             )
     for name, info in Policy.model_fields.items():
         variable = f"PMP_PROGRAMME__{name.upper()}"
         value = format_value(name, getattr(settings.programme, name))
         rows.append(
-            SettingDescription(variable, value, find_origin(("programme", name), file_values), info.description or "")
+            SettingDescription(
+                name=variable,
+                value=value,
+                source=find_origin(("programme", name), file_values),
+                meaning=info.description or "",
+            )
         )
     return rows
 

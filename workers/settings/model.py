@@ -317,6 +317,7 @@ class Settings(WebSettings):
     @field_validator("sealing_keys", "report_keys")
     @classmethod
     def _validate_encryption_keys(cls, keys: dict[str, SecretStr]) -> dict[str, SecretStr]:
+        # The prefix "sealing-" marks a report key that was derived from a sealing key.
         for key_id, key in keys.items():
             if not re.fullmatch("(sealing-)?[A-Za-z0-9_-]{1,64}", key_id):
                 raise ValueError("a key ID can contain only letters, digits, - and _")

@@ -1,7 +1,7 @@
 """Show an SFTP client one virtual folder, named after the US state, into which it can only upload.
 
 Uploads go to the spool, a directory in which they wait until the spool publisher (``courier``) has sent them to RabbitMQ. An
-``Upload`` is still being written, and an ``SpoolEntry`` has been closed. An entry with a temporary name, such as ``a.dat.part``,
+``Upload`` is still being written, and a ``SpoolEntry`` has been closed. An entry with a temporary name, such as ``a.dat.part``,
 is not complete until the client renames it.
 
 No path from a client reaches the disk. Some clients report success even though ``close`` failed, so everything that can be
@@ -66,7 +66,7 @@ class UploadFolder(asyncssh.SFTPServer):
         submitted: dict[str, SpoolEntry],
     ) -> None:
         super().__init__(channel)
-        self._intake = intake
+        self._services = intake
         self._spool = intake.spool
         self._owner = owner
         self._submitted = submitted
@@ -83,7 +83,9 @@ class UploadFolder(asyncssh.SFTPServer):
             self._refuse()
         name = self._file_name(path)
         try:
-            await self._intake.courier.connection_of(self._owner.user)
+            # This opens the user's connection to RabbitMQ. ``Transient`` means an outage, and any other ``PmpError`` a rejected
+            # login.
+            await self._services.courier.connection_of(self._owner.user)
         except Transient:
             raise SFTPFailure("The server cannot accept files right now. Please try again later.") from None
         except PmpError:
@@ -95,7 +97,7 @@ class UploadFolder(asyncssh.SFTPServer):
         if not pflags & asyncssh.FXF_TRUNC and (earlier or appends_to_submitted):
             raise SFTPFailure("Uploads cannot be resumed. Please upload the entire file again.")
         upload = self._spool.begin(self._owner, name)
-        self._size_limits[upload] = self._intake.limits.file_unpacked_bytes_max
+        self._size_limits[upload] = self._services.limits.file_unpacked_bytes_max
         self._submitted.pop(name, None)
         if earlier is not None:
             self._spool.remove(earlier)
@@ -105,7 +107,7 @@ class UploadFolder(asyncssh.SFTPServer):
         """Write a chunk of a file. After one failure the file is never sent, although clients still close it."""
         upload = cast(Upload, file_obj)
         if offset == 0 and is_archive(data):  # An archive cannot be compressed further, so the lower limit applies.
-            self._size_limits[upload] = self._intake.limits.file_bytes_max
+            self._size_limits[upload] = self._services.limits.file_bytes_max
         had_failed = upload.has_failed
         upload.has_failed = True  # This stays set if anything below raises.
         if max(offset + len(data), upload.size_bytes) > self._size_limits[upload]:
@@ -122,6 +124,7 @@ class UploadFolder(asyncssh.SFTPServer):
         """Store a file durably before replying. asyncssh also calls this when a session breaks, and then the file is dropped."""
         upload = cast(Upload, file_obj)
         try:
+            # An upload is whole if every write succeeded and left no gap.
             if self.is_answering and upload.is_whole:
                 self._accept(await self._spool.commit(upload))
                 return
@@ -193,7 +196,7 @@ class UploadFolder(asyncssh.SFTPServer):
         """List the state's folder, or the client's own files in it."""
         absolute_path = _normalize_path(path)
         if absolute_path == b"/":
-            yield SFTPName(self._intake.state.encode(), b"", self._folder_attributes())
+            yield SFTPName(self._services.state.encode(), b"", self._folder_attributes())
         elif self._is_state_folder(absolute_path):
             for name, file in self._visible_files().items():
                 yield SFTPName(name.encode(), b"", self._attributes(file))
@@ -229,7 +232,7 @@ class UploadFolder(asyncssh.SFTPServer):
         if len(self._submitted) > _NAMES_MAX:
             oldest_name = next(iter(self._submitted))
             del self._submitted[oldest_name]
-        self._intake.courier.wake(entry.owner.user)
+        self._services.courier.wake(entry.owner.user)
 
     def _reserve(self, entry: SpoolEntry) -> None:
         self._reserved_ids.add(entry.id)
@@ -260,17 +263,19 @@ class UploadFolder(asyncssh.SFTPServer):
         return name
 
     def _is_state_folder(self, normal_path: bytes) -> bool:
-        return normal_path.upper() == f"/{self._intake.state}".encode().upper()
+        return normal_path.upper() == f"/{self._services.state}".encode().upper()
 
     def _wrong_folder_error(self) -> SFTPPermissionDenied:
-        return SFTPPermissionDenied(f"Upload files to the /{self._intake.state} folder. No other folder is available.")
+        return SFTPPermissionDenied(
+            f"Upload files to the /{self._services.state} folder. No other folder is available."
+        )
 
     def _folder_attributes(self) -> SFTPAttrs:
-        seconds = int(self._intake.now().timestamp())
+        seconds = int(self._services.now().timestamp())
         return SFTPAttrs(size=0, permissions=stat.S_IFDIR | 0o700, atime=seconds, mtime=seconds)
 
     def _attributes(self, file: SpoolEntry | Upload) -> SFTPAttrs:
-        seconds = int((file.stored_at if isinstance(file, SpoolEntry) else self._intake.now()).timestamp())
+        seconds = int((file.stored_at if isinstance(file, SpoolEntry) else self._services.now()).timestamp())
         return SFTPAttrs(size=file.size_bytes, permissions=stat.S_IFREG | 0o600, atime=seconds, mtime=seconds)
 
 

@@ -61,7 +61,7 @@ class _Client(asyncssh.SSHServer):
     """One connection. The base class refuses every kind of forwarding."""
 
     def __init__(self, intake: UploadServices, clients: Mapping[str, KeyClient], connections: _Connections) -> None:
-        self._intake = intake
+        self._services = intake
         self._clients = clients
         self._connections = connections
         self._address = ""
@@ -96,7 +96,8 @@ class _Client(asyncssh.SSHServer):
 
     async def validate_password(self, username: str, password: str) -> bool:
         try:
-            await self._intake.courier.log_in(strip_login_suffix(username), password, self._address)
+            await self._services.courier.log_in(strip_login_suffix(username), password, self._address)
+        # RabbitMQ is unavailable, or this address has had too many failed logins.
         except (Transient, TooMany) as error:
             # "Wrong password" would make a pharmacy change a password that is right.
             cause = str(error) if isinstance(error, TooMany) else "The server cannot accept files right now."
@@ -120,7 +121,7 @@ class _Client(asyncssh.SSHServer):
         broker_user = login if login in self._password_logins else self._clients[login].user
         owner = Owner(login, broker_user)
         channel = self._connection.create_server_channel(encoding=None)
-        return channel, SftpSession(UploadFolder(channel, self._intake, owner, self._submitted))
+        return channel, SftpSession(UploadFolder(channel, self._services, owner, self._submitted))
 
 
 @asynccontextmanager

@@ -137,6 +137,7 @@ def open_spool(folder: Path, bytes_max: int, now: Callable[[], datetime]) -> Ite
         folder.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
         folder.mkdir(mode=0o700, exist_ok=True)
         folder.chmod(0o700)
+        # This calls fsync on the directory, so that a new spool survives a power failure.
         sync(folder.parent)
         lock = (folder / "lock").open("a")
     except OSError as error:

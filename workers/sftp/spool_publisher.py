@@ -1,7 +1,8 @@
 """Publish the spool's complete files, each with its sender's RabbitMQ user, and report those that wait too long.
 
-The spool is the directory in which SFTP uploads wait, and an ``SpoolEntry`` is one of them. An entry is complete unless it has a
-temporary name that the client is going to change. The files have dispensation records in the ASAP format.
+The spool is the directory in which SFTP uploads wait, and a ``SpoolEntry`` is one of them. An entry is complete unless it has a
+temporary name that the client is going to change. The files have dispensation records in the format of the
+American Society for Automation in Pharmacy (ASAP).
 """
 
 from __future__ import annotations
@@ -113,6 +114,7 @@ class SpoolPublisher:
         late_complete = [entry for entry in entries if entry.is_late(now) and entry.is_complete]
         late_unfinished = [entry for entry in entries if entry.is_late(now) and not entry.is_complete]
         disk_failure = await self._spool.check_space()
+        # This publishes the server's health if it has changed or a problem persists. None clears an earlier failure.
         await self._health_reporter.note(
             complete_files=len(late_complete),
             unfinished_files=len(late_unfinished),

@@ -31,9 +31,8 @@ from workers.startup.process import Process, open_process
 
 log = structlog.get_logger("pmp")
 
-_DRAIN_SHARE = (
-    0.8  # The share of the parent's shutdown time for finishing work. The rest is for returning an unfinished file.
-)
+_DRAIN_SHARE = 0.8
+"""The share of the parent's shutdown time for finishing work. The rest is for returning an unfinished file."""
 _STDIN = 0
 _STDOUT = 1
 _STDERR = 2
@@ -68,7 +67,9 @@ async def _run_bulk_work(
         process.processor.count = report  # The parent serves the metrics, so it counts each commit.
         process.processor.wake = partial(_announce_new_work, process, report)
         work = BulkWork(process, roles)
+        # The parent sends this Unix signal when it has stored messages in the backlog table for this process.
         asyncio.get_running_loop().add_signal_handler(WAKE_BACKLOG, work.wake_backlog)
+        # Start the consumers, and then the scheduler's services.
         await process.begin(work.consumers)
         work.start()
         startup = process.start_until_exit(_finish_startup(work, report))

@@ -60,7 +60,7 @@ class BulkProcess:
         self._process = process
         self._roles = tuple(roles)
         self._command = command
-        self._alert_key = AlertKey(COMPONENT_FAILS, "bulk process", process.settings.machine).text
+        self._alert_key = AlertKey(alert=COMPONENT_FAILS, subject="bulk process", machine=process.settings.machine).text
         self._child: subprocess.Popen[bytes] | None = None
         self._state: State | None = None
         """The last report of the current child."""
@@ -150,6 +150,7 @@ class BulkProcess:
         This must not use the database, because the child may hold its write lock. A child that computes without end is
         stopped by its own watchdog.
         """
+        # The timer counts the seconds in which the child neither runs nor waits for a CPU.
         idle_timer = IdleTimer(pid, STATE_SECONDS)
         while True:
             previous_report_at = self._last_report_at

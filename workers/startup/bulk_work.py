@@ -1,7 +1,8 @@
 """Assemble the bulk work: background work for which no user is waiting.
 
-For the worker role, that is ASAP files, imports, and the backlog of single dispensation messages that were set aside in the
-database. For the scheduler role, it is the scheduled jobs, the treatments projection and the nightly integrity check.
+For the worker role, that is pharmacies' files, imports, and the backlog of single dispensation messages that were set aside in
+the database. For the scheduler role, it is the scheduled jobs, the nightly integrity check, and the treatments projection, which
+derives patients' treatments and clinical alerts from the dispensation records.
 """
 
 from __future__ import annotations
@@ -62,15 +63,16 @@ class BulkWork:
         if "scheduler" not in self._roles:
             return
         process = self._process
-        machine = process.failures.machine
+        machine = process.failures.machine  # This is the name of the process on leases, as HOST:PID.
         store = process.processor.store
-        programme = process.processor.programme
+        programme = process.processor.programme  # These are the settings of the state's monitoring program.
         clock = process.processor.clock
         scheduler = Scheduler(
             store,
             programme,
             clock,
             machine,
+            # The scheduler calls this after a run, to wake the relay that sends emails and events.
             woken=process.processor.wake,
             paused=lambda: process.pauses.parts,  # The names of the components that an operator has paused.
             is_clock_wrong=ClockCheck(process.failures).is_wrong,
@@ -79,6 +81,7 @@ class BulkWork:
         integrity_check = NightlyIntegrityCheck(store, programme.policy, clock, machine, process.stopping)
         with long_reads():  # Tasks that start in this block inherit the longer time limit for queries.
             process.start(scheduler.run(process.stopping))
+            # ``serve`` calls a function in a background loop with the given name. ``on_new_work`` also wakes it after a commit.
             process.serve("treatments", projection.run_once, on_new_work=True)
             process.serve("proof", integrity_check.run_once, poll_seconds=60.0)
 

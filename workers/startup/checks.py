@@ -1,4 +1,8 @@
-"""Start the periodic health checks of a process. A check that finds a problem raises an operator alert."""
+"""Start the periodic health checks of a process. A check that finds a problem raises an operator alert.
+
+``process.serve`` calls a function in a named background loop until the process stops. ``process.failures`` stores the problems
+that become alerts.
+"""
 
 from __future__ import annotations
 
@@ -25,6 +29,7 @@ def start_checks(process: Process, roles: Collection[str]) -> None:
     if "worker" in roles:
         process.start(_check_intake(process))
         _check_recoverability(process)
+    # This checks the configured encryption and audit keys against what the database needs.
     key_check = KeyCheck(settings, process.processor.programme.vault, failures)
     process.serve("keys", key_check.run_once, poll_seconds=CHECK_SECONDS)
     process.serve("disks", partial(check_disks, settings, roles, failures), poll_seconds=CHECK_SECONDS)

@@ -1,6 +1,6 @@
 """Build the RabbitMQ consumers of a worker.
 
-Interactive consumers handle messages for which a user waits. Bulk consumers handle ASAP files and imports. Pharmacy submissions
+Interactive consumers handle messages for which a user waits. Bulk consumers handle pharmacies' files and imports. Submissions
 are queued fairly by sender: they are first moved to a backlog table, from which each sender gets a batch in rotation.
 """
 
@@ -64,13 +64,14 @@ class ConsumerBuilder:
 
     def interactive(self, wake_backlog: Callable[[], None]) -> list[QueueConsumer]:
         """Return the consumers of all queues except the bulk queues, including those for dead letters and unrouted messages."""
+        # A family is the first word of a message type, such as ``ticket``. Each has one or more queues.
         all_queues = {queue for family in families() for queue in map_family_queues(family)}
         queues = all_queues - {RECORDS_QUEUE, *BULK_QUEUES}
         delivery_limit_reason = Reason(
             "delivery_limit", "The worker stopped too many times while processing this message."
         )
         text = "No queue accepts this message type. Check the type property and the routing key."
-        unrouted = Reason("unknown_kind", text, "type", is_senders_mistake=True)
+        unrouted = Reason("unknown_kind", text, field="type", is_senders_mistake=True)
         return [
             *(self._build_consumer(self._build_settings(queue), self._process) for queue in sorted(queues)),
             self.build_submission_consumer(RECORDS_QUEUE, turns=None, wake_backlog=wake_backlog),
@@ -94,7 +95,11 @@ class ConsumerBuilder:
         """Return the object that processes a queue's backlog, one sender's batch at a time."""
         lease_seconds = min(self.settings.lease_seconds, LEASE_SECONDS)
         return SenderBatches(
-            self._quarantine, queue, self._build_settings(queue).batch_max, lease_seconds, large_job=self.large_job
+            self._quarantine,
+            queue,
+            messages_max=self._build_settings(queue).batch_max,
+            lease_seconds=lease_seconds,
+            large_job=self.large_job,
         )
 
     def build_submission_consumer(
@@ -107,11 +112,15 @@ class ConsumerBuilder:
         limits = self._build_settings(queue)
         is_files = queue == FILES
         return ReportConsumer(
-            self.settings.amqp_url.get_secret_value(),
-            replace(limits, batch_bytes=_STORED_AT_ONCE_BYTES) if is_files else limits,
-            Intake(self.processor, queue, self._quarantine.process, wake_backlog),
-            turns,
-            self._failures,
+            amqp_url=self.settings.amqp_url.get_secret_value(),
+            settings=replace(limits, batch_bytes=_STORED_AT_ONCE_BYTES) if is_files else limits,
+            # The intake processes a delivery at once with ``process``, or stores it in the backlog through ``processor``.
+            reception=Intake(
+                processor=self.processor, queue=queue, process=self._quarantine.process, wake=wake_backlog
+            ),
+            turns=turns,
+            failures=self._failures,
+            # Only one worker at a time consumes the queue of files, so that each sender's files keep their order.
             reads_alone=is_files,
         )
 
@@ -120,7 +129,9 @@ class ConsumerBuilder:
 
         async def store(batch: Sequence[Delivered]) -> None:
             envelopes = [to_envelope(delivered) for delivered in batch]
-            await self.processor.store_decision(Attempt(envelopes, self.processor.clock(), is_counted=True), dead)
+            await self.processor.store_decision(
+                Attempt(envelopes, received_at=self.processor.clock(), is_counted=True), dead
+            )
 
         return self._build_consumer(replace(self._build_settings(queue), prefetch=50), store)
 

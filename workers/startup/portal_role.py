@@ -63,7 +63,7 @@ async def serving_portal(settings: Settings) -> AsyncIterator[None]:
     if folder_problem:
         raise Misconfigured(folder_problem)
     publisher = Publisher(url, app_id="portal", attempts_max=_PUBLISH_ATTEMPTS, sealing_key=own_settings.sealing_key)
-    app = portal_app(Site(own_settings, publisher, now))
+    app = portal_app(Site(settings=own_settings, publisher=publisher, clock=now))
     listening_socket = open_listener(settings.portal_listen, "portal")
     if listening_socket is None:
         raise Misconfigured(f"The portal cannot listen on {settings.portal_listen} (PMP_PORTAL_LISTEN).")
@@ -82,6 +82,7 @@ async def serving_portal(settings: Settings) -> AsyncIterator[None]:
                 stopping, _monitor_health(own_settings.documents, certificate, reports, stopping)
             ),
         }
+        # If a task ends early, its cause is reported to the workers under the task's name, and the process stops.
         async with supervise_all(tasks, stopping, lambda cause: reports.note(end_cause=cause)):
             yield
 
@@ -128,14 +129,23 @@ def portal_settings(settings: Settings) -> PortalSettings:
         raise Misconfigured(
             "Set PMP_PORTAL_SEALING_KEY. To get its value, run `pmp keys public` on a server that runs the workers."
         )
+    # These electronic health record systems (EHRs) may launch the portal from a patient's chart.
     ehrs = tuple(
-        Ehr(name, ehr.fhir_url, ehr.issuer, ehr.client_id, ehr.client_secret.get_secret_value(), ehr.frame_origins)
+        Ehr(
+            name=name,
+            fhir_url=ehr.fhir_url,
+            issuer=ehr.issuer,
+            client_id=ehr.client_id,
+            client_secret=ehr.client_secret.get_secret_value(),
+            frame_origins=ehr.frame_origins,
+        )
         for name, ehr in settings.portal_ehrs.items()
     )
     return PortalSettings(
         url=settings.portal_url.rstrip("/"),
         sealing_key=key,
         documents=settings.portal_documents,
+        # This is the time zone of the state's monitoring program.
         zone=settings.programme.zone,
         programme_name=settings.programme_name,
         contact_email=settings.contact_email,

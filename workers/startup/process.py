@@ -141,7 +141,7 @@ async def open_process(settings: Settings, *, machine: str | None = None) -> Asy
             database.
         BrokerAway: the database is empty, and RabbitMQ is unavailable to confirm that no other database owns the virtual host.
     """
-    # Fill these caches now, so that no transaction has to.
+    # Load the message handlers, the scheduled jobs and the holiday calendar now, so that no transaction has to.
     handlers()
     sweeps()
     settings.programme.holidays.get(now().date())
@@ -152,6 +152,7 @@ async def open_process(settings: Settings, *, machine: str | None = None) -> Asy
         store = await stack.enter_async_context(open_migrated_store(connect, settings.store_patience_seconds, prepare))
         threads = stack.enter_context(ThreadPoolExecutor(THREADS, thread_name_prefix="prepare"))
         # Replies that hold patient data are published directly, and never stored in the outbox.
+        # ``legacy`` lists the broker users that may still use reply queues named by RabbitMQ.
         private_replies = PrivateAnswers(settings.amqp_url.get_secret_value(), legacy=settings.legacy_publishers)
         stack.push_async_callback(private_replies.close)
         journal_writer = await stack.enter_async_context(_open_journal_writer(settings, store))
@@ -162,8 +163,8 @@ async def open_process(settings: Settings, *, machine: str | None = None) -> Asy
             processor=replace(processor, wake=new_work.send, send_privately=private_replies.send, notes=journal_writer),
             notes=journal_writer,
             watchdog=stack.enter_context(Watchdog(settings.handler_seconds)),
-            failures=FailureTracker(store, now, machine or settings.machine),
-            pauses=Pauses(store, ()),
+            failures=FailureTracker(store=store, clock=now, machine=machine or settings.machine),
+            pauses=Pauses(store=store, consumers=()),
             new_work=new_work,
             stopping=stack.enter_context(stop_signals(asyncio.Event())),
             stack=stack,
@@ -192,6 +193,7 @@ async def _load_secrets(settings: Settings, store: Store) -> None:
     await use_patient_secret(store)
     keys = settings.keys_of_audit()
     if keys.first_id:
+        # A key with an ID is a rotated one. Record in the audit trail where its use begins.
         await store.write(lambda tx: audit.begin_key(tx, now=now(), keys=keys))
 
 
@@ -200,7 +202,9 @@ async def _open_journal_writer(settings: Settings, store: Store) -> AsyncIterato
     url = settings.amqp_url.get_secret_value()
     journal = JournalPublisher(url)
     try:
-        writer = ChangeRecordWriter(store, settings.private_keys(), now, journal.send, is_on=None if url else False)
+        writer = ChangeRecordWriter(
+            store=store, keys=settings.private_keys(), clock=now, send=journal.send, is_on=None if url else False
+        )
         yield writer
         with suppress(Transient):  # If this fails, the next process publishes the remaining records.
             if writer.is_on:

@@ -68,14 +68,18 @@ async def serving_sftp(settings: Settings, now: Callable[[], datetime] = factory
         stack.push_async_callback(health_reporter.close)
         spool_publisher = SpoolPublisher(spool, logins, broker_passwords, health_reporter, now)
         publisher_stopping = asyncio.Event()
+        # The argument is the pause between two scans of the spool, which a shutdown cuts short.
         publishing = spool_publisher.run(lambda seconds: wait_for_any(publisher_stopping, seconds=seconds))
         publisher_tasks = {"The SFTP server's spool publisher": run_until(publisher_stopping, publishing)}
+        # If a supervised task ends early, ``report_end`` tells the workers why, and the process stops.
         await stack.enter_async_context(supervise_all(publisher_tasks, publisher_stopping, spool_publisher.report_end))
         stack.push_async_callback(spool_publisher.finish, _FINISH_SECONDS)
 
         limits = Limits(file_bytes_max=settings.file_bytes_max)
-        intake = UploadServices(settings.programme.state.upper(), limits, spool, spool_publisher, now)
-        await stack.enter_async_context(listening_for_uploads(listening_socket, intake, keys, key_clients))
+        upload_services = UploadServices(
+            state=settings.programme.state.upper(), limits=limits, spool=spool, courier=spool_publisher, now=now
+        )
+        await stack.enter_async_context(listening_for_uploads(listening_socket, upload_services, keys, key_clients))
         server_stopping = asyncio.Event()
         server_tasks = {"The SFTP server": until_stopped_or_closed(listening_socket, server_stopping)}
         await stack.enter_async_context(supervise_all(server_tasks, server_stopping, spool_publisher.report_end))
