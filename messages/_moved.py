@@ -1617,7 +1617,7 @@ MOVED = {
         "workers.portal.pages.administrators.registrations:build_document_actions judged=uploads whose=owner_noun visit=context"
     ),
     "workers.portal.pages.administrators.search_audits:REFUSALS": (
-        "workers.portal.pages.administrators.search_audits:REFUSAL_DESCRIPTIONS"
+        "messages.values.search_descriptions:REFUSAL_DESCRIPTIONS"
     ),
     "workers.portal.pages.administrators.search_audits:choose_audit": (
         "workers.portal.pages.administrators.search_audits visit=context"

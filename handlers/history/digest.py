@@ -27,6 +27,7 @@ from handlers.history.treating import Treating, has_many_looks, untreated_patien
 from handlers.patients.names import name_words
 from handlers.program.dates import format_count
 from messages.history import Criteria
+from messages.values.search_descriptions import UNUSUAL_USE_DESCRIPTIONS
 from store.accounts import accounts
 from store.accounts.accounts import Account
 from store.contract import format_db_timestamp
@@ -39,13 +40,6 @@ _USERS_MAX: Final = 5
 """It is unusual if this many users who do not treat a patient get that patient's report."""
 _GUESSES_MAX: Final = 20
 """A user with this many searches without a report in one clock hour may be guessing names."""
-_PATTERN_DESCRIPTIONS: Final = {
-    "guessing": "ran many searches in one hour that did not identify a single patient",
-    "many users for one person": "viewed a patient who was also viewed by many users with no treatment relationship",
-    "no treatment": "viewed an unusually high number of patients with no prescription from this user",
-    "own record": "searched for their own record",
-    "same last name": "searched for a patient with the same last name as their own",
-}
 
 
 @dataclass(slots=True)
@@ -121,7 +115,7 @@ async def duplicates_found(context: DigestContext) -> SectionRows:
     "Contact these users to confirm the purpose of their searches.",
     page="admin_account",
     is_slow=has_many_looks,
-    code_descriptions=_PATTERN_DESCRIPTIONS,
+    code_descriptions=UNUSUAL_USE_DESCRIPTIONS,
 )
 async def unusual_use(context: DigestContext) -> list[DigestEntry]:
     """Return each user with an unusual pattern since the last email, and how often (rule 115)."""

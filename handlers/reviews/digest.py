@@ -12,29 +12,11 @@ from handlers.digest import DigestContext, DigestEntry, follow_up_section, forma
 from handlers.program.dates import format_count
 from handlers.rights.refused_queries import HARMLESS_REFUSAL_CODES
 from messages.values.date_display import format_date
+from messages.values.search_descriptions import REFUSAL_DESCRIPTIONS
 from store.patients import alerts
 from store.reviews import reviews, treatments
 
 _MISSED_DAYS = 30
-_DENIAL_DESCRIPTIONS = {
-    "account not active": "searched without an active account",
-    "no active case": "searched without an open case",
-    "no numbers": "requested their own prescribing history without a DEA number or NPI",
-    "no queries": "searched in a role that is not permitted to search",
-    "not a delegate": "searched on behalf of a supervisor without being a delegate",
-    "not an administrator": "requested information that is restricted to administrators",
-    "not approved": "requested a report that was not approved",
-    "not linked": "searched on behalf of someone who is not their supervisor",
-    "not treating": "searched from an EHR in a role that does not treat patients",
-    "number of another": "used another prescriber's identifier",
-    "own account": "tried to audit their own searches",
-    "own fills only": "requested prescriptions other than their own",
-    "request unknown": "tried to open a request that is not theirs",
-    "supervisor missing": "searched without selecting a supervisor",
-    "too many": "exceeded the search limit",
-    "training missing": "searched before completing the required training",
-    "user unclear": "searched with identifiers that match more than one account",
-}
 
 
 @follow_up_section(50, "New patient alerts", "Review each alert, and remove any that are inappropriate.", about="Alert")
@@ -53,7 +35,7 @@ async def alerts_posted(context: DigestContext) -> list[DigestEntry]:
     "Denied patient searches",
     "Follow up with users who have many denied searches. File a complaint if you suspect misuse.",
     page="admin_account",
-    code_descriptions=_DENIAL_DESCRIPTIONS,
+    code_descriptions={code.replace("_", " "): text for code, text in REFUSAL_DESCRIPTIONS.items()},
 )
 async def queries_refused(context: DigestContext) -> list[DigestEntry]:
     """Return who was refused a patient's record since the last digest, why, and how often (rule 24)."""

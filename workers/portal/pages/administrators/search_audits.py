@@ -18,6 +18,7 @@ from messages.history import HistoryPatientAudited, HistoryUserAudited
 from messages.history_report import AuditedSearch, HistoryAnswer
 from messages.lists.accounts import ListedAccount
 from messages.values.role_titles import role_title
+from messages.values.search_descriptions import REFUSAL_DESCRIPTIONS
 from workers.patient_report import wording as words
 from workers.portal.fields import Date, Field, Group, Text
 from workers.portal.forms import Form
@@ -39,30 +40,6 @@ _ACTION_LABELS: Final = {
     "user_audit": "User search audit",
     "patient_audit": "Patient search audit",
 }
-REFUSAL_DESCRIPTIONS: Final = {
-    "account_not_active": "searched without an active account",
-    "field_missing": "sent an incomplete request",
-    "no_active_case": "searched without an open case",
-    "no_name": "searched with an invalid name",
-    "no_numbers": "requested their prescribing history without a DEA number or NPI",
-    "no_queries": "searched in a role that does not have search access",
-    "not_a_birth_date": "entered an invalid date of birth",
-    "not_a_delegate": "specified a supervisor but is not a delegate",
-    "not_an_administrator": "made a request that is restricted to administrators",
-    "not_approved": "tried to retrieve a report that was not approved",
-    "not_linked": "searched on behalf of someone who is not their supervisor",
-    "not_treating": "searched from an EHR in a role that does not treat patients",
-    "number_of_another": "used another prescriber's identifier",
-    "own_account": "tried to audit their own searches",
-    "own_fills_only": "requested another prescriber's or pharmacy's activity",
-    "period_not_possible": "entered an invalid date range",
-    "request_unknown": "tried to open a request that is not theirs",
-    "supervisor_missing": "searched without selecting a supervisor",
-    "too_many": "exceeded the search limit",
-    "training_missing": "searched before completing training",
-    "user_unclear": "searched with identifiers that match more than one account",
-}
-"""What a user did whose search was refused, by the refusal's code."""
 
 
 @page("/admin/searches", "administer")

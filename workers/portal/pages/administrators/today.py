@@ -16,23 +16,14 @@ from handlers.program.dates import format_count
 from messages.approval import ApprovalFollowedUp
 from messages.errors import Invalid
 from messages.lists.today import TodayRow, TodaySection
+from messages.values.search_descriptions import REFUSAL_DESCRIPTIONS, UNUSUAL_USE_DESCRIPTIONS
 from notifier.pages import page_url_builder as make_link_builder
 from workers.portal.fields import Choice
 from workers.portal.forms import Form
-from workers.portal.pages.administrators.search_audits import REFUSAL_DESCRIPTIONS
 from workers.portal.request_context import RequestContext
 from workers.portal.routing import page
 
-_UNUSUAL_USE_TEXTS: Final = {
-    "guessing": "ran many searches in one hour that did not match a unique patient",
-    "many users for one person": (
-        "searched for a patient who was also searched by many other users with no known treatment relationship"
-    ),
-    "no treatment": "searched for an unusually high number of patients they have not prescribed or dispensed for",
-    "own record": "searched for their own record",
-    "same last name": "searched for someone who shares their last name",
-}
-_SEARCH_SECTION_TEXTS: Final = {"queries-refused": REFUSAL_DESCRIPTIONS, "unusual-use": _UNUSUAL_USE_TEXTS}
+_SEARCH_SECTION_TEXTS: Final = {"queries-refused": REFUSAL_DESCRIPTIONS, "unusual-use": UNUSUAL_USE_DESCRIPTIONS}
 """The sections about searches, each with plain words for the codes in its rows."""
 _OPERATOR_SECTION_TEXTS: Final = {
     "dead-letters": "Some requests or submissions could not be processed. They have been saved but have not taken effect.",
