@@ -36,7 +36,11 @@ def main(argv: Sequence[str] | None = None) -> int:
 def _format_overview() -> str:
     command_lines = []
     for heading, names in GROUPS.items():
-        command_lines += [f"{heading}:", *(_format_list_item(name, 14, COMMANDS[name][1]) for name in names), ""]
+        command_lines.append(f"{heading}:")
+        for name in names:
+            summary = COMMANDS[name][1]
+            command_lines.append(_format_list_item(name, 14, summary))
+        command_lines.append("")
     check_lines = [_format_list_item(name, 14, question) for name, question in CHECKS.items()]
     exit_code_lines = [
         _format_list_item(str(code), 5, f"{meaning} → {advice}" if advice else meaning)

@@ -1,7 +1,6 @@
 """Publish a command's database changes to the journal, or warn the operator that a recovery would lose them.
 
-The journal is an optional RabbitMQ stream of encrypted change records, which some names here call notes. After a
-backup is
+The journal is an optional RabbitMQ stream of encrypted change records, which some names here call notes. After a backup is
 restored, `pmp recover` applies the records that were published since. Each record continues the previous one, in a chain.
 """
 
@@ -41,7 +40,7 @@ async def _publish_or_warn(settings: Settings, store: Store) -> None:
     try:
         async with asyncio.timeout(_TIMEOUT_SECONDS):
             journal_head = await store.read(journal.head)
-            has_journal = bool(journal_head.format)
+            has_journal = bool(journal_head.format)  # The record format is set only at a site with a journal.
             failure = await _publish_changes(settings, store) if has_journal else None
     except TimeoutError:
         failure = f"The journal did not confirm within {_TIMEOUT_SECONDS:.0f} seconds. {_RETRY_ADVICE}"
@@ -67,6 +66,7 @@ async def _publish_changes(settings: Settings, store: Store) -> str | None:
     if not url or not keys:
         return f"{'PMP_SEALING_KEYS' if url else 'PMP_AMQP_URL'} is not set. {_RETRY_ADVICE}"
     with ThreadPoolExecutor(1) as threads:
+        # ``is_ahead`` reads the journal through a message processor, to find records that this database lacks.
         processor = build_processor(settings, store, threads)
         is_journal_ahead = await is_ahead(processor, url, settings.machine, keys)  # None: the journal does not exist.
     if is_journal_ahead:  # A new record would fork the chain, and a recovery would prefer it to all the real work.
@@ -79,7 +79,7 @@ async def _publish_changes(settings: Settings, store: Store) -> str | None:
         async with AsyncExitStack() as stack:
             publisher = JournalPublisher(url)
             stack.push_async_callback(publisher.close)
-            writer = ChangeRecordWriter(store, keys, now, publisher.send, is_on=True)
+            writer = ChangeRecordWriter(store, keys, clock=now, send=publisher.send, is_on=True)
             await writer.flush()
         if writer.is_on:  # The writer turns itself off if it finds that the journal is gone.
             return None

@@ -154,9 +154,8 @@ def print_table(title: str, columns: Sequence[str], rows: Iterable[Sequence[obje
     width_limit = screen_width - len(_CONTINUATION_INDENT)
     widths = [min(max(map(len, column)), width_limit) for column in zip(columns, *text_rows, strict=True)]
     layout = _lay_out_columns(widths, screen_width)
-    heading = (
-        f"\x1b[1m{sanitize_text(title)}\x1b[0m" if sys.stdout.isatty() else sanitize_text(title)
-    )  # bold on a terminal
+    # The title is bold on a terminal.
+    heading = f"\x1b[1m{sanitize_text(title)}\x1b[0m" if sys.stdout.isatty() else sanitize_text(title)
     sys.stdout.write(f"{heading}\n")
     for row in (columns, *text_rows):
         _print_row(row, layout)

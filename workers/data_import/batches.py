@@ -3,6 +3,10 @@
 A ``Sheet`` defines one of our import tables: its columns, and the message that carries a batch of its rows. A column map
 translates the vendor's column names, dates and values into ours. A survey is a first pass over a file, which checks the
 header and draws a sample of the rows before anything is sent.
+
+``build_layout`` returns the table under the vendor's column names, and our columns in the same order. In an opened ``Table``,
+``absent`` names the expected columns that the file lacks, and ``unknown`` names its other columns. A ``FieldFault`` is a
+validation error or a warning about one cell.
 """
 
 from __future__ import annotations
@@ -32,7 +36,7 @@ from messages.sheets.sheet import Column, RowReader, Sheet
 from workers.command_support.files import open_for_reading, prefix_errors_with_path, read_file_bytes
 from workers.command_support.terminal import print_notice
 
-LIMITS: Final = ArchiveLimits(64 * 1024**3)
+LIMITS: Final = ArchiveLimits(bytes_max=64 * 1024**3)
 """Enough for six years of a large state's fills. Files are streamed, so their size does not affect memory."""
 REFUSAL_COLUMNS: Final = ("refused_file", "refused_line", "refused_reason")
 """The columns that we add to a file of refused rows. They are ignored when that file is imported again."""
@@ -238,7 +242,7 @@ class SheetReader:
     ) -> tuple[BaseModel, list[FieldFault]]:
         """Return a row as a model, with its warnings. Raise ``Invalid`` if it fails validation."""
         if not origin.is_whole:
-            raise Invalid(BROKEN_ROW_ERROR, faults=(FieldFault("", "not_valid", BROKEN_ROW_ERROR),))
+            raise Invalid(BROKEN_ROW_ERROR, faults=(FieldFault(field="", code="not_valid", text=BROKEN_ROW_ERROR),))
         row, warnings = reader.read_with_warnings(self.column_map.translate_cells(columns, origin.cells))
         if faults := self.check(row):
             raise Invalid("The row is not valid.", faults=tuple(faults))

@@ -3,6 +3,10 @@
 A fill is the record of one dispensed prescription. The workers validate it in ASAP, the industry's file format, where it
 consists of segments (PHA for the pharmacy, PAT for the patient, and so on) with numbered fields. Each check has a code
 such as ``R09``, and may have cases such as ``R09.hyphens``. A warning leaves its cell understood, empty or unusable.
+
+A ``Record`` keeps each segment as a list of fields, in which index 0 is the segment's name: ``pat`` (patient), ``dsp``
+(dispensing), ``pre`` (prescriber) and ``air`` (additional information). ``cdi`` has one segment for each ingredient of a
+compound, and is empty for any other drug. ``pharmacy`` is an index into the batch's pharmacies.
 """
 
 from __future__ import annotations
@@ -144,11 +148,13 @@ def _count_empty_cells(
         if field_number < len(empty_by_field[segment_index]):
             empty_counts[column] = empty_by_field[segment_index][field_number]
     empty_counts[INGREDIENTS] = sum(not record.cdi for record in records)
+    # A batch from an ASAP file has no header of its own, and is given the ``COLUMNS`` object itself.
     is_spreadsheet = batch.header is not COLUMNS
     if is_spreadsheet:  # The columns after the ingredients have no ASAP field, so count them in the source rows.
         for column in COLUMNS[COLUMNS.index(INGREDIENTS) + 1 :]:
-            vendor_name = batch.name_of(column)
-            if vendor_name in batch.header:
-                index = batch.header.index(vendor_name)
+            heading_in_file = batch.name_of(column)  # The previous system may have exported it under another name.
+            if heading_in_file in batch.header:
+                index = batch.header.index(heading_in_file)
+                # ``origins`` has the source rows, and a record's ``line`` is its index among them.
                 empty_counts[column] = sum(not batch.origins[record.line].cells[index] for record in records)
     return empty_counts

@@ -3,6 +3,9 @@
 A fill is the record of one dispensed prescription, and ASAP is the industry's file format for fills. Every row is sent to
 the workers as ASAP text, so the rows of a spreadsheet are converted first. An extract is what the state's previous system
 exported at one time. That time decides which of two versions of a fill wins.
+
+In an opened ``Table``, ``absent`` names the expected columns that the file lacks, and ``unknown`` names its other columns.
+``REFUSAL_COLUMNS`` are those that an import adds to its file of refused rows.
 """
 
 from __future__ import annotations
@@ -136,9 +139,8 @@ class FillReader:
             with prefix_errors_with_path(file), _open_asap_files(stream) as members:
                 if members:
                     fills = sample_rows_randomly(fill for member in members for fill in self._read_until_damage(member))
-                    return FileSurvey(
-                        FILLS, None, list(self._split_into_batches(fills, _build_asap_template(file), stream))
-                    )
+                    sample = list(self._split_into_batches(fills, _build_asap_template(file), stream))
+                    return FileSurvey(FILLS, column_map=None, sample=sample)
             reader = SheetReader(FILLS, self.column_map, self.policy.zone)
             return reader.survey(file, lambda table, rows: self._read_table(file, table, rows, stream))
 
@@ -185,9 +187,11 @@ class FillReader:
 
     def _read_asap(self, member: Member) -> Iterator[_FillRow]:
         for (header, separator, terminator), records in groupby(_read_records(member), attrgetter("transaction")):
+            # Finding the time may consume some records, so ``dated_records`` replaces ``records``.
             made_at, dated_records = find_transaction_time(header, records, self.policy.zone)
             made_at = self.extracted_at or made_at
             if made_at is None:
+                # TH05 and TH06 are the date and time fields of the transaction header.
                 raise Malformed(
                     "TH05 and TH06 do not contain a valid creation date and time. Specify it with --extracted-at."
                 )
@@ -269,18 +273,18 @@ class _TableRows:
         self._reorder_cells = itemgetter(*(index_by_name.get(name, empty_cell_index) for name in COLUMNS))
 
         self._calendar = DateParser(self._column_map.date_format, reader.policy.zone)
+        # The converter turns a row's cells into ASAP text, with these parsers for dates and amounts.
         self._converter = FillRows(
-            self._calendar.parse_date,
-            reader.policy.ndc_digits,
+            read_day=self._calendar.parse_date,
+            ndc_digits=reader.policy.ndc_digits,  # The length of a National Drug Code.
             read_birth_day=self._calendar.parse_birth_date,
             read_amount=lambda text: normalize_amount(text, self._column_map.decimal_mark, may_have_decimal_commas),
         )
 
     def __iter__(self) -> Iterator[_FillRow]:
         default_header = self._build_batch_header(self._extracted_at)
-        batch_header = (
-            default_header  # A refused row keeps the previous row's header, so that it does not split a batch.
-        )
+        # A refused row keeps the previous row's header, so that it does not split a batch.
+        batch_header = default_header
         for line, all_cells, is_whole in self._rows:
             origin = SourceRow(line, self._select_present_cells(all_cells), is_whole)
             if not is_whole:

@@ -1,8 +1,7 @@
 """Write the refused rows of an import to a CSV file that can be corrected and imported again.
 
-Each row keeps its original cells, and gains its line number, the reason and the name of its source file. Cells are
-escaped
-so that a spreadsheet program does not run them as formulas.
+Each row keeps its original cells, and gains its line number, the reason and the name of its source file. Cells are escaped so
+that a spreadsheet program does not run them as formulas.
 """
 
 from __future__ import annotations
@@ -56,6 +55,7 @@ class RefusedRows:
             return
         header = tuple(batch.header)
         rows = []
+        # A row is not whole if it has too many or too few cells.
         self.has_broken_rows |= not all(origin.is_whole for origin, _ in refused)
         with translate_os_errors(self._folder, "written"):
             if header not in self._files:
@@ -66,6 +66,7 @@ class RefusedRows:
             for origin, reason in sorted(refused, key=_get_line_number):
                 # A shifted row gets a cell too many, so that it is not imported before somebody has looked at it.
                 extra_cells = () if origin.is_whole else ("not imported while this cell has text",)
+                # The cells are unescaped first, so that those from an earlier file of refused rows are not escaped twice.
                 rows.append(
                     [str(origin.line), reason, *map(unescape_formula, origin.cells), batch.file.name, *extra_cells]
                 )

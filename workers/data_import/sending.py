@@ -1,9 +1,8 @@
 """Send the batches of an import one at a time, so that they do not hold up the site's regular messages.
 
-A batch's message ID is the hash of its content. The workers handle each ID once and repeat their first reply for a
-duplicate, so running an interrupted import again continues it. Each reply has ``seq``, the increasing sequence
-number that
-the message got when it was first handled, which shows whether the reply is new.
+A batch's message ID is the hash of its content. The workers handle each ID once and repeat their first reply for a duplicate,
+so running an interrupted import again continues it. Each reply has ``seq``, the increasing sequence number that the message got
+when it was first handled, which shows whether the reply is new.
 """
 
 from __future__ import annotations
@@ -58,6 +57,7 @@ class BatchSender:
         if isinstance(batch, ImportFills):
             batch = self.fills.link_to_extract(batch)
         result = await self._send_batch(batch)
+        # ``contained`` has the batch's pharmacies, dates and extract time.
         if isinstance(batch, ImportFills) and result.contained is not None:
             self.fills.add(batch, result.contained, result.seq)
         return result
@@ -75,6 +75,7 @@ class BatchSender:
                 self._last_seq = result.seq
                 return result
             if not _is_outdated(batch, result):
+                # An earlier run stored these rows, so this run counts them as repeated.
                 return result.model_copy(update={"stored": 0, "repeated": result.stored + result.repeated})
         # The same ID would get the failed or outdated reply forever. A new ID is safe: a row is never stored twice.
         answer = await send_import_message(self.publisher, batch, self.timeout_seconds)

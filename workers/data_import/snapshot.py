@@ -1,11 +1,8 @@
 """Finish an import of fills: count what its extract lacks, and withdraw those fills if the extract is complete (rule 130).
 
-A fill is the record of one dispensed prescription. An extract is what the state's previous system exported at one
-time. The
-workers sort the imported fills by the last extract that contained them: an ``older`` one, the ``same`` one as this
-import,
-or a ``newer`` one. The ``older`` fills are those that this extract lacks. Withdrawing a fill removes it from patient
-reports.
+A fill is the record of one dispensed prescription. An extract is what the state's previous system exported at one time. The
+workers sort the imported fills by the last extract that contained them: an ``older`` one, the ``same`` one as this import, or a
+``newer`` one. The ``older`` fills are those that this extract lacks. Withdrawing a fill removes it from patient reports.
 """
 
 from __future__ import annotations
@@ -85,6 +82,7 @@ class Snapshot:
             return
         is_correction = all(_is_file_of_refused_rows(file) for file in self.files)
         if sender.fills.periods and not is_correction:
+            # ``sender.fills`` tracks the pharmacies and dates that were sent. ``before_seq`` leaves out what this run stored.
             counts, _ = await _compare(sender, sender.fills.comparison(before_seq=sender.started_seq))
             # Earlier runs with the same extract time explain at most the rows that this run did not store.
             self._report_other_runs(counts, surplus=counts.same - (read - stored))
@@ -143,11 +141,12 @@ class Snapshot:
                 "the extracted_at column and with the workers' clock."
             )
             return
+        # This message asks the workers to count the fills of the period, in total and for each pharmacy and month.
         comparison = ImportComparison(extracted_at=extracted_at, periods=(period,), by_pharmacy=True)
         counts, missing_fills = await _compare(sender, comparison)
         missing_count = counts.older
         total = counts.older + counts.same + counts.newer
-        gaps = missing_fills.describe_gaps()
+        gaps = missing_fills.describe_gaps()  # Months and pharmacies that lack suspiciously many fills.
         self.result.lacking = missing_count
         self._report(f"Imported fills for {period} that are missing from this extract: {missing_count:,} of {total:,}.")
         for line in (*missing_fills.describe_locations(), *gaps):

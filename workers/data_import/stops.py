@@ -1,9 +1,8 @@
 """Check a sample of a file's rows for wrongly mapped columns, and suggest how to repair the mapping.
 
-The column map is a TOML file that translates the vendor's column names, dates and values into ours. A stop is a
-column that
-looks wrong in most rows, and prevents the import. A survey has a file's columns and the sample, and a profile has the
-sample's statistics. Cells may contain patient data, so the advice never quotes one.
+The column map is a TOML file that translates the vendor's column names, dates and values into ours. A stop is a column that
+looks wrong in most rows, and prevents the import. A survey has a file's columns and the sample, and a profile has the sample's
+statistics. Cells may contain patient data, so the advice never quotes one.
 """
 
 from __future__ import annotations
@@ -71,6 +70,7 @@ def find_stops(file: Path, survey: FileSurvey, sample: Profile, accepted: Collec
     Raises:
         WrongUse: an accepted name is no column.
     """
+    # ``name_of`` translates our name for a column into the vendor's. An ASAP file has no map, and keeps our names.
     vendor_name = survey.column_map.name_of if survey.column_map else str
     columns_by_name = {vendor_name(column).casefold(): column for column in survey.sheet.header}
     columns_by_name |= {column.casefold(): column for column in survey.sheet.header}
@@ -81,11 +81,16 @@ def find_stops(file: Path, survey: FileSurvey, sample: Profile, accepted: Collec
         return []
     accepted_columns = {columns_by_name[name.casefold()] for name in accepted}
     # Scripts written for release 0.5.0 accept missing ingredients this way.
-    if "product_qualifier" in accepted_columns:
+    if "product_qualifier" in accepted_columns:  # This column marks a fill as a compound.
         accepted_columns.add(INGREDIENTS)
     suspicions = [*_find_unusable_columns(survey, sample), *_find_placeholder_animal_names(survey, sample)]
     return [
-        Stop(str(file), column, f"{vendor_name(column)} {problem}", suggestions if survey.column_map else ())
+        Stop(
+            str(file),
+            column,
+            problem=f"{vendor_name(column)} {problem}",
+            mapping=suggestions if survey.column_map else (),
+        )
         for column, problem, suggestions in suspicions
         if column not in accepted_columns
     ]
@@ -134,6 +139,7 @@ def _find_placeholder_animal_names(survey: FileSurvey, sample: Profile) -> Itera
     by_name = defaultdict[str, list[tuple[int, Record]]](list)
     for batch in survey.sample:
         for fill in batch.fills:
+            # The species field alone does not say so, which means that only the name made this an animal's fill.
             if is_for_animal(fill) and resolve_species(fill.pat[_SPECIES_FIELD], "") != ANIMAL:
                 animal_name = fill.pat[_ANIMAL_NAME_FIELD].casefold()
                 source_row = batch.origins[fill.line]  # A record's "line" is its index in the batch.

@@ -5,6 +5,10 @@ reached, and becomes a DetectedIssue. MME means morphine milligram equivalents. 
 
 Within a report, patients (``identities``), pharmacies, prescribers and fills each have a number (``no``). A fill refers to the
 others by these numbers, in its fields ``identity``, ``pharmacy`` and ``prescriber``.
+
+A PDMP is a prescription drug monitoring program, and an NDC is a National Drug Code. A pharmacy is identified by its DEA
+number, its National Provider Identifier (NPI), or its number from the National Council for Prescription Drug Programs (NCPDP).
+In FHIR, a key with a leading underscore carries the extensions of the element of that name.
 """
 
 from __future__ import annotations
@@ -238,6 +242,7 @@ class BundleBuilder:
 
     def _list_notes(self, fill: Fill) -> list[str]:
         """Return what is unusual about a fill, and its daily dose."""
+        # ``remarks`` yields the notes that the portal shows in the fill's row.
         notes = list(remarks(fill, self.report))
         if fill.daily_doses and fill.mme_per_day:
             notes.append(describe_daily_dose([fill]))

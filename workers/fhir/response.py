@@ -154,6 +154,7 @@ def _report_parameters(report: HistoryReport, listed_persons: Sequence[ListedPer
     """Return the Bundle and the outcome. If there is a warning, no issue has the status "complete" or "no-data"."""
     period = report.period
     warnings = [issue("incomplete", text) for text in _list_warnings(report, listed_persons)]
+    # A late pharmacy has not reported the last days of the period. ``reported_to`` is the last day that it has covered.
     late_warnings = [
         issue("incomplete", f"{late.pharmacy.name} has not yet reported any fills after {format_date(reported_to)}.")
         for late in late_pharmacies(report)
@@ -161,7 +162,8 @@ def _report_parameters(report: HistoryReport, listed_persons: Sequence[ListedPer
     ]
     status = "remark" if warnings or late_warnings else "complete"
     information = [issue("remark", text) for text in _list_remarks(report, listed_persons)]
-    standard_notices = list_notices(report)
+    standard_notices = list_notices(report)  # The texts at the foot of the report.
+    # The findings are the current dose and the thresholds that were not reached.
     information += [issue(status, text) for text in (*_list_findings(report), *standard_notices)]
     completeness_note = describe_cutoff(report)  # Says up to when the report is complete.
     scope = f"{completeness_note} {_OTHER_STATES_NOTE}"

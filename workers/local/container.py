@@ -138,7 +138,7 @@ def run_container(
             if volume is not None:
                 _attach_volume(test_container, volume, say)
             say(f"Docker: starting {image}. The image is downloaded on first use.")
-            node = ContainerNode(_start_without_reaper(test_container), port_mapping, is_ready)
+            node = ContainerNode(_start_without_reaper(test_container), ports=port_mapping, answers=is_ready)
             guard.write(b"keep")  # the server started, so the guard must not delete a new volume
         except Exception as error:  # noqa: BLE001 - whatever fails here, a private server may still run
             say(f"Docker could not run {image} ({_summarize_error(error)}). Trying a local server instead.")

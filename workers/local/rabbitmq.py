@@ -102,7 +102,14 @@ def private_rabbitmq(say: Say, *, kept: Path | None = None) -> Iterator[Broker]:
             "will be processed the next time `pmp up` runs with Docker."
         )
     with run_private_server("private-rabbitmq", say, data_dir=kept) as node:
-        yield Broker(node.facts["amqp"], node.facts["management"], node.how, keeps=kept is not None, node=node)
+        # ``facts`` has the values that the script printed when the server was ready.
+        yield Broker(
+            amqp_url=node.facts["amqp"],
+            management_url=node.facts["management"],
+            how=node.how,
+            keeps=kept is not None,
+            node=node,
+        )
 
 
 @contextmanager
@@ -114,7 +121,15 @@ def _run_in_docker(say: Say, data_dir: Path | None) -> Iterator[Broker | None]:
     with ExitStack() as stack:
         volume = None if data_dir is None else stack.enter_context(_lock_volume(data_dir))
         node = stack.enter_context(
-            run_container(IMAGE, ports, login, answers_amqp, say, preferred_ports, volume=volume)
+            run_container(
+                IMAGE,
+                ports,
+                environment=login,
+                is_ready=answers_amqp,
+                say=say,
+                preferred_ports=preferred_ports,
+                volume=volume,
+            )
         )
         if node is None:
             yield None

@@ -1,4 +1,7 @@
-"""Add a made-up prescriber to a local development site, so that client developers can request patient reports right away."""
+"""Add a made-up prescriber to a local development site, so that client developers can request patient reports right away.
+
+A prescriber is identified by a DEA number and a National Provider Identifier (NPI).
+"""
 
 from __future__ import annotations
 
@@ -34,7 +37,7 @@ async def add_test_account(store: Store, now: datetime) -> None:
         if await accounts.get(tx, TEST_ACCOUNT) is not None:
             return
         newest_message = await projection_progress.horizon(tx)
-        if newest_message.seq:
+        if newest_message.seq:  # The sequence number is 0 until the first message arrives.
             return
         expires_on = now.date() + timedelta(days=3650)
         await open_approved_account(
@@ -59,12 +62,12 @@ async def open_approved_account(
         tx,
         message,
         role=message.role,
-        state="administrator",
+        state="administrator",  # It awaits an administrator's decision, which follows below.
         password_hash=password_hash,
         verification_hash="",
         verification_ends_at=now,
         now=now,
-        seq=0,
+        seq=0,  # No message created this registration.
     )
     registration = await registrations.get(tx, message.registration_id)
     assert registration is not None

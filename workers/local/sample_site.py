@@ -1,6 +1,9 @@
 """Fill a new local development site with made-up users, terms of use, a pharmacy and recent fills.
 
 This gives every portal page something to show. A fill is one dispensed prescription.
+
+A prescriber is identified by a DEA number and a National Provider Identifier (NPI), and a drug by its National Drug Code (NDC).
+ASAP is the pharmacy industry's format for dispensation records.
 """
 
 from __future__ import annotations
@@ -139,6 +142,7 @@ async def load_sample_logins(store: Store, file: Path) -> Mapping[str, str]:
 
 def open_to_any_pharmacy(policy: Policy) -> Policy:
     """Return the policy that accepts unregistered pharmacies, as an empty register does, unless the site decides otherwise."""
+    # The site has decided if it defers the records of unknown pharmacies, or has set the severity of the check.
     if policy.unknown_dispenser_holds or "R21" in policy.check_severities:
         return policy
     # R21 is the validation check that a record's dispenser is registered.
@@ -166,7 +170,7 @@ async def send_sample_fills(publisher: Publisher, submitters: tuple[str, ...], t
             "written_on": today - timedelta(days=days_ago + 1),
             "filled_on": today - timedelta(days=days_ago),
             "refills_authorized": 0,
-            "fill_number": 0,
+            "fill_number": 0,  # The original fill, not a refill.
             "product_id": product,
             "quantity": Decimal(tablets),
             "days_supply": 30,
@@ -178,7 +182,7 @@ async def send_sample_fills(publisher: Publisher, submitters: tuple[str, ...], t
         dea=_PHARMACY.dea,
         name="Main Street Pharmacy",
         dispenser_kind="pharmacy",
-        submitters=submitters,
+        submitters=submitters,  # The broker users that may report for this pharmacy.
         contact_email=sample_user_address("pharmacist"),
     )
     for message in (pharmacy, DispensationRecordsSubmitted(transaction="sample-fills", records=tuple(records))):

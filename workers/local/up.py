@@ -96,11 +96,13 @@ async def up(settings: Settings, say: Say, *, no_samples: bool = False) -> None:
         api_address = base_site.entrance_listen or "127.0.0.1:8485"
         site = with_sftp(base_site.model_copy(update={"entrance_listen": api_address}), is_private=is_private)
         site = with_portal(site, is_private=is_private, port_reservations=port_reservations)
+        # The programme has the state program's rules and the vault, which holds the private keys.
         programme = factory.build_programme(site)
         sealing_key = programme.vault.sealing_key
         public_key = (sealing_key.key_id, base64.b64encode(sealing_key.public_key).decode())
         if is_private and site.transport == "folder":
             # Emails only go to a folder. This default gives a file its status report before any pharmacy is registered.
+            # ``submitters`` maps broker users to the address that gets their status reports, and "*" matches any user.
             site = site.model_copy(update={"submitters": {"*": "pharmacy@example.org"} | site.submitters})
 
         samples = await _prepare_samples(site, programme, say, is_private=is_private, no_samples=no_samples)
@@ -110,6 +112,7 @@ async def up(settings: Settings, say: Say, *, no_samples: bool = False) -> None:
         if is_private and site.portal_listen:
             portal_amqp_url = await add_portal_user(site)
 
+        # This context manager keeps a file with the addresses and logins for clients while the site runs.
         client_file = write_site_file(
             site,
             public_key,
@@ -215,6 +218,7 @@ def with_portal(settings: Settings, *, is_private: bool, port_reservations: Asyn
         site = site.model_copy(
             update={"programme": site.programme.model_copy(update={"second_factor_required": False})}
         )
+    # The portal's broker user may send the message types that its pages use. EHR launches need additional ones.
     return with_portal_user(site, sent_kinds(has_ehr=bool(site.portal_ehrs)))
 
 

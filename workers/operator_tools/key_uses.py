@@ -6,6 +6,9 @@ There are three kinds of keys, each in its own setting:
   "box" of the form ``KEY_ID.CIPHERTEXT``.
 - Report keys encrypt the stored copies of patient reports. A report key can also be derived from a sealing key.
 - Audit keys authenticate the entries of the audit trail. The first one has its own setting and an empty ID.
+
+``key_uses``, ``report_keys``, ``factors`` and ``audit`` are the database's queries for this data. A ``Vault`` holds the private
+sealing keys, and to open something is to decrypt it.
 """
 
 from __future__ import annotations
@@ -149,6 +152,7 @@ async def _count_items_by_key(tx: Transaction, settings: Settings) -> dict[tuple
         if key_id:
             counts[AUDIT_SETTING, key_id][TRAIL] = 1
         elif settings.audit_key.get_secret_value() or not await _began_without_key(tx):
+            # The empty ID stands for the first audit key, unless the trail was begun without any key.
             counts[FIRST_AUDIT_SETTING, ""][TRAIL] = 1
     return counts
 

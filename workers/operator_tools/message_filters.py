@@ -66,7 +66,7 @@ async def parse_filters(tx: Transaction, filters: Mapping[str, str], zone: tzinf
     ends_at = _parse_time("until", filters.get("until", ""), zone, fold=1)
     if begins_at and ends_at and ends_at <= begins_at:
         raise WrongFilter("until", "The end of the date range must be after its start.")
-    return Search(kind, sender, STATES.get(state, state), begins_at, ends_at)
+    return Search(kind=kind, sender=sender, state=STATES.get(state, state), since=begins_at, until=ends_at)
 
 
 async def _is_sender(tx: Transaction, name: str) -> bool:

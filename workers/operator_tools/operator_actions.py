@@ -5,6 +5,8 @@ Each action is recorded in the audit trail with the operator's name and reason.
 
 A dead letter is a stored message that failed permanently. The outbox holds outgoing emails, events and replies. Rows of both
 are identified by their number, in the column ``no``. A sweep is a scheduled job.
+
+``long_reads`` marks the reads in its block as slow, so that they do not delay messages.
 """
 
 from __future__ import annotations
@@ -101,12 +103,20 @@ class Action:
                 yield result
 
 
-REPLAY = Action("replay", frozenset({"open"}), frozenset(), dead_letters.get, dead_letters.replay)
-DISCARD = Action("discard", frozenset({"open"}), frozenset(), dead_letters.get, dead_letters.discard)
+REPLAY = Action(
+    "replay", states=frozenset({"open"}), only_if_named=frozenset(), read=dead_letters.get, write=dead_letters.replay
+)
+DISCARD = Action(
+    "discard", states=frozenset({"open"}), only_if_named=frozenset(), read=dead_letters.get, write=dead_letters.discard
+)
 # A held email may have arrived, and a second one could do harm.
-SEND_AGAIN = Action("release", outbox.RELEASABLE, frozenset({"held"}), outbox.get, outbox.release)
+SEND_AGAIN = Action(
+    "release", states=outbox.RELEASABLE, only_if_named=frozenset({"held"}), read=outbox.get, write=outbox.release
+)
 # A due message only waits for its turn.
-NEVER_SEND = Action("discard", outbox.DISCARDABLE, frozenset({"due"}), outbox.get, outbox.discard)
+NEVER_SEND = Action(
+    "discard", states=outbox.DISCARDABLE, only_if_named=frozenset({"due"}), read=outbox.get, write=outbox.discard
+)
 
 
 def build_replay_schedule(begins_at: datetime, *, per_second: float, defer_days: int) -> ExtraArguments:
@@ -168,6 +178,7 @@ def open_dead_letter(row: Row, private_keys: dict[str, bytes], *, is_needed: boo
     Raises:
         Permanent: The caller needs the body (``is_needed``), but its key is not in the settings.
     """
+    # The envelope is the stored message: its AMQP properties, and a body that may be encrypted.
     envelope = read_envelope(row)
     try:
         envelope = open_body(envelope, Vault(private_keys))

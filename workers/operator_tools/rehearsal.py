@@ -74,7 +74,7 @@ async def rehearse(processor: Processor, numbers: Sequence[int]) -> Rehearsal:
 
     On PostgreSQL the numbers of new rows have gaps afterwards.
     """
-    rehearsal = Rehearsal(processor.clock())
+    rehearsal = Rehearsal(at=processor.clock())
     deadline = time.monotonic() + _SECONDS_MAX
     for number in numbers:
         if time.monotonic() > deadline:
@@ -95,20 +95,22 @@ async def _rehearse_dead_letter(processor: Processor, number: int, rehearsal: Re
     message = await store.read(lambda tx: message_history.get(tx, seq))
     assert message is not None
     received_at = parse_timestamp(message["received_at"])
+    # ``defer_days`` is how long the program lets a deferred message wait.
     gives_up_at = now + timedelta(days=processor.programme.policy.defer_days)
     deferred_message = Deferred(
         seq=seq,
         envelope=envelope,
-        code="replayed",
+        code="replayed",  # The reason for which it waits.
         text="",
         attempts=0,
-        lost_attempts=0,
-        handed_in_at=received_at,
+        lost_attempts=0,  # The attempts during which a process died.
+        handed_in_at=received_at,  # When the message first arrived.
         deferred_at=now,
         gives_up_at=gives_up_at,
     )
-    attempt = Attempt([envelope], received_at, deferred=deferred_message)
+    attempt = Attempt(envelopes=[envelope], received_at=received_at, deferred=deferred_message)
     try:
+        # Preparing decodes the message and does the slow work that needs no write transaction.
         prepared = await processor.prepare(attempt)
         await store.write(lambda tx: _replay_and_roll_back(tx, processor, attempt, prepared, number))
     except _RollBack as outcome:
@@ -126,7 +128,7 @@ async def _replay_and_roll_back(
     deferred_message = attempt.deferred
     assert deferred_message is not None
     now = deferred_message.deferred_at
-    operator = Operator("rehearsal", processor.programme.audit_keys)
+    operator = Operator(name="rehearsal", audit_keys=processor.programme.audit_keys)
     await dead_letters.replay(
         tx, number, operator=operator, reason="", now=now, gives_up_at=deferred_message.gives_up_at
     )

@@ -1,8 +1,7 @@
 """Find and restore suppressed ("stopped") addresses, which get only urgent emails because earlier ones bounced.
 
-The console and `pmp mail` share this. A bounce's status is an enhanced SMTP status code, such as 5.1.1. A status is
-doubtful
-if it does not prove that the mailbox is gone.
+The console and `pmp mail` share this. A bounce's status is an enhanced SMTP status code, such as 5.1.1. A status is doubtful if
+it does not prove that the mailbox is gone.
 """
 
 from __future__ import annotations
@@ -22,7 +21,13 @@ from store.messaging.message_search import Search, WrongFilter
 from workers.operator_tools.message_filters import parse_filters
 from workers.operator_tools.operator_actions import Action
 
-RESTORE: Final = Action("restore", frozenset({"bounced"}), frozenset(), bounces.get, bounces.restore_for_operator)
+RESTORE: Final = Action(
+    "restore",
+    states=frozenset({"bounced"}),
+    only_if_named=frozenset(),
+    read=bounces.get,
+    write=bounces.restore_for_operator,
+)
 _DOUBTFUL: Final = "doubtful"
 _STATUS = re.compile(rf"[245](\.[0-9]{{1,3}}){{0,2}}|{_DOUBTFUL}")
 _DOMAIN = re.compile(r"[\w-]{1,63}(\.[\w-]{1,63}){1,20}")
@@ -45,10 +50,11 @@ async def find_suppressed_addresses(store: Store, filters: Mapping[str, str], zo
 
     async def find_matches(tx: Transaction) -> list[SuppressedAddress]:
         time_filters = {name: filters.get(name, "") for name in ("since", "until")}
-        period = await parse_filters(tx, time_filters, zone)
+        period = await parse_filters(tx, time_filters, zone)  # Only its ``since`` and ``until`` are used.
         addresses = await bounces.list_suppressed(tx)
         return [suppressed for suppressed in addresses if _matches_filters(suppressed, domain, status, period)]
 
+    # The read is marked as slow, so that it does not delay messages.
     with long_reads():
         return await store.read(find_matches)
 

@@ -1,8 +1,9 @@
 """Test whether the database accepts writes.
 
 Operator alerts (``OperatorAlert``) are stored in the database. If it accepts no writes, no process can store an alert about
-that, so
-whoever displays the alerts must try a write. A ``Snapshot`` is the site's status together with its current alerts.
+that, so whoever displays the alerts must try a write. A ``Snapshot`` is the site's status together with its current alerts.
+
+``StoreAway`` is the error for an unavailable database, and the urgency "now" is the highest.
 """
 
 from __future__ import annotations
@@ -61,6 +62,7 @@ class WriteProbe:
                 command="df -h",
             )
             return operator_alerts.put_root_cause_first(alert, snapshot)
+        # Each process writes a heartbeat to the database, so a recent one shows that writes work.
         heartbeats = [process.seen_at for process in snapshot.status.processes if not process.is_stopped]
         if not heartbeats or now - max(heartbeats) <= _HEARTBEAT_TIMEOUT:
             return snapshot

@@ -3,6 +3,9 @@
 These routes apply no business rules and store nothing. Each request becomes one message, which is published with the client's
 own RabbitMQ user. The workers' reply is then converted to FHIR. A delegate is a staff member who requests a patient report on
 behalf of a practitioner.
+
+``NotAnswered`` means that a reply came without a result: the request was rejected or deferred. It is not a timeout. ``Policy``
+holds the rules of the state's monitoring program.
 """
 
 from __future__ import annotations
@@ -87,11 +90,14 @@ async def _answer_history_request(
     requester = accounts[-1].account_id
     on_behalf_of = accounts[0].account_id if query.delegate else None
     try:
+        # ``api.sending`` provides the RabbitMQ connection that uses the client's own login.
         async with asyncio.timeout(_WAIT_SECONDS), api.sending(request) as publisher:
             if choice := query.choice:  # The user has picked from the possible patients of an earlier request.
-                reply = await HistoryClient(publisher, requester, choice.request_id).choose(choice.persons)
+                reply = await HistoryClient(publisher, account=requester, request_id=choice.request_id).choose(
+                    choice.persons
+                )
             else:
-                reply = await HistoryClient(publisher, requester).request(
+                reply = await HistoryClient(publisher, account=requester).request(
                     query.patient,
                     other_names=query.other_names or None,
                     on_behalf_of=on_behalf_of,
@@ -117,7 +123,7 @@ async def _read_json_body(request: Request) -> bytes:
         text = "The content encoding is neither empty nor gzip."
         raise Malformed(text, field="content_encoding", code="wrong_content_encoding")
     raw_body = await read_body(request, _BODY_BYTES_MAX)
-    uncompressed = await asyncio.to_thread(unpack_single_file, raw_body, ArchiveLimits(_BODY_BYTES_MAX))
+    uncompressed = await asyncio.to_thread(unpack_single_file, raw_body, ArchiveLimits(bytes_max=_BODY_BYTES_MAX))
     body = convert_json_to_utf8(uncompressed)
     if body.lstrip().startswith(b"<"):
         text = "XML is not supported. Send application/fhir+json."

@@ -45,10 +45,10 @@ def health_app(store: Store, consuming: Callable[[], Mapping[str, bool]], snapsh
         consuming: returns, for each queue of this process, whether RabbitMQ is delivering from it.
         snapshots: set only in the web role, so that one process reports the metrics of the whole site.
     """
-    probe = WriteProbe(store, PROBE_SECONDS)
+    probe = WriteProbe(store, patience_seconds=PROBE_SECONDS)
 
     async def check_database() -> None:
-        await store.read(overview.is_ready)
+        await store.read(overview.is_ready)  # This raises an error if the database cannot be read.
         disk_full_reason = await probe.why_full(factory.now())  # The probe attempts a small write.
         if disk_full_reason is not None:
             raise StoreFull(disk_full_reason)
@@ -69,11 +69,8 @@ def health_app(store: Store, consuming: Callable[[], Mapping[str, bool]], snapsh
         if snapshots is not None:
             failure = await _call_database(lambda: _update_gauges(snapshots))
             if failure is not None:
-                for gauge in (
-                    ALERT_GAUGE,
-                    UNFINISHED_GAUGE,
-                    OLDEST_AGE_GAUGE,
-                ):  # A missing value is better than a stale one.
+                # A missing value is better than a stale one.
+                for gauge in (ALERT_GAUGE, UNFINISHED_GAUGE, OLDEST_AGE_GAUGE):
                     gauge.clear()
         return Response(prometheus_client.generate_latest(), media_type=prometheus_client.CONTENT_TYPE_LATEST)
 

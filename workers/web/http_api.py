@@ -85,6 +85,7 @@ class HttpApi:
 
     def app(self, *more: BaseRoute) -> Starlette:
         """Return the web application, including any additional routes."""
+        # ``office`` has the program's name and contact details, if they are configured.
         office = self._programme.office
         return Starlette(
             routes=[
@@ -105,6 +106,8 @@ class HttpApi:
         model = kinds().get(request.path_params["kind"])
         if model is None:
             raise UnknownKind("There is no message type with this name.", field="kind")
+        # ``posted`` holds the request with any plaintext passwords. Its methods return an envelope with them sealed
+        # (encrypted).
         if "check" in request.query_params:
             posted = await self._read_request(request, model, sender="", key="check", bytes_max=_CHECK_BYTES_MAX)
             async with self._check_slots:
@@ -115,7 +118,7 @@ class HttpApi:
         async with self._read_slots_by_user[publisher.user]:
             bytes_max = self._limits.body_bytes_max(model.kind)
             posted = await self._read_request(request, model, sender=publisher.user, key=key, bytes_max=bytes_max)
-        # Reject an invalid message before anything is stored. Sealing encrypts the passwords in the body.
+        # ``decode`` raises an error for an invalid message, before anything is stored.
         await asyncio.to_thread(decode, posted.seal_for_validation(), self._limits)
         # A retry is sealed exactly like the first attempt, so that the workers recognize the duplicate.
         envelope = await posted.seal_like_first_attempt(self._store)

@@ -66,12 +66,15 @@ async def web_services(
     if "web" in roles:
         refuse_exposed_console(settings)
     refuse_exposed_api(settings)
+    # ``Work`` is a coroutine that runs until the process stops.
     services: list[Work] = []
     # The console has its own database connection, so that a page never waits for the workers of this process.
     async with AsyncExitStack() as stack:
         store = await stack.enter_async_context(open_store(settings))
+        # The tracker records failing components in the database, where they become operator alerts.
         failures = FailureTracker(store, now, settings.machine)
         servers = _ServerTasks(failures, stopping)
+        # The cache holds the system's status and alerts for the console and the metrics. Only the web role has one.
         snapshots = SnapshotCache(store, settings.programme, now) if "web" in roles else None
         if snapshots is not None:
             console = _open_address("console", settings.console_listen, settings.console_certificate, stack)
@@ -79,18 +82,18 @@ async def web_services(
             if len(roles) == 1:
                 _require_open_ports(console, api_address)
             if console.listening is not None:
-                site = _build_site(settings, store, processor, snapshots)
-                services += servers.serve_and_check("The console", console, console_app(site))
+                console_state = _build_console_state(settings, store, processor, snapshots)
+                services += servers.serve_and_check("The console", console, console_app(console_state))
             if settings.entrance_listen:
                 api = HttpApi(settings.amqp_url.get_secret_value(), store, processor.programme, processor.limits)
                 stack.push_async_callback(api.close)
                 fhir_routes = mount_fhir_routes(api, store, _portal_url_builder(settings), settings.programme)
                 app = api.app(fhir_routes)
                 counter_of_503s = UnavailableResponseCounter(failures)
-                app.add_middleware(counter_of_503s.watching)
+                app.add_middleware(counter_of_503s.watching)  # ``watching`` wraps the app to count its responses.
                 services += servers.serve_and_check("The HTTP API", api_address, app)
                 services.append(servers.repeat_check("refusals", counter_of_503s.run_once))
-        health = _open_address("health", settings.health_listen, None, stack)
+        health = _open_address("health", settings.health_listen, certificate_file=None, stack=stack)
         if health.listening is not None:
             services += servers.serve_and_check("The health endpoint", health, health_app(store, consuming, snapshots))
         yield services
@@ -223,14 +226,24 @@ def refuse_exposed_api(settings: Settings) -> None:
         raise Misconfigured(f"Other machines can reach {address} (PMP_ENTRANCE_LISTEN). {remedy}")
 
 
-def _build_site(settings: Settings, store: Store, processor: Processor, snapshots: SnapshotCache) -> ConsoleState:
+def _build_console_state(
+    settings: Settings, store: Store, processor: Processor, snapshots: SnapshotCache
+) -> ConsoleState:
     """Return the state that all pages of the console share."""
 
     async def dry_run_replay(dead_letter_numbers: Sequence[int]) -> Rehearsal:
         console_processor = replace(processor, store=store, wake=lambda: None)  # A dry run has nothing to send.
         return await rehearse(console_processor, dead_letter_numbers)
 
-    return ConsoleState(store, settings, processor.programme, now, snapshots, Sessions(store, now), dry_run_replay)
+    return ConsoleState(
+        store,
+        settings,
+        processor.programme,
+        clock=now,
+        snapshots=snapshots,
+        sessions=Sessions(store, now),
+        rehearse=dry_run_replay,
+    )
 
 
 async def create_sign_in_link(store: Store, settings: Settings, rights: Collection[Right] = RIGHTS) -> str:

@@ -251,6 +251,7 @@ def asyncapi() -> Document:
     channels = {kind: _channel(kind, INBOUND, model.__name__) for kind, model in kinds().items()}
     answer_references = {name: {"$ref": f"#/components/messages/{name}"} for name in answer_types}
     channels["answers"] = {"address": None, "messages": answer_references}
+    # ``INBOUND`` and ``EVENTS`` are the names of exchanges. The routing key "#" matches every event.
     channels["events"] = _channel("#", EVENTS, *events())
 
     operations = {kind: _receive_operation(model) for kind, model in kinds().items()}
@@ -350,7 +351,7 @@ def _schemas(*, plain_secrets: bool) -> Document:
         # differ too, because code generators name their classes after the titles.
         if "__" in schema_name:
             module_name = schema_name.split("__")[-2]
-            schema["title"] = class_prefix(module_name) + schema["title"]
+            schema["title"] = class_prefix(module_name) + schema["title"]  # The prefix is the name in CamelCase.
         for name, field in schema.get("properties", {}).items():
             _describe_default(field)
             is_secret = field.get("writeOnly")

@@ -1,8 +1,9 @@
 """The commands of `pmp import`, one for each table that a state brings from its previous system.
 
-A fill is the record of one dispensed prescription. An extract is the set of files that the previous system exported
-at one
+A fill is the record of one dispensed prescription. An extract is the set of files that the previous system exported at one
 time. A column map (``--columns``) translates the vendor's column names, dates and values into ours.
+
+``settings.programme`` holds the rules of the state's monitoring program, such as its time zone.
 """
 
 from __future__ import annotations
@@ -119,7 +120,9 @@ async def fills(
     # After the last row, the snapshot finds the fills of older extracts that this one lacks.
     snapshot = Snapshot(files, extract_time, period=parse_period(complete_for), confirmed=confirm_withdrawal)
     column_map = load_column_map(options.columns, FILLS)
+    # A dry run gets no replies from the workers, so the reader itself rejects the invalid rows (``checks_rows``).
     reader = FillReader(column_map, settings.programme, extract_time, checks_rows=options.dry_run)
+    # ``survey`` samples a file to check its column mapping, and ``batches`` then reads all of its rows.
     return await run_import(
         FILLS.name, files, options, settings, survey=reader.survey, batches=reader.batches, snapshot=snapshot
     )
@@ -156,6 +159,7 @@ async def invite(
         invitations = await _invite_in_steps(publisher, per_day, timeout_seconds)
     if json:
         print_json(invitations.as_json())
+    # ``waiting`` counts the users who are queued but have not been invited yet.
     elif invitations.waiting:
         print_line(
             f"Invitations sent: {invitations.sent:,}. Remaining: {invitations.waiting:,}, of "

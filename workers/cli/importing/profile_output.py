@@ -1,6 +1,8 @@
 """Print the profile of an import: how many cells of each column were usable, the validation errors, and totals of fills.
 
 A fill is the record of one dispensed prescription. Columns are shown under the names that they have in the vendor's file.
+
+An NDC is a National Drug Code. A cell is "understood" if it is valid, and ``faults`` are the errors and warnings.
 """
 
 from __future__ import annotations
@@ -76,8 +78,8 @@ def _print_fills(fills: FillSummary) -> None:
         unknown_drugs = f"{format_count(fills.unknown_drugs, 'fill')} with an NDC that is not in the drug table"
     print_line()
     print_wrapped(f"Filled: {format_stored_date(str(fills.first_day))} to {format_stored_date(str(fills.last_day))}")
-    print_wrapped(f"Pharmacies: {_format_count(fills.pharmacies)}")
-    print_wrapped(f"Patients: {_format_count(fills.patients)}, by name and date of birth")
+    print_wrapped(f"Pharmacies: {_format_distinct_count(fills.pharmacies)}")
+    print_wrapped(f"Patients: {_format_distinct_count(fills.patients)}, by name and date of birth")
     print_wrapped(f"Animals: {format_count(fills.for_animals, 'fill')}")
     print_wrapped(f"Unknown drugs: {unknown_drugs}")
     print_line("Fills per month")
@@ -102,7 +104,7 @@ def _draw_bar_chart(months: Mapping[str, int], screen_width: int) -> Iterator[st
             yield f"{consecutive_months[0]} no fills"
 
 
-def _format_count(amount: DistinctCount) -> str:
+def _format_distinct_count(amount: DistinctCount) -> str:
     return f"about {amount.number:,} (estimated)" if amount.is_estimate else f"{amount.number:,}"
 
 

@@ -96,9 +96,11 @@ async def run_import(
     output_folder = options.refused_to or files[0].parent
     job = ImportJob(what, output_folder, dry_run=options.dry_run, snapshot=snapshot)
     job.check_files(files, check_header=check_header, survey_file=survey, accepted_columns=options.accept_column)
+    # A stop blocks an actual import, but not a dry run.
     if job.is_blocked:
         _print_results(job, json=options.json)
         return EXIT_FAILURE
+    # ``begins_on`` is the date on which this system takes over the state's monitoring program.
     if settings.programme.begins_on is None:
         print_notice(
             "warning: PMP_PROGRAMME__BEGINS_ON is not set for this command. If it is not set for the workers "
@@ -110,6 +112,7 @@ async def run_import(
             with progress_bar(f"Importing {what}", sum(file_sizes), quiet=options.json) as bar:
                 display = _ProgressDisplay(job, file_sizes, bar)
                 await job.import_files(files, batches, sender, on_progress=display.update)
+            # This compares an extract of fills with earlier ones, and voids the missing fills if that was requested.
             await job.finish(sender)
         except BaseException:
             if not options.dry_run:

@@ -2,6 +2,8 @@
 
 An administrator's registration needs two steps: the program manager authorizes it, and another administrator approves it.
 This command sends both messages through RabbitMQ, as the portal would.
+
+``NotAnswered`` means that a reply came without a result: the request was rejected or deferred. It is not a timeout.
 """
 
 from __future__ import annotations
@@ -103,6 +105,7 @@ async def _find_registration(
     publisher: Publisher, settings: Settings, address: str, approver: str
 ) -> ListedRegistration:
     """Return the open registration of an address, if it is ready to become an administrator's account."""
+    # This sends a ``ListRequested`` with the keywords as its fields, and decrypts the reply into a ``ListPage``.
     page = await ask_privately(
         publisher,
         ListRequested,
@@ -136,6 +139,7 @@ def _build_approval_messages(
         reason=reason,
         form_version=registration.form_version,
     )
+    # ``needs`` lists what the registration still lacks. "not_authorised" is the program manager's authorization.
     unmet_requirements = {requirement.code for requirement in registration.needs}
     if "not_authorised" not in unmet_requirements:
         return [approval]

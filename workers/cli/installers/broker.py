@@ -1,10 +1,11 @@
 """`pmp doctor`, `pmp topology` and `pmp publishers`: check and set up RabbitMQ.
 
-The topology is the set of exchanges, queues and policies that the workers need. A publisher is a broker user that
-may send
-certain kinds (types) of messages. It is either in the settings, or is a pharmacy's login that was added to the
-database. The
+The topology is the set of exchanges, queues and policies that the workers need. A publisher is a broker user that may send
+certain kinds (types) of messages. It is either in the settings, or is a pharmacy's login that was added to the database. The
 family of a kind is the part before the dot, as ``ticket`` in ``ticket.opened``.
+
+``settings.speaks_for`` names the groups of people on whose behalf each publisher may act. ``plan()`` returns the required
+topology, and ``added_kinds()`` returns the kinds that every pharmacy's login may send.
 """
 
 from __future__ import annotations
@@ -59,7 +60,7 @@ async def doctor(*, json: AsJson = False) -> int:
         for finding in problems:
             print_line(f"{finding.severity.replace('_', ' ').upper()}  {finding.subject} ({finding.id})")
             print_wrapped(finding.sentence, indent="    ")
-        if advice := remedy(findings):
+        if advice := remedy(findings):  # It names the command that repairs the topology.
             print_wrapped(advice)
         passed = len(findings) - len(problems)
         print_line(f"{passed} checks passed, {len(problems)} failed." if problems else f"All {passed} checks passed.")
@@ -145,7 +146,7 @@ def list_(
 ) -> None:
     """List each broker user and the message types that it is allowed to send."""
     settings = load_site_settings()
-    publishers = Publishers(settings.publishers, settings.speaks_for)
+    publishers = Publishers(allowed=settings.publishers, speaks_for=settings.speaks_for)
     kinds_by_user = {user: publishers.kinds_of(user) for user in publishers}
     stored_logins = asyncio.run(load_added_publishers(settings))
     # The settings take precedence over an added login of the same name.
@@ -189,7 +190,7 @@ def permissions(
     PMP_AMQP_URL is omitted, because the workers need all of its permissions.
     """
     settings = load_site_settings()
-    publishers = Publishers(settings.publishers, settings.speaks_for)
+    publishers = Publishers(allowed=settings.publishers, speaks_for=settings.speaks_for)
     url = settings.amqp_url.get_secret_value()
     vhost = vhost or (parse_vhost(url) if url else VHOST)
     own_user = unquote(urlsplit(url).username or "")

@@ -1,6 +1,8 @@
 """`pmp topology claim`: assign the RabbitMQ virtual host to another database.
 
 A virtual host belongs to one database, so that a process with the wrong database cannot consume its messages.
+
+``build_decision`` bundles the operator's identity, their reason (``why``) and the clock, for the audit trail.
 """
 
 from __future__ import annotations
@@ -52,11 +54,12 @@ async def claim(*, why: ReasonOption, json: AsJson = False) -> int:
 
 async def _assign_virtual_host(settings: Settings, operator_decision: Decision, *, json: bool) -> int:
     url = require_broker_url(settings)
-    queues = await depths(url, None)
+    queues = await depths(url, management=None)  # Each queue's numbers of messages (``depth``) and consumers.
     if any(queue.consumers for queue in queues):
         print_notice("Workers are still consuming messages from this virtual host. Stop all processes first.")
         return EXIT_FAILURE
     waiting_count = sum(queue.depth or 0 for queue in queues)
+    # ``store_patience_seconds`` is how long to wait for an unavailable database.
     async with open_migrated_store(partial(open_store, settings), settings.store_patience_seconds) as store:
         store_id = await move_host(
             store, url, operator=operator_decision.operator, reason=operator_decision.why, now=operator_decision.now()

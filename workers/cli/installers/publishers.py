@@ -1,9 +1,13 @@
 """`pmp publishers add`, `password` and `remove`: manage a pharmacy's RabbitMQ login without a restart.
 
-The database records for which dispensers (pharmacies) a login may report. A login's state there is ``active``,
-``removed``
-(but perhaps still in RabbitMQ) or ``unknown``. The database changes first and RabbitMQ second, so if a command fails in
-between, repeating it finishes the work. Each change is recorded in the audit trail with the operator's reason.
+The database records for which dispensers (pharmacies) a login may report. A login's state there is ``active``, ``removed`` (but
+perhaps still in RabbitMQ) or ``unknown``. The database changes first and RabbitMQ second, so if a command fails in between,
+repeating it finishes the work. Each change is recorded in the audit trail with the operator's reason.
+
+``publishers`` is the database's table of logins, and ``users`` manages RabbitMQ's users. ``build_decision`` bundles the
+operator's identity, their reason (``why``) and the clock, for the audit trail. ``store_to_change`` opens the database, and
+afterward publishes the changes to the recovery journal. A pharmacy is identified by its DEA number, its National Provider
+Identifier (NPI), or its number from the National Council for Prescription Drug Programs (NCPDP).
 """
 
 from __future__ import annotations
@@ -231,6 +235,7 @@ async def _set_login(management: Management, settings: Settings, name: str, new_
     """Create the RabbitMQ user if a password is given, and let it send the kinds of messages that a pharmacy needs."""
     if new_password is not None:
         await users.put_user(management, name, new_password)
+    # ``others`` keeps the login away from the queues of configured users whose names begin with its own.
     await users.permit(management, name, added_kinds(), others=settings.publishers)
 
 

@@ -1,10 +1,12 @@
 """`pmp settings`, `pmp keys` and `pmp roles`: show how this site is set up.
 
-Portals encrypt passwords to the public half of a sealing key. Report keys encrypt the stored copies of patient
-reports, and
-a site without any derives them from its sealing keys. Each setting maps key IDs to keys, with the current key first.
-The key
+Portals encrypt passwords to the public half of a sealing key. Report keys encrypt the stored copies of patient reports, and a
+site without any derives them from its sealing keys. Each setting maps key IDs to keys, with the current key first. The key
 commands only print new values for these settings, which the operator must then apply.
+
+A ``KeyUse`` describes one key. Its ``needed_by`` counts the stored items that depend on the key, and ``needs`` says the same in
+words. ``does_not_open`` names the data that it fails to decrypt, and ``fault`` describes a missing or wrong key. ``FACTORS``
+stands for the secrets of multi-factor authentication (MFA).
 """
 
 from __future__ import annotations
@@ -144,6 +146,7 @@ async def list_(
         for key in keys if all_ else sealing_keys:
             document = asdict(key)
             if key in sealing_keys:
+                # Only the first key seals (encrypts) new data.
                 document |= {"public_key": public_keys[key.key_id], "seals": key is sealing_keys[0]}
             documents.append(document)
         print_json(documents)
@@ -204,6 +207,7 @@ async def retire(key_id: Annotated[str, Parameter(help="The ID of an older seali
     if needed_by:  # Only stored reports remain. Keep their derived key as an ordinary report key.
         derived_id = key_uses.DERIVED_KEY_PREFIX + key_id
         report_keys = report_keys or {f"r{now():%Y%m%d}": _generate_key()}  # new reports must not use the old key
+        # ``keys_of_reports`` returns both the configured report keys and the derived ones.
         report_keys[derived_id] = base64.b64encode(site.keys_of_reports()[derived_id]).decode()
         print_line(f"{key_uses.REPORT_SETTING}={jsonlib.dumps(report_keys)}")
     del sealing_keys[key_id]

@@ -1,9 +1,7 @@
 """`pmp audit`: verify the audit trail (rule 60), and show who did what.
 
-The audit trail consists of several hash chains. An entry's ``place`` is its position in its chain, and a chain's
-head is its
-last entry. A break is a point at which a chain does not verify. Entries contain the hashes of changed fields, never
-values.
+The audit trail consists of several hash chains. An entry's ``place`` is its position in its chain, and a chain's head is its
+last entry. A break is a point at which a chain does not verify. Entries contain the hashes of changed fields, never values.
 """
 
 from __future__ import annotations
@@ -54,7 +52,7 @@ async def verify(
     settings = load_site_settings()
     keys = settings.keys_of_audit()
     expected_heads = [head for text in expect for head in _parse_heads(text)]
-    if not keys.first:
+    if not keys.first:  # ``first`` is the key that signs new entries.
         print_notice("PMP_AUDIT_KEY is not set. Anyone who can write to the database could forge the whole trail.")
     if keys.lost:
         print_notice("Entries up to the last one signed with a key in PMP_LOST_KEYS cannot be verified.")
@@ -65,6 +63,7 @@ async def verify(
         )
 
     async def verify_trail(tx: Transaction) -> Verified:
+        # ``audit.verify`` yields its cumulative result as it goes, so the last one covers the whole trail.
         running_totals = [total async for total in audit.verify(tx, keys=keys, expected=expected_heads)]
         return running_totals[-1]
 
@@ -189,5 +188,5 @@ def _parse_heads(text: str) -> list[ChainHead]:
                 "--expect must have the format CHAIN:PLACE:HASH,CHAIN:PLACE:HASH,… as printed by `pmp audit heads`."
             )
         chain, position, entry_hash = match.groups()
-        parsed.append(ChainHead(int(chain), int(position), entry_hash))
+        parsed.append(ChainHead(chain=int(chain), place=int(position), hash=entry_hash))
     return parsed

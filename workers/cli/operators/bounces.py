@@ -108,6 +108,7 @@ async def _publish_bounces(content: bytes, location: str, publisher: Publisher) 
         return Counter(without_failure=1)
     counts = Counter[str]()
     for failure in failures:
+        # Each item is either the error for an unreadable recipient, or has a ``mail.bounced`` message in ``bounced``.
         if isinstance(failure, Invalid):
             print_notice(f"{location}: {failure}")
             counts["unreadable"] = 1

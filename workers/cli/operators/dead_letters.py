@@ -1,10 +1,11 @@
 """`pmp dead-letters`: list and inspect messages that failed permanently, and replay or discard them.
 
-Each dead letter has a number (``no``), and stays ``open`` until an operator decides. Its cause is a short hash that
-groups
-the messages with the same failure. Bodies may contain patient data, so by default only the shapes of their values
-(such as
-type and length) are shown. To rehearse is to replay in a transaction that is rolled back.
+Each dead letter has a number (``no``), and stays ``open`` until an operator decides. Its cause is a short hash that groups the
+messages with the same failure. Bodies may contain patient data, so by default only the shapes of their values (such as type and
+length) are shown. To rehearse is to replay in a transaction that is rolled back.
+
+``apply_operator_action`` changes the selected rows and prints the result. Its ``words`` are the participle for the changed rows
+and the JSON key for the skipped ones, and ``extra`` provides each row's additional arguments.
 """
 
 from __future__ import annotations
@@ -90,7 +91,9 @@ async def list_(
     Messages in the state `refused` require no action, because their senders have been told what to correct.
     """
     async with open_existing_store(load_site_settings()) as store:
-        rows = await find_dead_letters(store, Filter("" if state == "any" else state, kind, code, sender))
+        rows = await find_dead_letters(
+            store, Filter(state="" if state == "any" else state, kind=kind, code=code, sender=sender)
+        )
     current_time = now()
     columns: dict[str, str | Callable[[Row], object]] = {
         "no": "no",
@@ -138,9 +141,10 @@ async def show(
         raise WrongUse("--reveal shows personal data, so a reason is required. Add --why.")
     settings = load_site_settings()
     async with open_existing_store(settings) as store:
-        row = await read_dead_letter(store, no, build_decision(settings, why) if reveal else None)
+        row = await read_dead_letter(store, no, reveal=build_decision(settings, why) if reveal else None)
     if row is None:
         raise Permanent(f"There is no dead letter {no}.")
+    # With ``is_needed``, a body that cannot be decrypted raises an error. Otherwise it is empty.
     body, shapes = open_dead_letter(row, settings.private_keys(), is_needed=reveal)
     details = {name: row[name] for name in _FIELDS}
     validation_errors = jsonlib.loads(row["faults"])
@@ -200,7 +204,10 @@ async def rehearse_(
                 selected = await store.read(lambda tx: numbers_of_cause(tx, cause))
             else:
                 selected = await _require_open(store, numbers)
-            outcome = await rehearse(Processor(store, build_programme(settings), now, threads, limits), selected[:most])
+            program_rules = build_programme(settings)
+            processor = Processor(store, program_rules, clock=now, threads=threads, limits=limits)
+            # ``done`` and ``mails`` are totals. ``refused``, ``waiting`` (deferred) and ``failed`` count by error code.
+            outcome = await rehearse(processor, selected[:most])
     if json:
         counts = {"refused": outcome.refused, "waiting": outcome.waiting, "failed": outcome.failed}
         print_json(
@@ -251,6 +258,7 @@ async def replay(
     """
     settings = load_site_settings()
     select_matching = _build_selector(kind, code, sender, cause, upto) if all_matching else None
+    # The schedule spaces out the due times. A replayed message may then be deferred for up to ``defer_days``.
     exit_code, replayed = await apply_operator_action(
         REPLAY,
         numbers,

@@ -1,9 +1,10 @@
 """`pmp prove` and `pmp backup`: check the integrity of the database, and copy it.
 
-Reconciliation checks that every received message is in exactly one place. The audit trail consists of hash chains, whose
-last entries are their heads. The journal is an optional RabbitMQ stream of database changes, from which a restored
-backup is
-brought up to date. Its coverage record says whether the last backup and the journal together have every change.
+Reconciliation checks that every received message is in exactly one place. The audit trail consists of hash chains, whose last
+entries are their heads. The journal is an optional RabbitMQ stream of database changes, from which a restored backup is brought
+up to date. Its coverage record says whether the last backup and the journal together have every change.
+
+In a ``Reconciliation``, ``taken`` is the number of messages ever received, and ``offences`` are the inconsistencies.
 """
 
 from __future__ import annotations
@@ -94,10 +95,11 @@ async def prove(*, json: AsJson = False) -> int:
         with progress_bar("Checking the keys", quiet=json):
             key_problems = await store.read(lambda tx: key_uses.verify_encrypted_data(tx, settings, now()))
         queues, broker_error = await _read_settled_queues(settings)
+        # ``hidden`` counts the dead letters that RabbitMQ cannot move out of a queue.
         stuck_count = sum(queue.hidden or 0 for queue in queues)
         problem_count = _count_violations(reconciliation) + stuck_count + len(trail.breaks) + len(key_problems)
-        proof = IntegrityResult(ended_at=now(), faults=problem_count, heads=heads)
-        await store.write(lambda tx: integrity_checks.record(tx, proof))
+        check_result = IntegrityResult(ended_at=now(), faults=problem_count, heads=heads)
+        await store.write(lambda tx: integrity_checks.record(tx, check_result))
         journal_gap, journal_error = await _find_journal_gap(settings, store, is_broker_available=bool(queues))
     if journal_gap:  # The stored result leaves this out, because a gap has its own alert, which the next backup clears.
         problem_count += 1
@@ -182,12 +184,13 @@ async def _find_journal_gap(
     error = None
     is_deleted = False
     try:
+        # ``check_journal`` returns False if the journal has been deleted.
         is_deleted = is_broker_available and not await check_journal(
             store, require_broker_url(settings), settings.private_keys()
         )
-    except (BrokerAway, Misconfigured) as refusal:
-        print_notice(f"The journal was not checked: {refusal}")
-        error = refusal
+    except (BrokerAway, Misconfigured) as failure:
+        print_notice(f"The journal was not checked: {failure}")
+        error = failure
     risk = (
         recoverability.DELETED if is_deleted else recoverability.find_worst_risk(await store.read(coverage.read), now())
     )

@@ -1,7 +1,6 @@
 """`pmp mail`: read the emails in the mail folder, send a test email, and preview email templates.
 
-A development site writes its emails to the mail folder instead of sending them. A notice is one type of email, and
-its facts
+A development site writes its emails to the mail folder instead of sending them. A notice is one type of email, and its facts
 are the variables of its template. Emails wait in the outbox, a database table, until a relay process sends them.
 """
 
@@ -113,9 +112,10 @@ async def test(
         name="administrators.test_message",
         destination=normalize_mailbox(address),
         facts={"sent_at_text": local_time_text},
-        key=f"administrators.test_message:{sent_at.isoformat()}",
+        key=f"administrators.test_message:{sent_at.isoformat()}",  # The outbox's deduplication key.
     )
     async with build_transport(settings) as mail_server:
+        # The probe connects and logs in without sending anything. It returns None on success.
         probe_failure = await mail_server.probe()
     if isinstance(probe_failure, ServerMisconfigured):
         raise Misconfigured(f"Nothing was sent: {probe_failure.why}.")
@@ -139,6 +139,7 @@ def templates(*, json: AsJson = False) -> None:
     Exit code 78: one of this site's custom templates is invalid.
     """
     build_renderer(load_site_settings()).check()
+    # ``rule`` is the number of the business rule, and ``on_unknown`` says what happens if delivery is unconfirmed.
     fields = "name purpose audience rule on_unknown deadline_days digest".split()
     notices = [
         {name: getattr(notice, name) for name in fields} | {"facts": _describe_variable_types(notice.facts)}

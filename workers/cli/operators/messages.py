@@ -52,6 +52,7 @@ async def messages(
         print_json(page)
     else:
         _print_page(page)
+    # A search is cut short if there are too many combinations of type and sender to read them all.
     if page.is_cut_short:
         print_notice(INCOMPLETE_SEARCH_WARNING)
     return EXIT_FAILURE if page.is_cut_short else EXIT_OK

@@ -2,6 +2,9 @@
 
 A component ("part") is a queue, a relay (which sends emails and events, or retries messages), or a sweep (a
 scheduled job).
+
+``build_decision`` bundles the operator's identity, their reason (``why``) and the clock, for the audit trail.
+``store_to_change`` opens the database, and afterward publishes the changes to the recovery journal.
 """
 
 from __future__ import annotations
@@ -52,7 +55,8 @@ async def resume(part: Part, /, *, why: ReasonOption, json: AsJson = False) -> i
 
 
 async def _set_paused(component: str, reason: str, *, json: bool, is_pause: bool) -> int:
-    components = {*paused.RELAYS, *sweeps(), *(queue.name for queue in plan(families()).queues)}
+    topology = plan(families())  # The queues for all families (groups) of message types.
+    components = {*paused.RELAYS, *sweeps(), *(queue.name for queue in topology.queues)}
     if component not in components:
         raise WrongUse(f"There is no component {component}. Choose from: {', '.join(sorted(components))}.")
     settings = load_site_settings()

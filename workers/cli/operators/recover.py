@@ -1,10 +1,9 @@
 """`pmp recover`: bring a restored backup up to date, and report what could not be restored.
 
-The journal is a RabbitMQ stream with a copy of each message, and a chain of change records ("notes") with the rows
-that each
+The journal is a RabbitMQ stream with a copy of each message, and a chain of change records ("notes") with the rows that each
 transaction wrote. Recovery first applies the change records. If that leaves a problem (a ``RecoveryFinding``), it also
-processes the
-remaining messages again. Unsent emails are then held for an operator, because they may have been sent before the loss.
+processes the remaining messages again. Unsent emails are then held for an operator, because they may have been sent before the
+loss.
 """
 
 from __future__ import annotations
@@ -101,7 +100,7 @@ async def recover(
     begins_at = parse_time_option(since, settings.programme.zone, option="--since") if since else None
     async with open_store_of_any_version(settings) as store:
         await store.read(age.refuse_newer_store)
-        await refuse_other_host(store, url)
+        await refuse_other_host(store, url)  # The backup and the RabbitMQ virtual host must belong together.
         if begins_at is None:  # Older messages in the journal belong to a previous database.
             database_identity = await store.read(identity.get)
             if database_identity.began_at:
@@ -119,12 +118,13 @@ async def _restore(settings: Settings, store: Store, begins_at: datetime | None,
     with ThreadPoolExecutor(1) as threads, progress_bar("Reading the journal", quiet=quiet):
         processor = build_processor(settings, store, threads)
         # Nothing may write to the database before the change records are applied.
+        # The chain collects the records that come after the newest one in the backup.
         with await RecoveryChain.after(store, settings.private_keys()) as chain:
-            survey = JournalSurvey(
-                processor, chain
-            )  # It adds the records to the chain, and finds the missing messages.
+            # The survey adds the journal's records to the chain, and finds the messages that the backup lacks.
+            survey = JournalSurvey(processor, chain)
             has_journal = await survey.run(require_broker_url(settings), settings.machine, begins_at)
             findings = await chain.restore() if has_journal else [_NO_JOURNAL]
+        # A message without an outcome is still missing from the database. It is lost if it cannot be in a queue either.
         queued_count = 0 if findings else await survey.without_outcome()
         lost_count = await survey.lost() if queued_count else 0
         if lost_count:
@@ -191,19 +191,22 @@ async def _reprocess_messages(settings: Settings, processor: Processor, begins_a
     """Process the backlog, the messages without a change record, and today's scheduled jobs. Hold and count all emails."""
     store = processor.store
     operator = build_operator(settings)
-    await use_patient_secret(store)
+    await use_patient_secret(store)  # This loads the secret with which patient keys are hashed.
     earlier_pauses = await store.read(paused.pauses)
     was_interrupted = await _was_interrupted(store)
     await store.write(lambda tx: paused.pause(tx, "mail", operator=operator, reason=_PAUSE_REASON, now=now()))
     await _finish_backlog(processor)
+    # ``is_careful`` processes each message alone, in case one of them crashed the interrupted run.
     replay = Replay(processor, require_broker_url(settings), settings.machine, is_careful=was_interrupted)
     await replay.run(begins_at)
     deferred_processor = DeferredProcessor(processor, settings.lease_seconds)
     while await deferred_processor.run_once():  # what they waited for has arrived
         pass
     await _store_findings(store, await replay.findings())
-    # No worker has read the queues since the backup. A sweep that waited for that would send its emails a second time.
-    await Scheduler(store, processor.programme, now, settings.machine).run_due(waits_for_reports=False)
+    scheduler = Scheduler(store, processor.programme, clock=now, machine=settings.machine)
+    # Jobs about missing submissions normally wait until the workers have read the queues, and no worker has since the
+    # backup. A job that waited would run after the emails are held, and send its emails a second time.
+    await scheduler.run_due(waits_for_reports=False)
     held_count = await store.write(outbox.hold_mails)
     was_paused_by_operator = any(pause.part == "mail" and pause.why != _PAUSE_REASON for pause in earlier_pauses)
     if not was_paused_by_operator:

@@ -4,6 +4,10 @@ An operator alert (``OperatorAlert``) is a problem that requires a person. A ``F
 wait for the same reason, and a sweep is a scheduled job. A ``Depth`` has one queue's counts: ``depth`` is None if the queue is
 missing, and ``hidden`` counts dead letters that RabbitMQ cannot move. Reconciliation checks that every message is in exactly one
 place.
+
+In the site's ``Status``, ``causes`` groups the open dead letters, ``waiting`` groups the deferred messages, ``passed`` counts
+the traffic of the last 24 hours, and ``troubles`` lists the failing components. In a ``Reconciliation``, ``taken`` is the
+number of messages ever received, and ``offences`` are the inconsistencies.
 """
 
 from __future__ import annotations
@@ -64,15 +68,18 @@ async def status(
 
     async def read_status(tx: Transaction) -> tuple[Snapshot, int | None, MessageTotals | None]:
         snapshot = await operator_alerts.take_snapshot(tx, settings.programme, current_time)
+        # The projection computes patient data from the records. Its percentage is None unless it is being rebuilt.
         progress = await projection_progress.progress(tx)
         message_totals = await overview.count_messages(tx) if json else None  # Only the JSON output has these counts.
         return snapshot, progress.rebuild_percent, message_totals
 
     async with open_existing_store(settings) as store:
         snapshot, rebuild_percent, message_totals = await store.read(read_status)
-        snapshot = await WriteProbe(store).complete(snapshot)  # A database that takes no writes stores no alerts.
+        # A database that accepts no writes cannot store an alert about that, so the probe tries a write and adds one.
+        snapshot = await WriteProbe(store).complete(snapshot)
     queues, error = await read_queue_depths(settings)
-    alerts = [*_find_broker_alerts(queues, error), *snapshot.needs]
+    database_alerts = snapshot.needs
+    alerts = [*_find_broker_alerts(queues, error), *database_alerts]
     if message_totals is not None:
         document = _build_status_json(snapshot.status, alerts, queues)
         document["rebuild_percent"] = rebuild_percent
@@ -99,11 +106,21 @@ def _find_broker_alerts(queues: Sequence[Depth], error: PmpError | None) -> Iter
     """Yield what only RabbitMQ can tell."""
     if error is not None:
         text = "RabbitMQ cannot be reached, so no messages are being received"
-        yield OperatorAlert("broker_away", "now", text, "Start RabbitMQ, or correct PMP_AMQP_URL.", "pmp doctor")
+        yield OperatorAlert(
+            "broker_away",
+            urgency="now",
+            text=text,
+            detail="Start RabbitMQ, or correct PMP_AMQP_URL.",
+            command="pmp doctor",
+        )
     if missing := [queue.name for queue in queues if queue.depth is None]:
         text = f"Queues are missing: {', '.join(missing)}"
         yield OperatorAlert(
-            "queues_missing", "now", text, "Messages cannot be sent to these queues.", "pmp topology declare"
+            "queues_missing",
+            urgency="now",
+            text=text,
+            detail="Messages cannot be sent to these queues.",
+            command="pmp topology declare",
         )
 
 
@@ -213,11 +230,11 @@ def _build_status_json(site: Status, alerts: Sequence[OperatorAlert], queues: Se
     }
 
 
-def _build_totals_json(stock: MessageTotals, causes: Sequence[FailureGroup]) -> dict[str, object]:
+def _build_totals_json(totals: MessageTotals, causes: Sequence[FailureGroup]) -> dict[str, object]:
     return {
-        "inbox": stock.inbox,
-        "deferred": asdict(stock.deferred) | {"next_due_at": stock.next_due_at},
-        "dead_letters": {**stock.dead_letters, "groups": causes},
+        "inbox": totals.inbox,
+        "deferred": asdict(totals.deferred) | {"next_due_at": totals.next_due_at},
+        "dead_letters": {**totals.dead_letters, "groups": causes},
     }
 
 

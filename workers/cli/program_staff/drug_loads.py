@@ -1,9 +1,7 @@
 """Download and read the files from which the drug table is loaded, and print the report of a load.
 
-The main source is the FDA's directory of National Drug Codes (NDCs), with the tables ``product.txt`` and
-``package.txt``. Bulk
-ingredients, from which pharmacies compound drugs, are in a second archive. ``DrugFiles`` collects the contents of
-all files of
+The main source is the FDA's directory of National Drug Codes (NDCs), with the tables ``product.txt`` and ``package.txt``. Bulk
+ingredients, from which pharmacies compound drugs, are in a second archive. ``DrugFiles`` collects the contents of all files of
 one load. A remark is a message for the operator about one row.
 """
 
@@ -113,7 +111,7 @@ def download_bulk(directory_url: str, ndc_digits: int, *, exempt: Collection[str
     Raises:
         PmpError: as ``download`` and ``read_stream``, or the file has something else.
     """
-    files = DrugFiles(ndc_digits)
+    files = DrugFiles(ndc_digits=ndc_digits)
     with TemporaryFile() as file:
         download(urljoin(directory_url, _BULK_FILE), file, exempt=exempt, quiet=quiet)
         read_stream(file, _BULK_FILE, files, quiet=quiet)
@@ -161,12 +159,15 @@ def read_stream(file: IO[bytes], name: str, files: DrugFiles, *, quiet: bool) ->
             for member in members:
                 location = f"{name}, {member.name}" if member.name else name
                 try:
+                    # This parses one table and adds its rows. ``is_sheet`` says that it comes from an Excel workbook.
                     files.read(_with_progress(member.lines, file, bar), member.name or name, is_sheet=member.is_sheet)
                 except NoHeader:
-                    if len(members) == 1 or not member.may_be_other:  # It cannot be a page of notes.
+                    # ``may_be_other`` is set for a member that may be a page of notes, and that can be skipped.
+                    if len(members) == 1 or not member.may_be_other:
                         raise
                     skipped.append(location)
                 else:
+                    # A hidden sheet that contains a table is an error, because the operator may not know of it.
                     if member.is_hidden:
                         raise Malformed(HIDDEN_TABLE)
             if len(skipped) == len(members):
@@ -250,7 +251,7 @@ def _format_remarks(remarks: Sequence[Remark], *, details: bool) -> Iterator[str
 
 
 def _select_remarks(remarks: Sequence[Remark]) -> list[Remark]:
-    """Return the first remarks, and every one about a scheduled row that was left out."""
+    """Return the first remarks, and every one about a skipped drug that has a controlled-substance schedule."""
     return [
         remark
         for index, remark in enumerate(remarks)

@@ -1,9 +1,12 @@
 """`pmp drugs`: maintain the table of monitored drugs (rule 44).
 
-Drugs are identified by National Drug Code (NDC): labeler, product and package. The table is loaded from the FDA's
-directory
-and its list of bulk ingredients for compounding. A correction is an operator's own entry, which overrides the FDA's. A
-package without an entry of its own follows its product.
+Drugs are identified by National Drug Code (NDC): labeler, product and package. The table is loaded from the FDA's directory and
+its list of bulk ingredients for compounding. A correction is an operator's own entry, which overrides the FDA's. A package
+without an entry of its own follows its product.
+
+``settings.programme`` holds the rules of the state's monitoring program. ``DrugFiles`` collects the contents of all files of
+one load, and ``complete_drug`` adds the fields that follow from a drug's ingredient, strength and form. ``store_to_change``
+opens the database, and afterward publishes the changes to the recovery journal.
 """
 
 from __future__ import annotations
@@ -58,7 +61,7 @@ async def update(*, dry_run: DryRun = False, details: Details = False, json: AsJ
     directory is still loaded, and the command then reports the failure.
     """
     settings = load_site_settings()
-    files = DrugFiles(settings.programme.ndc_digits)
+    files = DrugFiles(ndc_digits=settings.programme.ndc_digits)
     async with store_to_change(settings, dry_run=dry_run) as store:
         with TemporaryFile() as file:
             download(settings.drug_directory_url, file, exempt=settings.unverified_hosts, quiet=json)
@@ -125,7 +128,7 @@ async def load(
     if not files and not example:
         raise WrongUse("Name a file, or use --example.")
     settings = load_site_settings()
-    drug_files = DrugFiles(settings.programme.ndc_digits)
+    drug_files = DrugFiles(ndc_digits=settings.programme.ndc_digits)
     async with store_to_change(settings, dry_run=dry_run) as store:
         if example:
             add_examples(drug_files)
@@ -227,7 +230,11 @@ async def strengths(
 
 
 def _build_drug_json(drug: Drug) -> dict[str, object]:
-    return asdict(drug) | {"amounts": [(name, float(mg), per) for name, mg, per in drug.amounts or ()]}
+    return asdict(drug) | {
+        "amounts": [
+            (ingredient, float(milligrams), per_unit) for ingredient, milligrams, per_unit in drug.amounts or ()
+        ]
+    }
 
 
 @app.command(name="list")
@@ -294,6 +301,7 @@ async def show(
     print_line(f"{normalized_ndc}: {drug.name}, {schedule}")
     print_line(f"  reported: {drug.monitoring.replace('_', ' ')}; for animals: {'yes' if drug.for_animals else 'no'}")
     if drug.composition.ingredient:
+        # The composition is a tuple of ingredient, strength and form.
         print_line(f"  contains: {' '.join(filter(None, drug.composition))}")
     class_suffix = f", {drug.drug_class}" if drug.drug_class else ""
     print_line(f"  entry: {drug.ndc}{class_suffix}")

@@ -1,8 +1,11 @@
 """`pmp export`: write one table of the database to a CSV file that only its owner can read.
 
-An export table has one or more paged queries, and converts each database row to a CSV line. The line is None if the
-row cannot
+An export table has one or more paged queries, and converts each database row to a CSV line. The line is None if the row cannot
 be exported. A fill is the record of one dispensed prescription.
+
+``build_decision`` bundles the operator's identity, their reason (``why``) and the clock, for the audit trail.
+``store_to_change`` opens the database, and afterward publishes the changes to the recovery journal. ``settings.programme``
+holds the rules of the state's monitoring program, such as its time zone.
 """
 
 from __future__ import annotations
@@ -116,9 +119,8 @@ def create_private_file(file: Path) -> Iterator[IO[str]]:
             f"{partial_file} already exists, so another export is running or was interrupted. "
             "If none is running, delete that file."
         )
-    with open_for_writing(
-        partial_file, "x", encoding="utf-8-sig"
-    ) as out:  # Excel reads UTF-8 only behind a byte order mark.
+    # Excel reads UTF-8 only behind a byte order mark.
+    with open_for_writing(partial_file, "x", encoding="utf-8-sig") as out:
         try:
             yield out
             out.flush()

@@ -1,9 +1,10 @@
 """`pmp history`: request patient reports through RabbitMQ, as a portal does, and show the encrypted answers (rules 80–104).
 
-A patient report lists a patient's fills (dispensed prescriptions). If several people match, the answer's outcome is
-``choose``,
-and it has a numbered list of them instead of a report. A report may also name similar people, whose fills the user
-can add.
+A patient report lists a patient's fills (dispensed prescriptions). If several people match, the answer's outcome is ``choose``,
+and it has a numbered list of them instead of a report. A report may also name similar people, whose fills the user can add.
+
+``NotAnswered`` means that a reply came without a result: the request was rejected or deferred. It is not a timeout. FNU (first
+name unknown) is the placeholder for a person who has only one name. An NPI is a National Provider Identifier.
 """
 
 from __future__ import annotations
@@ -248,6 +249,7 @@ async def _run_request(account: str, send_request: Callable[[HistoryClient], Awa
     """Call ``send_request`` with a client for the account, and return its exit code. If the workers refuse, print why."""
     settings = load_site_settings()
     vault = Vault(settings.private_keys())
+    # The publisher encrypts any secrets in a message to this public key.
     key = vault.sealing_key if vault.can_seal else None
     try:
         async with Publisher(require_broker_url(settings), app_id=APP_ID, sealing_key=key) as publisher:
@@ -319,6 +321,7 @@ async def _show_patient(
                 "A number in --add does not match any similar patient in the report. Run the "
                 "command without --add to see the numbers."
             )
+        # Choosing similar people repeats the report with their fills included.
         answer = await client.choose(options.add)
     answer = answer.model_copy(update={"animal": answer.animal or options.animal})
     _print_answer(answer, criteria, options)

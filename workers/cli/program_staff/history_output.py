@@ -2,6 +2,8 @@
 
 A fill is the record of one dispensed prescription. MME is the dose in morphine milligram equivalents. The wording comes from
 ``workers.patient_report``, so that the terminal shows the same text as the portal.
+
+``readable`` converts a name in capitals to title case, and ``amount`` formats a fill's quantity with its unit.
 """
 
 from __future__ import annotations
@@ -47,6 +49,7 @@ def print_candidates(answer: HistoryAnswer, criteria: Criteria) -> None:
         json=False,
     )
     for person in answer.persons:
+        # This is a sentence on how the person compares with the other candidates, or empty.
         relation_to_others = among_listed(person)
         if relation_to_others:
             print_wrapped(f"{person.no}. {relation_to_others}")
@@ -72,6 +75,7 @@ def print_patient_report(report: HistoryReport, candidates: Sequence[ListedPerso
     """Print a report's summary, its fills as a table, the alerts that users posted, and who viewed the patient's data."""
     _print_summary(report_summary(report, candidates, animal))
     report_view = build_view(report)  # the fills in display order, in groups
+    # ``is_clinical`` says whether the report shows doses in MME. The label of each group is not printed.
     rows = [
         _format_patient_row(row, with_dose=report_view.is_clinical) for _, group in report_view.groups for row in group
     ]

@@ -1,6 +1,10 @@
 """`pmp measures`: write a quarter's prescribing statistics to a file that only its owner can read.
 
 A small cell is a count of 1 to 10 people. It is hidden by default, because it could identify them.
+
+``build_decision`` bundles the operator's identity, their reason (``why``) and the clock, for the audit trail.
+``store_to_change`` opens the database, and afterward publishes the changes to the recovery journal. ``settings.programme``
+holds the rules of the state's monitoring program, such as its time zone.
 """
 
 from __future__ import annotations
@@ -54,9 +58,11 @@ async def measures(
     async with store_to_change(settings) as store:
         with create_private_file(file) as out:
             await store.write(lambda tx: operator_decision.record(tx, "measures begun", audit_subject))
+            # ``measure`` computes the statistics in many short reads. Its ``notes`` and ``hints`` are sentences for the
+            # operator.
             statistics = await measure(store.read, period, settings.programme, operator_decision.now())
             out.write(prescribers_csv(statistics) if by_prescriber else measures_csv(statistics, is_exact=exact))
-        row_count = len(statistics.prescribers if by_prescriber else MEASURES)
+        row_count = len(statistics.prescribers if by_prescriber else MEASURES)  # MEASURES lists all statistics.
         await store.write(
             lambda tx: operator_decision.record(
                 tx, "measures finished", f"{audit_subject}: {format_count(row_count, 'row')}"

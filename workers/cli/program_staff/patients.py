@@ -1,8 +1,9 @@
 """`pmp patients`: review possible patient matches and mix-ups (rules 117 to 119).
 
-A proposal says that two patients may be one person (a match), or that one patient may be two people (a mix-up,
-``is_mix``). An
+A proposal says that two patients may be one person (a match), or that one patient may be two people (a mix-up, ``is_mix``). An
 administrator compares them side by side, and decides by the proposal's number. Each decision is sent as a message.
+
+``build_decision`` bundles the operator's identity, their reason (``why``) and the clock, for the audit trail.
 """
 
 from __future__ import annotations
@@ -106,6 +107,7 @@ async def show(no: No, /, *, why: ReasonOption, json: AsJson = False) -> None:
         if proposal is None:
             raise _build_not_found_error(no)
         await store.write(lambda tx: operator_decision.record(tx, "patients compared", f"proposal {no}"))
+        # The stored proposal has only IDs. ``describe`` loads the patients' details, and compares them again.
         comparison = await store.read(lambda tx: describe(tx, proposal, policy, now=operator_decision.now()))
     if json:
         print_json(comparison.model_dump(mode="json", exclude_none=True))

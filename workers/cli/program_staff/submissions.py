@@ -1,10 +1,12 @@
 """`pmp submissions`: show the files and records that pharmacies sent, and their status reports (rules 46, 47).
 
-A submission is one file in the ASAP format, or one list of records. Its status report has counts for each pharmacy,
-and the
-validation errors (``faults``). Its verdict refines its status: it may be a test, a zero report (nothing was
-dispensed), or a
+A submission is one file in the ASAP format, or one list of records. Its status report has counts for each pharmacy, and the
+validation errors (``faults``). Its verdict refines its status: it may be a test, a zero report (nothing was dispensed), or a
 void of an earlier transaction. Other commands also use this module to print the workers' replies.
+
+A pharmacy is identified by its DEA number, its National Provider Identifier (NPI), or its number from the National Council for
+Prescription Drug Programs (NCPDP). ``transaction_control`` is the sender's own number for a file, and ``open_errors`` counts
+its records that still need correction.
 """
 
 from __future__ import annotations

@@ -1,7 +1,6 @@
 """`pmp kinds` and `pmp publish`: show what each kind of message must contain, and send a message.
 
-A kind is a message type, such as ``ticket.opened``, and each has a pydantic model. The body is JSON, except for
-files in ASAP,
+A kind is a message type, such as ``ticket.opened``, and each has a pydantic model. The body is JSON, except for files in ASAP,
 the format in which pharmacies report dispensed prescriptions. An ``Answer`` is the workers' reply.
 """
 
@@ -161,6 +160,7 @@ def describe_amqp_properties(model: type[Message]) -> list[dict[str, object]]:
 
 def _describe_required_groups(model: type[Message]) -> str:
     """Name the groups of people on whose behalf the sender must be allowed to act, unless it may act on its own."""
+    # ``acted_by`` maps each field that names the acting person to the group that this person must belong to.
     groups = [group.replace("_", " ") for group in model.acted_by.values() if group != "anyone"]
     return (
         f" and act on behalf of {' or '.join(groups)} (PMP_SPEAKS_FOR)" if groups and not model.sender_may_act else ""
@@ -214,7 +214,7 @@ async def publish(
     message_id = message_id or new_message_id()
     if model.content_type == JSON:  # The workers unpack ASAP files themselves, but not JSON.
         with prefix_errors_with_path(file):
-            body = unpack_single_file(body, ArchiveLimits(settings.file_bytes_max))
+            body = unpack_single_file(body, ArchiveLimits(bytes_max=settings.file_bytes_max))
     answer = None
     async with Publisher(require_broker_url(settings), app_id=APP_ID) as publisher:
         try:
@@ -232,6 +232,7 @@ async def publish(
                 await publisher.publish_body(
                     kind, body, content_type=model.content_type, message_id=message_id, file_name=file.name
                 )
+        # RabbitMQ became unavailable, or the user pressed Ctrl-C.
         except (BrokerAway, CancelledError):
             print_notice(
                 "The message may have been received. Repeat the command with --message-id "

@@ -1,8 +1,9 @@
 """`pmp lists`: read a list through RabbitMQ, as a portal or a pharmacy does.
 
-A list is a named, paged query, such as the reviews that are due. A request on behalf of a person, or for a public
-list, gets an
+A list is a named, paged query, such as the reviews that are due. A request on behalf of a person, or for a public list, gets an
 encrypted reply. Without a person, the broker user reads one of its own lists, as a pharmacy does.
+
+``NotAnswered`` means that a reply came without a result: the request was rejected or deferred. It is not a timeout.
 """
 
 from __future__ import annotations
@@ -78,6 +79,7 @@ async def lists(
             if is_own_list:
                 page = await _request_own_page(publisher, name, only=only, after=after)
             else:
+                # This sends a ``ListRequested`` with these fields, and decrypts the reply into a ``ListPage``.
                 page = await ask_privately(publisher, ListRequested, ListPage, list=name, **request_fields)
         except NotAnswered as refusal:
             print_reply("List", refusal.answer)
@@ -102,6 +104,7 @@ async def _request_own_page(publisher: Publisher, name: ListName, *, only: str, 
 
 def _print_available_lists(*, json: bool) -> None:
     handlers()  # Importing the handlers registers their lists.
+    # ``build`` is the function that produces a list. ``owners`` decides who may read it, which ``READERS`` puts into words.
     rows = [
         {
             "list": name,

@@ -1,7 +1,6 @@
 """`pmp check` and `pmp submit`: validate ASAP files locally, or send them to the workers.
 
-ASAP is the file format in which pharmacies report dispensed prescriptions. The workers reply to each file with a
-status report.
+ASAP is the file format in which pharmacies report dispensed prescriptions. The workers reply to each file with a status report.
 They handle each message ID only once, so a file can safely be sent again under the same ID.
 """
 
@@ -68,11 +67,11 @@ def check(
         content_type=ASAP,
         content_encoding=body.content_encoding or "",
     )
-    with prefix_errors_with_path(
-        file
-    ):  # Decoding unpacks the file with the workers' limits, and encoding returns its plain bytes.
+    # Decoding unpacks the file with the workers' limits, and encoding returns its plain bytes.
+    with prefix_errors_with_path(file):
         content, _ = encode(decode(envelope, Limits(file_bytes_max=settings.file_bytes_max)))
-    report = check_file(content, file_rules(settings.programme, now())).as_json()
+    validation_rules = file_rules(settings.programme, now())  # They follow from the state program's settings.
+    report = check_file(content, validation_rules).as_json()
     if json:
         print_json(report)
     else:
@@ -125,7 +124,7 @@ async def submit(
                     if answer.status != "accepted":
                         exit_code = EXIT_FAILURE
                     if not json:
-                        with bar.aside():
+                        with bar.aside():  # This hides the bar while the reply is printed.
                             print_reply(file.name, answer)
     except (PmpError, CancelledError):  # Ctrl-C cancels
         _report_unfinished_files(results)

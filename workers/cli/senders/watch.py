@@ -1,7 +1,6 @@
 """`pmp submit --watch`: send each new file in a folder once, and write its status report beside it.
 
-A ``FileVersion`` is a file with the content that it had when the folder was scanned. All retries for one version have
-the same
+A ``FileVersion`` is a file with the content that it had when the folder was scanned. All retries for one version have the same
 message ID, so the workers handle it only once.
 """
 
@@ -43,6 +42,7 @@ async def send_new_files(
     watched = WatchedFolder(folder, state, settled_seconds=SETTLED_SECONDS)
     previous_problems: set[str] = set()  # A problem is printed once, and not again while it lasts.
     while True:
+        # A scan returns the files that have stopped changing and have no report yet (``new``), and the skipped ones.
         scan = await asyncio.to_thread(watched.look, time.monotonic())
         problems = [
             _replace_control_characters(f"{path} was skipped: {reason}.") for path, reason in scan.skipped.items()
@@ -77,6 +77,7 @@ async def _send(version: FileVersion, publisher: Publisher, *, bytes_max: int, t
         body = pack_file(file, use_gzip=None, bytes_max=bytes_max)
         if not version.is_current():
             return  # It is being written again, and a later scan finds it.
+        # ``begin_attempt`` returns a token that stays the same until the report is written. ``wire`` has the bytes to send.
         message_id = derive_message_id(file.name, body.wire, attempt=begin_attempt(file))
         remove_report(file)
         answer = await submit_file(publisher, file, body, message_id=message_id, timeout_seconds=timeout_seconds)
@@ -88,7 +89,7 @@ async def _send(version: FileVersion, publisher: Publisher, *, bytes_max: int, t
                 f"{name}: not sent; see its file status report for the reason",
             )
         return
-    if answer.is_final:
+    if answer.is_final:  # Otherwise no report is written, and a later scan asks again.
         _save_report(version, _render_answer(name, answer), f"{name}: {answer.status.replace('_', ' ')}")
 
 

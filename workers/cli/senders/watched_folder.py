@@ -1,10 +1,8 @@
 """Find the files in a watched folder that must be sent. Their content decides, because other machines set their timestamps.
 
-A file is done when a report (``NAME.report.txt``) with the hash of its current content lies beside it. From the
-first attempt
-to send a file until its report is written, it also has a hidden marker (``.NAME.pmp-sent``). The marker's timestamp
-becomes part
-of the message ID, so all retries in that time are one message.
+A file is done when a report (``NAME.report.txt``) with the hash of its current content lies beside it. From the first attempt
+to send a file until its report is written, it also has a hidden marker (``.NAME.pmp-sent``). The marker's timestamp becomes
+part of the message ID, so all retries in that time are one message.
 """
 
 from __future__ import annotations

@@ -1,9 +1,11 @@
 """The commands that start processes (`pmp up`, `run`, `worker`, and so on), and `migrate`, `sweep` and `rebuild`.
 
-A role is one job of a process: worker, relay, scheduler or web. A sweep is a daily scheduled job, and most sweeps send
-notices (emails). The projection computes patients' treatments and alerts from the dispensation records. The
-programme holds
-the state program's rules and settings.
+A role is one job of a process: worker, relay, scheduler or web. A sweep is a daily scheduled job, and most sweeps send notices
+(emails). The projection computes patients' treatments and alerts from the dispensation records. The programme holds the state
+program's rules and settings.
+
+``store_to_change`` opens the database, and afterward publishes the changes to the recovery journal. To rehearse a sweep is to
+run it without storing or sending anything.
 """
 
 from __future__ import annotations
@@ -131,12 +133,14 @@ def _start_roles(*roles: Role) -> None:
         require_broker_url(settings)
     warn_about_settings(settings)
 
+    # ``tune_interpreter`` adjusts garbage collection and thread switching for a long-running process.
     def on_ready() -> None:
         tune_interpreter()
         if roles == ("scheduler",):  # All its work is bulk work, so it needs no second process.
             lower_priority()
         print_notice(f"Ready: {', '.join(roles)}.")
 
+    # ``BULK_COMMAND`` starts a second process for bulk work.
     run_to_end(run_roles(settings, roles, on_ready=on_ready, bulk_command=BULK_COMMAND))
 
 
@@ -153,7 +157,9 @@ async def treatments(*, json: AsJson = False) -> None:
     """
     settings = load_site_settings()
     async with open_existing_store(settings) as store:
-        projection = TreatmentsProjection(store, build_programme(settings), now, f"{settings.machine}:rebuild")
+        projection = TreatmentsProjection(
+            store, build_programme(settings), clock=now, machine=f"{settings.machine}:rebuild"
+        )
         await projection.begin_again()
         with progress_bar("Reading the records", 100, quiet=json) as bar:
             await _run_projection(projection, store, bar)
@@ -197,10 +203,11 @@ async def sweep(
     if day > today and not dry_run:
         raise WrongUse("Future dates require --dry-run.")
     async with store_to_change(settings, dry_run=dry_run) as store:
-        job_scheduler = Scheduler(store, programme, now, settings.machine)
+        job_scheduler = Scheduler(store, programme, clock=now, machine=settings.machine)
         if dry_run:
             counts_by_notice = await job_scheduler.rehearse_sweep(job, day)
         else:
+            # The operator and the reason go into the audit trail. The count is None if the job has already run for this day.
             count = await run_sweep(store, job_scheduler, job, day, build_decision(settings, why))
     if dry_run:
         _print_sweep_preview(name, day, counts_by_notice, json=json)

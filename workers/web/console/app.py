@@ -2,6 +2,8 @@
 
 Each route requires one permission (``Right``): ``look`` to view pages, ``act`` to change something, or ``reveal`` to see the
 content of a failed message.
+
+``site`` is the state that all pages share.
 """
 
 from __future__ import annotations
@@ -87,6 +89,7 @@ def console_app(site: ConsoleState) -> Starlette:
             stylesheet_route("workers.web.console", "static/pmp.css"),
             Mount("/static", StaticFiles(packages=[("workers.web.console", "static")])),
         ],
+        # The guard rejects requests for other hosts and forms from other sites, and adds the security headers.
         middleware=[Middleware(Guard, url=site.settings.console_url)],
         exception_handlers={PmpError: partial(_show_unavailable_page, site)},
     )

@@ -1,4 +1,9 @@
-"""The console page Broker: the state of RabbitMQ's queues, and the checks of `pmp doctor`."""
+"""The console page Broker: the state of RabbitMQ's queues, and the checks of `pmp doctor`.
+
+``context.site`` is the state that all console pages share, and its ``snapshots`` cache the system's status and operator alerts.
+``context.page`` renders a template with its keywords as variables. ``context.refuse`` redirects with an error banner. A
+``Depth`` has one queue's counts, and its ``depth`` is None if the queue is missing.
+"""
 
 from __future__ import annotations
 
@@ -37,7 +42,7 @@ async def broker_page(context: ConsoleContext) -> Response:
     # A paused component that is neither a relay nor a scheduled job is a queue. It can be resumed while RabbitMQ is down.
     paused_queues = set(pauses_by_component) - RELAYS.keys() - sweeps().keys()
     queue_names = sorted({queue.name for queue in queues} | paused_queues)
-    last_check = context.site.examined
+    last_check = context.site.examined  # The result of the last `check_broker`, or None.
     problems = [finding for finding in last_check.findings if finding.severity != "good"] if last_check else []
     advice = remedy(problems).removeprefix("→ ").replace("`", "")  # Remove the formatting for terminals.
     return await context.page(

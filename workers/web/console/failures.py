@@ -3,6 +3,11 @@
 A cause groups the messages that failed for the same reason. A message that has used up its retries is a dead letter, which has a
 number. After fixing a cause, the operator takes three steps: rehearse (a dry run that is rolled back), try one message for real,
 and replay all. The operator can also discard them. Replays are executed by relays, which are background processes.
+
+``context.site`` is the state that all console pages share, and its ``snapshots`` cache the system's status and operator alerts.
+``context.page`` renders a template with its keywords as variables. ``context.redirect`` and ``context.refuse`` redirect to a
+path with a confirmation or an error banner. Without a text, the error asks for a reason. ``context.field`` and
+``context.numbers`` read the posted form.
 """
 
 from __future__ import annotations
@@ -50,6 +55,7 @@ async def failures_page(context: ConsoleContext) -> Response:
     """List the causes. Messages that are still being retried count too: they reveal a bug minutes before any dead letter."""
     status = (await context.site.snapshots.latest()).status
     failed = {group.cause: group for group in status.causes}
+    # ``causes`` groups the open dead letters, and ``waiting`` the deferred messages, of which only some await a retry.
     retried = {group.cause: group for group in status.waiting if group.is_retried}
     rows = [_Failures(failed.get(cause), retried.get(cause)) for cause in failed | retried]
     rows.sort(key=lambda row: not row.is_arriving)
@@ -62,6 +68,8 @@ async def cause_page(context: ConsoleContext) -> Response:
     """Show one cause, and guide the operator through the three steps."""
     cause = context.request.path_params["cause"]
     status = (await context.site.snapshots.latest()).status
+    # ``causes`` groups the open dead letters. ``waiting`` groups all deferred messages, whether they await a retry or a
+    # prerequisite. The list of causes shows only those that await a retry, but this page accepts any cause.
     failed = _find_group(status.causes, cause)
     retried = _find_group(status.waiting, cause)
     if failed is None and retried is None:
@@ -74,7 +82,7 @@ async def cause_page(context: ConsoleContext) -> Response:
     failures = _Failures(failed, retried)
     failed_count = failed.count if failed else 0
     last_rehearsal = context.site.rehearsals.get(cause)
-    last_try = context.site.tries.get(cause)
+    last_try = context.site.tries.get(cause)  # The result of the step "Try one".
     return await context.page(
         "cause",
         _format_title(failures, failed_count),

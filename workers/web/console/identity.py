@@ -2,6 +2,8 @@
 
 A setting maps the provider's groups to permissions (``Right``): ``look`` to view pages, ``act`` to change something, and
 ``reveal`` to see the content of a failed message.
+
+``site`` is the state that all console pages share.
 """
 
 from __future__ import annotations

@@ -2,6 +2,11 @@
 
 ``seq`` is a message's sequence number in the inbox, which is the table of processed messages. The backlog holds messages that
 were received but not yet processed. A failed message has a dead letter, whose number forms send in the field ``no``.
+
+``context.site`` is the state that all console pages share, and its ``snapshots`` cache the system's status and operator alerts.
+``context.page`` renders a template with its keywords as variables. ``context.redirect`` and ``context.refuse`` redirect to a
+path with a confirmation or an error banner. Without a text, the error asks for a reason. ``context.field`` and
+``context.numbers`` read the posted form.
 """
 
 from __future__ import annotations
@@ -54,26 +59,40 @@ async def find(context: ConsoleContext) -> Response:
     for history in processed:
         received_at = history.events[0].at
         matches.append(
-            ListedMessage(history.seq, history.kind, history.state, history.sender, history.message_id, received_at)
+            ListedMessage(
+                seq=history.seq,
+                kind=history.kind,
+                state=history.state,
+                sender=history.sender,
+                message_id=history.message_id,
+                received_at=received_at,
+            )
         )
     for message in in_backlog:  # These have no sequence number yet.
         matches.append(
-            ListedMessage(None, message.kind, RECEIVED, message.sender, message.message_id, message.received_at)
+            ListedMessage(
+                seq=None,
+                kind=message.kind,
+                state=RECEIVED,
+                sender=message.sender,
+                message_id=message.message_id,
+                received_at=message.received_at,
+            )
         )
     return await context.page(
         "messages",
         f"{safe_text.pluralize(len(matches), 'message')} found",
         rows=[search.format_row(context, match) for match in matches],
-        is_full=len(processed) == _FOUND_MAX,
+        is_full=len(processed) == _FOUND_MAX,  # There may be more matches.
         waiting=in_backlog,
     )
 
 
 async def _find_by_reference(tx: Transaction, reference: str) -> tuple[Sequence[MessageHistory], Sequence[Received]]:
     """Read the inbox and the backlog in one transaction, so that a message that moves between them is not missed."""
-    return await message_history.trace(tx, reference, limit=_FOUND_MAX), await unprocessed.find_by_message_id(
-        tx, reference
-    )
+    processed = await message_history.trace(tx, reference, limit=_FOUND_MAX)
+    in_backlog = await unprocessed.find_by_message_id(tx, reference)
+    return processed, in_backlog
 
 
 async def message_page(context: ConsoleContext, body: SafeText | None = None) -> Response:

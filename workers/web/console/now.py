@@ -2,6 +2,9 @@
 
 An operator alert (``OperatorAlert``) is a condition that requires action by a person. ``SafeText`` marks text as free of patient
 data, which templates require.
+
+``context.site`` is the state that all console pages share, and its ``snapshots`` cache the system's status and operator alerts.
+``context.page`` renders a template with its keywords as variables. A snapshot's ``needs`` are the alerts that are firing.
 """
 
 from __future__ import annotations

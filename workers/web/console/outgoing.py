@@ -2,6 +2,11 @@
 
 Each of these three is a channel. A message is due if it is waiting to be sent. It is undecided if sending was given up or had an
 unknown result, so that an operator must choose between sending it again and never sending it.
+
+``context.site`` is the state that all console pages share, and its ``snapshots`` cache the system's status and operator alerts.
+``context.page`` renders a template with its keywords as variables. A snapshot's ``needs`` are the alerts that are firing.
+``context.redirect`` and ``context.refuse`` redirect to a path with a confirmation or an error banner. Without a text, the error
+asks for a reason. ``context.field`` and ``context.numbers`` read the posted form.
 """
 
 from __future__ import annotations
@@ -61,7 +66,7 @@ async def outgoing_page(context: ConsoleContext) -> Response:
         held=undecided,
         others=due,
         can_hurry=has_due_email and bool(mail_server_reply),  # Whether to offer an immediate retry.
-        addressee=format_destination,
+        addressee=format_destination,  # The template calls this for each row.
         stopped=suppressed_address_count,
     )
 

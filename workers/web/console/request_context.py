@@ -163,7 +163,9 @@ class ConsoleContext:
     def decision(self) -> Decision | None:
         """Return the operator and their reason for the audit trail, or None if the form has no reason."""
         reason = self.field("why")[:REASON_LENGTH_MAX]
-        operator = Operator(self.session.operator, self.site.settings.keys_of_audit(), "console")
+        operator = Operator(
+            name=self.session.operator, audit_keys=self.site.settings.keys_of_audit(), system_user="console"
+        )
         return Decision(operator, reason, self.site.clock) if reason else None
 
     def at(self, moment: datetime) -> SafeText:
@@ -179,10 +181,11 @@ class ConsoleContext:
         snapshot = await self.site.snapshots.latest()
         firing_alerts = snapshot.needs
         navigation_badges = {
-            "/failures": len(snapshot.status.causes),
+            "/failures": len(snapshot.status.causes),  # The distinct causes of the open dead letters.
+            # These alerts fire when emails are held for an operator, and when sending has stalled.
             "/outgoing": sum(alert.name in ("mail_held", "mail_stands_still") for alert in firing_alerts),
         }
-        zone = self.site.programme.policy.zone
+        zone = self.site.programme.policy.zone  # The time zone of the state's monitoring program.
         flash_message = self.session.said
         # A page's automatic refresh sends X-Refresh. It must not use up a message that is meant for the next page.
         if "x-refresh" not in self.request.headers:

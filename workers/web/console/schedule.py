@@ -2,6 +2,11 @@
 
 A sweep is a scheduled job. It runs daily or at an interval, and either sends messages or, as a ``ChoreSweep``, deletes old rows.
 To rehearse a sweep is to run it without storing or sending anything.
+
+``context.site`` is the state that all console pages share, and its ``snapshots`` cache the system's status and operator alerts.
+``context.page`` renders a template with its keywords as variables. A snapshot's ``needs`` are the alerts that are firing.
+``context.redirect`` and ``context.refuse`` redirect to a path with a confirmation or an error banner. Without a text, the error
+asks for a reason. ``context.field`` reads the posted form.
 """
 
 from __future__ import annotations
@@ -30,7 +35,7 @@ async def schedule_page(context: ConsoleContext) -> Response:
     title = "All scheduled jobs are on time" if missed_alert is None else missed_alert.text
     timetable = {name: _describe_schedule(sweep, context.now, policy.zone) for name, sweep in sweeps().items()}
     last_run_times = {run.sweep: run.ran_at for run in snapshot.status.sweeps}
-    paused_components = {stop.part for stop in snapshot.pauses}
+    paused_components = {active_pause.part for active_pause in snapshot.pauses}
     return await context.page(
         "schedule",
         title,
@@ -64,7 +69,8 @@ async def decide(context: ConsoleContext) -> Response:
         run_date = date.fromisoformat(context.field("on"))
     except ValueError:
         return context.refuse("/schedule", "No changes were made. Please select a date.")
-    scheduler = Scheduler(context.site.store, context.site.programme, context.site.clock, context.site.settings.machine)
+    site = context.site
+    scheduler = Scheduler(site.store, site.programme, clock=site.clock, machine=site.settings.machine)
     if button == "rehearse":
         notification_counts = await scheduler.rehearse_sweep(sweep, run_date)
         return context.redirect("/schedule", _describe_dry_run(sweep, run_date, notification_counts))

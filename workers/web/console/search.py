@@ -2,6 +2,9 @@
 
 The backlog holds messages that were received but not yet processed. ``SafeText`` marks text as free of patient data, which
 templates require. The filter ``before`` is the paging cursor.
+
+``context.site`` is the state that all console pages share, including the program's rules (``programme.policy``).
+``context.page`` renders a template with its keywords as variables.
 """
 
 from __future__ import annotations
@@ -58,9 +61,8 @@ async def list_page(context: ConsoleContext) -> Response:
         )
     form = await _build_form(context, filters)
     retention_days = context.site.programme.policy.inbox_days
-    incomplete_warning = (
-        SafeText(INCOMPLETE_SEARCH_WARNING) if results.is_cut_short else None
-    )  # Some messages were not searched.
+    # A search is cut short if there are too many combinations of type and sender to read them all.
+    incomplete_warning = SafeText(INCOMPLETE_SEARCH_WARNING) if results.is_cut_short else None
     first_page_url = SafeText(_search_url(filters)) if raw_filters["before"] else None
     return await context.page(
         "search",
@@ -69,7 +71,7 @@ async def list_page(context: ConsoleContext) -> Response:
         form=form,
         days=retention_days,
         rows=[format_row(context, message) for message in results.messages],
-        in_backlog=results.in_backlog,
+        in_backlog=results.in_backlog,  # The number of matches that are not processed yet.
         cut_short=incomplete_warning,
         backlog_path=backlog_url(filters),
         older=_older_page_url(filters, results),
