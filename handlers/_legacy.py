@@ -81,6 +81,7 @@ def read_drugs(
     Raises:
         Invalid: the header is unknown, or lines of the CSV are wrong. The error names the lines and columns.
     """
+    # ``DrugFiles`` sorts what it reads into finished products, bulk ingredients, corrections and package numbers.
     files, known = DrugFiles(ndc_digits), known or {}
     files.read(lines)
     yield from files.products.values()
@@ -134,6 +135,7 @@ def contradictions(one: Traits, other: Traits) -> set[str]:
     if one.generation and other.generation and one.generation != other.generation:
         found.add("different suffixes")
     others = set(other.numbers) - set(one.numbers)
+    # Two numbers conflict only if they are of the same type and issuer, which are the first two items of each.
     if any(mine[:2] == theirs[:2] for mine in set(one.numbers) - set(other.numbers) for theirs in others):
         found.add("different identity numbers")
     return found
@@ -188,6 +190,10 @@ def evidence(one: Identity, other: Identity, *, is_same_street: bool) -> frozens
 
     Members of a family share name and address. A parent and a child differ in the birth date. Siblings differ in the first name,
     and in the birth date or the sex. Only twins of one sex cannot be recognised.
+
+    A written form (``Identity``) is one spelling of a patient's name, birth date, sex and ZIP code. Each comparison gives
+    points, which are positive for similar values and negative for different ones. ``LAST_NAME``, ``FIRST_NAME`` and
+    ``_BIRTH_DATE`` are the points for equal values.
     """
     last, first = _points_of_names(Names.written(one.last_name, one.first_name), other)
     birth_date = birth_date_points(one.born_on, other.born_on)

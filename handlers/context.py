@@ -119,6 +119,7 @@ class Context:
         key = f"{notice}:{occasion or self.occasion}"
         if is_per_address:
             key = f"{key}:{recipient.casefold()}"
+        # The outbox ignores a message whose ``key`` it already has. The first argument is the channel.
         self.outgoing.append(OutgoingMessage("mail", notice, recipient, facts, key=key, seq=self.seq, due_at=due_at))
 
     def publish(self, event: str, facts: Mapping[str, JsonValue]) -> None:

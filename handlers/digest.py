@@ -215,7 +215,7 @@ async def open_tasks(context: Context, follow_up: str, tasks: Iterable[DigestEnt
     """Return the tasks that nobody has marked as done, or that have had a newer event since then."""
     done_through = await follow_ups.list_done(context.tx, follow_up, since=context.now - _DONE_FLAG_LIFETIME)
     pending = [entry for entry in tasks if entry.task not in done_through or done_through[entry.task] < entry.newest]
-    return first_rows(pending, sum(entry.number for entry in pending))
+    return first_rows(pending, number=sum(entry.number for entry in pending))
 
 
 @cache
@@ -274,7 +274,9 @@ def _to_entry(row: DigestEntry | str) -> DigestEntry:
     if not isinstance(row, str):
         return row
     fields = parse_digest_row(row)
-    return DigestEntry(fields["text"], fields["reference"], fields["by"], fields.get("separator", ","))
+    return DigestEntry(
+        fields["text"], reference=fields["reference"], by=fields["by"], separator=fields.get("separator", ",")
+    )
 
 
 def format_times(number: int) -> str:

@@ -98,7 +98,12 @@ def daily(
 ) -> Callable[[SweepFunction], Sweep]:
     """Run the function once a day at this time, in the program's time zone."""
     return lambda notices: Sweep(
-        notices.__name__, time.fromisoformat(at), notices, is_for_staff, catches_up, waits_for_reports
+        name=notices.__name__,
+        at=time.fromisoformat(at),
+        notices=notices,
+        is_for_staff=is_for_staff,
+        catches_up=catches_up,
+        waits_for_reports=waits_for_reports,
     )
 
 

@@ -44,7 +44,7 @@ async def suspend_account(context: HandlerContext[AccountSuspended]) -> Done:
     if until is not None and until <= context.today:
         raise Refuse("until_is_past", "The suspension end date must be after today (rule 20).", field="until")
     account, state = await _load_for_decision(context, "suspended")
-    await suspensions.begin(context.tx, account.account_id, "administrator", until_on=until, now=context.now)
+    await suspensions.begin(context.tx, account.account_id, cause="administrator", until_on=until, now=context.now)
     template_vars = await _remove_access(context, account, state)
     context.notify("account.suspended", account.email, template_vars | {"until": until.isoformat() if until else None})
     context.publish("account.suspended", {"account_id": account.account_id, "cause": "administrator"})
@@ -73,11 +73,16 @@ async def _remove_access(context: HandlerContext[Closing], account: Account, sta
     """Store the new state and its reason. Return the template variables for the email to the user."""
     message = context.message
     await record_account_change(
-        context, account.account_id, state, message.ground, message.administrator, message.reason
+        context,
+        account.account_id,
+        change_type=state,
+        ground=message.ground,
+        actor=message.administrator,
+        reason=message.reason,
     )
     # This decision also settles any open question of whether the user is still eligible (rule 22).
     await suspensions.decide_eligibility(
-        context.tx, account.account_id, "closed", by=message.administrator, now=context.now
+        context.tx, account.account_id, state="closed", by=message.administrator, now=context.now
     )
     await set_account_state(context, account, state)
     reason_lines = filter(None, (REASON_TEXTS[message.ground], message.reason))
@@ -104,12 +109,14 @@ async def reinstate_account(context: HandlerContext[AccountReinstated]) -> Done:
             field="account_id",
         )
     if not is_suspended:
+        # This refuses the message if an open account has taken one of this account's NPI or DEA numbers.
         await check_may_reopen(context.tx, account.account_id)
-    await suspensions.end(context.tx, account.account_id, "administrator", now=context.now)
+    # Only the suspension whose cause is "administrator" ends here.
+    await suspensions.end(context.tx, account.account_id, cause="administrator", now=context.now)
     await record_account_change(
         context,
         account.account_id,
-        "reinstated",
+        change_type="reinstated",
         ground="administrator",
         actor=message.administrator,
         reason=message.reason,
@@ -118,7 +125,7 @@ async def reinstate_account(context: HandlerContext[AccountReinstated]) -> Done:
         state = "suspended"
         await set_account_state(context, account, state)
     else:
-        await reinstate(context, account, message.reason)
+        await reinstate(context, account, message.reason)  # activates the account and emails its user
     return Done({"state": state})
 
 
@@ -131,7 +138,7 @@ async def _sync_credential_suspensions(context: Context, account: Account) -> bo
     for credential in await credentials.list_for_account(context.tx, account.account_id):
         cause = CREDENTIAL_CAUSES[credential.kind]
         if credential.kind in required_kinds and credential.lapses_on <= context.today:
-            await suspensions.begin(context.tx, account.account_id, cause, until_on=None, now=context.now)
+            await suspensions.begin(context.tx, account.account_id, cause=cause, until_on=None, now=context.now)
         else:
-            await suspensions.end(context.tx, account.account_id, cause, now=context.now)
+            await suspensions.end(context.tx, account.account_id, cause=cause, now=context.now)
     return bool(await suspensions.list_causes(context.tx, account.account_id))

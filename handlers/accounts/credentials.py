@@ -39,22 +39,25 @@ async def change_credential(context: HandlerContext[CredentialChanged]) -> Done:
         raise ACCOUNT_UNKNOWN
     number = await _resolve_number(context)
     if message.account_id is not None and message.credential == "dea":
-        main_number = await credentials.get_number(context.tx, message.account_id, "dea")
+        main_number = await credentials.get_number(context.tx, message.account_id, kind="dea")
         if main_number != normalize_identifier(number):
             await check_numbers_unused(context.tx, message.account_id, [number], field="number")
 
+    # ``as_of`` is when the licensing system knew this status. The lapse date is the first day on which it is not valid.
     as_of = min(message.as_of or context.now, context.now)
     lapse_date = compute_lapse_date(message.status, message.expires_on, context.policy.local_date(as_of))
-    status = CredentialStatus(message.credential, number, message.status, lapse_date, as_of)
+    status = CredentialStatus(
+        kind=message.credential, number=number, status=message.status, lapses_on=lapse_date, as_of=as_of
+    )
     # The store ignores a status that is older than the one it already has.
-    is_new = await credentials.store_all(context.tx, [status], context.seq)
+    stored_count = await credentials.store_all(context.tx, [status], seq=context.seq)
     if (
         message.account_id is not None
         and message.number is not None
         and not await _remains_additional_number(context, status)
     ):
         await _set_main_number(context, message.account_id, status)
-    elif not is_new:
+    elif not stored_count:
         raise Refuse("superseded", "A more recent status is already on file for this credential.", field="as_of")
     changed_count = await _apply_changed_statuses(context)
     if message.account_id is not None:
@@ -70,6 +73,7 @@ async def _set_main_number(context: AnyContext, account_id: str, status: Credent
     tx = context.tx
     kind = status.kind
     previous_number = await credentials.get_number(tx, account_id, kind)
+    # ``match_key`` normalizes a number, so that different spellings compare equal.
     if previous_number is not None and credentials.match_key(kind, previous_number) == credentials.match_key(
         kind, status.number
     ):
@@ -85,7 +89,7 @@ async def _set_main_number(context: AnyContext, account_id: str, status: Credent
     await record_account_change(
         context,
         account_id,
-        "number",
+        change_type="number",
         ground=CREDENTIAL_CAUSES[kind],
         actor=LICENSING_ACTOR,
         reason=normalize_identifier(status.number),
@@ -155,6 +159,7 @@ async def store_roster(context: HandlerContext[CredentialRosterReceived]) -> Don
 
 def _parse_roster_row(holder: CspHolder, as_of: datetime, reported_on: date) -> tuple[CredentialStatus, list[str]]:
     """Return the status to store for one row of the roster, and the names of its unreadable cells."""
+    # A ``PartlyReadHolder`` is a row with invalid cells, and ``left_out`` has their names.
     unreadable_cells = list(holder.left_out) if isinstance(holder, PartlyReadHolder) else []
     npi = ""
     try:
@@ -163,7 +168,14 @@ def _parse_roster_row(holder: CspHolder, as_of: datetime, reported_on: date) -> 
         unreadable_cells.append("npi")
     lapse_date = compute_lapse_date(holder.status, holder.expires_on, reported_on)
     status = CredentialStatus(
-        "csp", holder.csp_number, holder.status, lapse_date, as_of, holder.name, holder.email or "", npi
+        kind="csp",
+        number=holder.csp_number,
+        status=holder.status,
+        lapses_on=lapse_date,
+        as_of=as_of,
+        holder_name=holder.name,
+        holder_email=holder.email or "",
+        npi=npi,
     )
     return status, unreadable_cells
 

@@ -43,7 +43,10 @@ def compare_current_password(sealed: str | None, context: PrepareContext) -> Che
 
 
 def compare_unless_locked(sealed: str, context: PrepareContext, *, field: str) -> CheckedPassword:
-    """Compare a password with the ``PasswordState`` that was read first. Refuse a locked address at once."""
+    """Compare a password with the ``PasswordState`` that was read first. Refuse a locked address at once.
+
+    ``field`` is the message field that a refusal points to.
+    """
     state: PasswordState = context.snapshot
     if state.locked_until is not None and state.locked_until > context.now:
         raise lockout_refusal(state.locked_until)
@@ -54,8 +57,10 @@ async def check_current_password(context: Context, account: Account, checked: Ch
     """Refuse the message if it has a wrong password, and count that like a failed login."""
     if checked is None:
         return
+    # ``compared_with`` is the hash that was read before the transaction. ``Conflict`` makes the worker retry the message.
     if checked.compared_with != account.password_hash:
         raise Conflict("The password was changed while it was being verified.")
     await check_not_locked(context, account.email)
     if not checked.is_right:
+        # This returns the refusal to raise: the one that is passed, or a lockout after too many failures.
         raise await count_login_failure(context, account.email, account, _WRONG_PASSWORD)

@@ -29,12 +29,14 @@ async def load_supervisors(context: AnyContext, addresses: tuple[str, ...]) -> l
     refusals: list[Refuse] = []
     for index, address in enumerate(addresses):
         try:
-            account = await check_supervisor(context, address, f"supervisors.{index}")
+            account = await check_supervisor(context, address, field=f"supervisors.{index}")
             supervisors_by_id.setdefault(account.account_id, account)
         except Refuse as refusal:
             refusals.append(refusal)
     if refusals:
-        faults = tuple(FieldFault(refusal.field or "", refusal.code, refusal.text) for refusal in refusals)
+        faults = tuple(
+            FieldFault(field=refusal.field or "", code=refusal.code, text=refusal.text) for refusal in refusals
+        )
         first = refusals[0]
         raise Refuse(first.code, first.text, field=first.field, faults=faults)
     return list(supervisors_by_id.values())
@@ -70,11 +72,13 @@ async def request_link(context: HandlerContext[DelegateLinked]) -> Done:
     message = context.message
     delegate, supervisor = await _load_link_accounts(context, message.delegate, message.supervisor)
     ids = delegate.account_id, supervisor.account_id
+    # This returns False if the link has already been requested or approved.
     is_new = await delegates.request_link(context.tx, *ids, now=context.now)
+    # ``by`` says which of the two people sent the request.
     if message.by == "supervisor":
         if not await delegates.decide(context.tx, *ids, "approved", now=context.now):
             raise Refuse("already_linked", "This delegate relationship has already been approved.", field="delegate")
-        notify_delegate(context, delegate, supervisor, "approved", None)
+        notify_delegate(context, delegate, supervisor, decision="approved", reason=None)
     elif is_new:
         context.notify(
             "delegate.link_asked",
@@ -93,7 +97,8 @@ async def request_link(context: HandlerContext[DelegateLinked]) -> Done:
 async def decide_link(context: HandlerContext[DelegateDecided]) -> Done:
     """Approve or refuse a link, and email the delegate (rule 23)."""
     message = context.message
-    supervisor = await check_supervisor(context, message.supervisor, "supervisor")
+    supervisor = await check_supervisor(context, message.supervisor, field="supervisor")
+    # The links come oldest first. ``delegates.decide`` below returns False if a link is no longer pending.
     pending_links = [link for link in await find_links_for_message(context) if link.state == "asked"]
     decision: Literal["approved", "refused"] = "approved" if message.decision == "approve" else "refused"
     if decision == "approved":
@@ -107,9 +112,8 @@ async def decide_link(context: HandlerContext[DelegateDecided]) -> Done:
         ):
             decided_ids.append(link.delegate_id)
     if not decided_ids:
-        await _load_link_accounts(
-            context, message.delegate, message.supervisor
-        )  # raises a more specific refusal, if one applies
+        # This raises a more specific refusal if either account cannot have a link.
+        await _load_link_accounts(context, message.delegate, message.supervisor)
         raise Refuse(
             "nothing_asked", "There is no pending request between this delegate and this supervisor.", field="delegate"
         )
@@ -117,7 +121,7 @@ async def decide_link(context: HandlerContext[DelegateDecided]) -> Done:
     for delegate_id in decided_ids:
         delegate = await accounts.get(context.tx, delegate_id)
         if delegate is not None:  # an applicant has no account yet
-            notify_delegate(context, delegate, supervisor, decision, message.reason)
+            notify_delegate(context, delegate, supervisor, decision=decision, reason=message.reason)
         _publish_link_event(context, "delegate.decided", delegate_id, supervisor.account_id, state=decision)
     return DONE
 
@@ -144,7 +148,7 @@ async def end_link(context: HandlerContext[DelegateUnlinked]) -> Done:
         delegate = await accounts.get(context.tx, link.delegate_id)
         supervisor = await accounts.get(context.tx, link.supervisor_id)
         if message.by == "supervisor" and delegate is not None and supervisor is not None:
-            notify_delegate(context, delegate, supervisor, "ended", message.reason)
+            notify_delegate(context, delegate, supervisor, decision="ended", reason=message.reason)
         _publish_link_event(context, "delegate.unlinked", link.delegate_id, link.supervisor_id, state="ended")
     return DONE
 
@@ -181,7 +185,7 @@ async def confirm_roster(context: HandlerContext[DelegateConfirmed]) -> Done:
     The supervisor may leave out delegates who are still applicants or whose accounts are closed.
     """
     message = context.message
-    supervisor = await check_supervisor(context, message.supervisor, "supervisor")
+    supervisor = await check_supervisor(context, message.supervisor, field="supervisor")
     links = await delegates.list_open_links(context.tx, supervisor.account_id)
     roster = [link for link in links if link.state == "approved"]
     allowed_addresses = {normalize_address(link.delegate_email) for link in roster}
@@ -193,9 +197,13 @@ async def confirm_roster(context: HandlerContext[DelegateConfirmed]) -> Done:
     errors = []
     for index, address in enumerate(confirmed_addresses):
         if address not in allowed_addresses:
-            errors.append(FieldFault(f"delegates.{index}", "not_on_roster", "is not on the delegate list"))
+            errors.append(
+                FieldFault(field=f"delegates.{index}", code="not_on_roster", text="is not on the delegate list")
+            )
     if required_addresses - set(confirmed_addresses):
-        errors.append(FieldFault("delegates", "incomplete", "omits a delegate who is on the current list"))
+        errors.append(
+            FieldFault(field="delegates", code="incomplete", text="omits a delegate who is on the current list")
+        )
     if errors:
         text = "Your delegate list has changed. Please review it again and then confirm it (rule 23)."
         raise Refuse("roster_differs", text, field=errors[0].field, faults=tuple(errors))
@@ -210,8 +218,8 @@ async def _load_link_accounts(
     context: AnyContext, delegate_address: str, supervisor_address: str
 ) -> tuple[Account, Account]:
     """Return the accounts of a delegate and a supervisor. Refuse an account that cannot have such a link."""
-    supervisor = await check_supervisor(context, supervisor_address, "supervisor")
-    return await check_delegate(context, delegate_address, "delegate"), supervisor
+    supervisor = await check_supervisor(context, supervisor_address, field="supervisor")
+    return await check_delegate(context, delegate_address, field="delegate"), supervisor
 
 
 def _publish_link_event(context: AnyContext, event: str, delegate_id: str, supervisor_id: str, *, state: str) -> None:

@@ -33,12 +33,15 @@ _ELIGIBILITY_TEXTS = {
     40, "Users who may no longer be eligible", "Decide whether each account should remain active.", page="admin_account"
 )
 async def eligibility_reports(context: DigestContext) -> SectionRows:
-    """Return reported changes that may end an account's eligibility, oldest first (rule 22)."""
+    """Return reported changes that may end an account's eligibility, oldest first (rule 22).
+
+    A report's ``why`` is the code of the change, and ``context.ago`` gives text such as ``3 days ago``.
+    """
     return await collect_rows(
         suspensions.open_eligibility_reports(context.tx),
         lambda report: _make_entry(
             f"{_ELIGIBILITY_TEXTS.get(report.why, report.why.replace('_', ' '))}, reported {context.ago(report.reported_at)}",
-            report.account_id,
+            reference=report.account_id,
         ),
     )
 
@@ -57,7 +60,7 @@ async def expired_credentials(context: DigestContext) -> SectionRows:
     return await collect_rows(
         pages,
         lambda suspension: _make_entry(
-            CREDENTIAL_NAMES[suspension.cause.removeprefix("credential:")], suspension.account_id
+            CREDENTIAL_NAMES[suspension.cause.removeprefix("credential:")], reference=suspension.account_id
         ),
     )
 
@@ -72,7 +75,9 @@ async def unregistered_holders(context: DigestContext) -> list[DigestEntry]:
     """Return the holders of valid CSP registrations who have no account, each with the name in the roster (rule 5)."""
     pages = credentials.unregistered_holders(context.tx, context.today)
     return [
-        _make_entry(holder.name or "", holder.number, task=holder.number) async for page in pages for holder in page
+        _make_entry(holder.name or "", reference=holder.number, task=holder.number)
+        async for page in pages
+        for holder in page
     ]
 
 
@@ -88,7 +93,10 @@ async def changes_reported(context: DigestContext) -> SectionRows:
     since, until = context.since_last
     fields_by_account = await suspensions.reported_changes(context.tx, since, until)
     return first_rows(
-        [_make_entry(_describe_changed_fields(fields), account_id) for account_id, fields in fields_by_account.items()]
+        [
+            _make_entry(_describe_changed_fields(fields), reference=account_id)
+            for account_id, fields in fields_by_account.items()
+        ]
     )
 
 

@@ -30,7 +30,7 @@ from store.contract import Conflict
 
 def make_entry_link(_: SessionLinkRequested, context: PrepareContext) -> Link:
     """Make a link even if the address is unknown, so that the timing reveals nothing."""
-    return new_link(context.programme.vault, "/enter")
+    return new_link(context.programme.vault, page="/enter")
 
 
 @handles(SessionLinkRequested, prepare=make_entry_link)
@@ -44,6 +44,7 @@ async def request_link(context: HandlerContext[SessionLinkRequested, Link]) -> D
     policy = context.policy
     link = context.prepared
     recent_requests = await entry_links.count_requests(tx, address, context.now - timedelta(hours=1))
+    # Sign-in links have the same hourly limit and lifetime as password reset links.
     if recent_requests >= policy.resets_per_hour:
         raise Refuse(
             "too_many_requests",
@@ -53,6 +54,7 @@ async def request_link(context: HandlerContext[SessionLinkRequested, Link]) -> D
         )
     expires_at = context.now + timedelta(minutes=policy.reset_minutes)
     await entry_links.insert(tx, link.link_id, address, link.secret_hash, now=context.now, expires_at=expires_at)
+    # Both queries always run, so that the response time does not reveal whether the address is known.
     has_tickets = await sessions.has_tickets(tx, address)
     is_contact = await is_submission_contact(context, address)
     if has_tickets or is_contact or is_address_listed(address, context.programme.administrators):
@@ -63,7 +65,7 @@ async def request_link(context: HandlerContext[SessionLinkRequested, Link]) -> D
 
 def hash_token(message: SessionLinkOpened | RegistrationEmailVerified, context: PrepareContext) -> str:
     """Return the hash of the link's secret."""
-    return hash_link_secret(decrypt_secret(message.token, "token", context).secret)
+    return hash_link_secret(decrypt_secret(message.token, field="token", context=context).secret)
 
 
 @handles(SessionLinkOpened, prepare=hash_token, check_repeat=check_session_still_active)
@@ -71,6 +73,8 @@ async def open_link(context: HandlerContext[SessionLinkOpened, str]) -> Done:
     """Use up the link, and begin a session for its address (rule 121)."""
     message = context.message
     link = await entry_links.get_open(context.tx, message.link_id, context.now)
+    # ``context.prepared`` is the hash of the token in the message, and ``message.session`` is the hash of the new session's
+    # secret.
     if link is None or link.secret_hash != context.prepared:
         raise Refuse(
             "link_not_valid",

@@ -44,15 +44,27 @@ async def start_launch_session(context: HandlerContext[SessionLaunched]) -> Done
             field="request_id",
         )
     await check_session_unused(context, message.session)
+    # ``message.session`` is the hash of the new session's secret, ``ehr`` names the EHR system, and ``subject`` is the user's
+    # ID there.
     account = await _authorize_user(context)
     supervisor_id = await _find_supervisor_id(context, account)
     if await find_unaccepted_terms(context, account):
         raise Refuse("terms_not_accepted", "The user has not accepted the current terms of use (rule 26).")
-    launch = Launch(message.request_id, message.session, account.account_id, message.ehr, message.subject, context.now)
+    launch = Launch(
+        request_id=message.request_id,
+        session_hash=message.session,
+        account_id=account.account_id,
+        ehr=message.ehr,
+        subject=message.subject,
+        launched_at=context.now,
+    )
     if not await launches.insert(tx, launch):
         raise Conflict("This EHR launch was just used by another request.")
-    session = await start_session(context, message.session, "launch", account.account_id, account.email)
+    session = await start_session(
+        context, message.session, holder="launch", holder_id=account.account_id, address=account.email
+    )
     result = Launched(user=await describe_new_session_user(context, session), on_behalf_of=supervisor_id)
+    # ``record`` names the account in the audit trail.
     return Done(result.as_json(), record=account.account_id)
 
 
@@ -60,6 +72,7 @@ async def _authorize_user(context: HandlerContext[SessionLaunched]) -> Account:
     """Return the account of a user who may request patient reports. Otherwise record the refusal, as FHIR does (rule 24)."""
     match = await find_practitioner_account(context.tx, context.message)
     account = await accounts.get_for_update(context.tx, match.account_id)  # a suspension must see the new session
+    # A role's ``history`` is the kind of patient report that it may see, on people ("treating") or on animals.
     if match.doubt:  # the identifiers do not point to exactly one person
         refusal = Refuse("user_unclear", match.doubt, field="identifiers")
     elif account is None or account.state != "active":
@@ -72,7 +85,8 @@ async def _authorize_user(context: HandlerContext[SessionLaunched]) -> Account:
         )
     else:
         return account
-    raise await record_refused_query(context, refusal, match.account_id, None)
+    # This logs the refused request for patient data, and returns the refusal.
+    raise await record_refused_query(context, refusal, requester=match.account_id, on_behalf_of=None)
 
 
 async def _find_supervisor_id(context: AnyContext, account: Account) -> str | None:

@@ -1,6 +1,6 @@
 """Handle logins and the terms of use that a user must accept (rules 26, 34–37).
 
-A login is accepted, or refused as ``wrong``, ``lockout_refusal``, ``expired`` or ``not_active``. Only someone who knows the
+A login is accepted, or refused as ``wrong``, ``locked``, ``expired`` or ``not_active``. Only someone who knows the
 password gets the last two replies or is asked for an MFA code. Unknown email addresses are counted and locked like
 known ones, so that a reply does not reveal who has an account.
 
@@ -102,6 +102,9 @@ async def check_repeated_login(context: AnyContext, first_result: Mapping[str, J
     """Refuse a duplicate of an accepted login message if a new login would be refused now.
 
     No failure is counted, because the credentials were correct when the message was first sent.
+
+    ``first_result`` is the reply to the original message. ``context.prepared`` holds the refusal if the ``prepare`` function
+    raised one. A "factor" is an account's MFA enrollment.
     """
     message = context.message
     prepared = context.prepared
@@ -132,6 +135,7 @@ async def log_in(context: HandlerContext[AccountLoginAttempted, LoginCredentials
     owner = await _find_owner(context.tx, message)
     owner = await _lock_owner(context.tx, owner)
     current_hash = owner.password_hash if owner is not None else None
+    # ``compared_with`` is the hash that was read before the transaction. ``Conflict`` makes the worker retry the message.
     if password.compared_with != current_hash:
         raise Conflict("The password was changed while it was being verified.")
     if message.session is not None:
@@ -139,6 +143,7 @@ async def log_in(context: HandlerContext[AccountLoginAttempted, LoginCredentials
     await check_not_locked(context, message.address)
     if owner is None or not password.is_right:
         account_to_notify = owner if isinstance(owner, Account) and owner.state in ("active", "suspended") else None
+        # This returns the refusal to raise: the one that is passed, or a lockout after too many failures.
         raise await count_login_failure(context, message.address, account_to_notify, _WRONG_LOGIN)
     if isinstance(owner, Account):
         return await _check_account_and_code(context, owner, context.prepared.code, message.session)
@@ -146,7 +151,9 @@ async def log_in(context: HandlerContext[AccountLoginAttempted, LoginCredentials
     # The owner is an applicant, and applicants are found only when the message has a session.
     assert message.session is not None
     await logins.clear(context.tx, message.address)  # clears the failed attempts
-    session = await start_session(context, message.session, "applicant", owner.registration_id, owner.email)
+    session = await start_session(
+        context, message.session, holder="applicant", holder_id=owner.registration_id, address=owner.email
+    )
     return Done({"user": (await describe_new_session_user(context, session)).as_json()})
 
 
@@ -201,12 +208,16 @@ async def _check_account_and_code(
         if code is None:
             if session_hash is not None:
                 # This session can do nothing but wait for the code.
-                await start_session(context, session_hash, "code", account.account_id, account.email)
+                await start_session(
+                    context, session_hash, holder="code", holder_id=account.account_id, address=account.email
+                )
             raise _CODE_REQUIRED
         await consume_mfa_code(context, account, factor, code)
     if session_hash is None:
         return await _complete_login(context, account, None)
-    session = await start_session(context, session_hash, "account", account.account_id, account.email)
+    session = await start_session(
+        context, session_hash, holder="account", holder_id=account.account_id, address=account.email
+    )
     return await _complete_login(context, account, session)
 
 
@@ -216,10 +227,10 @@ async def enter_code(context: HandlerContext[SessionCodeEntered, str]) -> Done:
     session_hash = context.message.session
     pending_session = await load_active_session(context, session_hash)
     account = await accounts.get_for_update(context.tx, pending_session.holder_id)
-    pending_session = await load_active_session(
-        context, session_hash
-    )  # it may have ended while we waited for the account
+    # Read the session again, because it may have ended while we waited for the lock on the account.
+    pending_session = await load_active_session(context, session_hash)
     factor = await factors.get(context.tx, pending_session.holder_id)
+    # A session's ``holder`` is its type, and "code" means that it waits for the MFA code. ``holder_id`` is the account.
     if pending_session.holder != "code" or account is None or account.state != "active" or factor is None:
         raise SESSION_OVER
     await check_not_locked(context, account.email)

@@ -38,7 +38,7 @@ _WRONG_CODE = Refuse(
 
 def decrypt_code(sealed: str | None, context: PrepareContext) -> str | None:
     """Return the code of a message in clear text, or None. It must never be stored."""
-    return None if sealed is None else without_separators(decrypt_secret(sealed, "code", context).secret)
+    return None if sealed is None else without_separators(decrypt_secret(sealed, field="code", context=context).secret)
 
 
 async def consume_mfa_code(context: AnyContext, account: Account, factor: Factor, code: str) -> None:
@@ -88,10 +88,11 @@ class NewFactor:
 
 def prepare_factor(message: AccountFactorAdded, context: PrepareContext) -> NewFactor:
     """Check that the user's app produces the right code for the seed. Then encrypt the seed and hash the recovery codes."""
-    seed = without_separators(decrypt_secret(message.seed, "seed", context).secret)
+    # ``decrypt_secret`` refuses the message if the value cannot be decrypted, and its refusal points to ``field``.
+    seed = without_separators(decrypt_secret(message.seed, field="seed", context=context).secret)
     if not one_time_codes.is_seed(seed):
         raise Refuse("factor_too_weak", "The seed must be 32 or 64 base32 characters long.", field="seed")
-    recovery_text = decrypt_secret(message.recovery_codes, "recovery_codes", context).secret
+    recovery_text = decrypt_secret(message.recovery_codes, field="recovery_codes", context=context).secret
     codes = {without_separators(code) for code in recovery_text.split()}
     if len(codes) != RECOVERY_CODES or not all(map(one_time_codes.is_recovery_code, codes)):
         text = (
@@ -99,6 +100,7 @@ def prepare_factor(message: AccountFactorAdded, context: PrepareContext) -> NewF
             "Each must have 16 to 64 letters and digits."
         )
         raise Refuse("factor_too_weak", text, field="recovery_codes")
+    # This is the 30-second interval in which the code is valid. It is stored, so that the code cannot be used again.
     time_step = one_time_codes.find_time_step(seed, decrypt_code(message.code, context) or "", context.received_at)
     if time_step is None:
         raise _WRONG_CODE
@@ -110,6 +112,7 @@ def prepare_factor(message: AccountFactorAdded, context: PrepareContext) -> NewF
         recovery_hashes=tuple(sorted(recovery_hash(message.account_id, code) for code in codes)),
         added_at=context.now,
     )
+    # The password is only compared here. The handler refuses a wrong one, so that it counts as a failed login.
     return NewFactor(factor, compare_current_password(message.current_password, context))
 
 
@@ -128,7 +131,9 @@ async def add_factor(context: HandlerContext[AccountFactorAdded, NewFactor]) -> 
     await check_current_password(context, account, prepared.password)
     await factors.put(context.tx, prepared.factor)
     await sessions.end_all_for_holder(context.tx, account.account_id, except_hash=message.session or "")
-    await record_account_change(context, account.account_id, "factor_added", ground="reported", actor="user")
+    await record_account_change(
+        context, account.account_id, change_type="factor_added", ground="reported", actor="user"
+    )
     context.notify(
         "account.factor_added", account.email, {"name": account.name, "changed_on": context.today.isoformat()}
     )
@@ -148,7 +153,12 @@ async def remove_factor(context: HandlerContext[AccountFactorRemoved]) -> Done:
     await sessions.end_all_for_holder(context.tx, account.account_id)
     await logins.clear(context.tx, account.email)
     await record_account_change(
-        context, account.account_id, "factor_removed", "administrator", message.administrator, message.reason
+        context,
+        account.account_id,
+        change_type="factor_removed",
+        ground="administrator",
+        actor=message.administrator,
+        reason=message.reason,
     )
     template_vars = {"name": account.name, "changed_on": context.today.isoformat()}
     context.notify("account.factor_removed", account.email, template_vars)

@@ -26,7 +26,10 @@ NUMBER_LABELS: Final = {
 
 
 async def check_numbers_unused(tx: Transaction, account_id: str, new_numbers: Collection[str], *, field: str) -> None:
-    """Refuse the message if another open account has one of the numbers that an account is about to get."""
+    """Refuse the message if another open account has one of the numbers that an account is about to get.
+
+    ``field`` is the message field that the refusal points to.
+    """
     await numbers.lock(tx)
     for number in new_numbers:
         holders = await numbers.find_holders(tx, number)
@@ -47,7 +50,7 @@ async def load_account_numbers(tx: Transaction, account_id: str) -> list[str]:
     """Return the numbers that identify the user of an account, each once."""
     registration = await registrations.get(tx, account_id)
     identifiers = [] if registration is None else [*numbers.list_personal_numbers(registration.applicant).values()]
-    if main_dea_number := await credentials.get_number(tx, account_id, "dea"):
+    if main_dea_number := await credentials.get_number(tx, account_id, kind="dea"):
         identifiers.append(main_dea_number)
     identifiers += await additional_dea_numbers.load_account_numbers(tx, account_id)
     return list(dict.fromkeys(map(normalize_identifier, identifiers)))
@@ -63,18 +66,18 @@ async def add_dea_number(tx: Transaction, account_id: str, number: str, *, field
     """Add a valid DEA number to an account. If the account has none yet, it becomes the main number (rule 21).
 
     A number that the account already has changes nothing. Neither does the number of the user's institution, which
-    identifies a person only together with a suffix.
+    identifies a person only together with a suffix. ``field`` is the message field that a refusal points to.
 
     Raises:
         Refuse: The account is open, and another open account has the number.
     """
-    await numbers.lock(tx)
+    await numbers.lock(tx)  # no other transaction may assign a number until this one ends
     account = await accounts.get(tx, account_id)
     registration = await registrations.get(tx, account_id)
     if account is None or registration is None:
         raise ACCOUNT_UNKNOWN
-    form = registration.applicant
-    main_number = await credentials.get_number(tx, account_id, "dea")
+    form = registration.applicant  # the approved registration form
+    main_number = await credentials.get_number(tx, account_id, kind="dea")
     if normalize_identifier(number) in (main_number, normalize_identifier(form.institution_dea_number or "")):
         return
     if account.state in ("active", "suspended"):
@@ -94,5 +97,5 @@ async def flag_patients_for_recount(tx: Transaction, account_id: str) -> None:
     and name.
     """
     await prescriber_numbers.rematch_account(tx, account_id)
-    if main_number := await credentials.get_number(tx, account_id, "dea"):  # Earlier reviews count for it too.
+    if main_number := await credentials.get_number(tx, account_id, kind="dea"):  # Earlier reviews count for it too.
         await additional_dea_numbers.recount(tx, [main_number])

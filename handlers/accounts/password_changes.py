@@ -41,7 +41,7 @@ _LINK_NOT_VALID = Refuse(
 
 def make_reset_link(_: AccountPasswordResetRequested, context: PrepareContext) -> Link:
     """Make a link even if the address is unknown, so that the timing reveals nothing (rule 36)."""
-    return new_link(context.programme.vault, "/reset")
+    return new_link(context.programme.vault, page="/reset")
 
 
 @handles(AccountPasswordResetRequested, prepare=make_reset_link)
@@ -66,7 +66,10 @@ async def request_reset(context: HandlerContext[AccountPasswordResetRequested, L
     account_id = account.account_id if account is not None else ""
     owner_id = account_id or (applicant.registration_id if applicant is not None else "")
     expires_at = context.now + timedelta(minutes=policy.reset_minutes)
-    stored_link = SentLink(link.link_id, owner_id, link.secret_hash, "open", expires_at)
+    # The request is stored even without an owner, so that it counts toward the hourly limit.
+    stored_link = SentLink(
+        link_id=link.link_id, account_id=owner_id, secret_hash=link.secret_hash, state="open", expires_at=expires_at
+    )
     await reset_links.insert(context.tx, address, stored_link, context.now)
     owner = account or applicant
     if owner is not None:
@@ -100,7 +103,7 @@ def prepare_reset(message: AccountPasswordReset, context: PrepareContext) -> New
 
     Check the link first. Otherwise anybody could find out the present password, or keep the processor busy.
     """
-    token = decrypt_secret(message.token, "token", context).secret
+    token = decrypt_secret(message.token, field="token", context=context).secret
     reset_link: SentLink | None
     reset_link, current_hash = context.snapshot
     if (
@@ -118,6 +121,7 @@ async def reset_password(context: HandlerContext[AccountPasswordReset, NewPasswo
     reset_link = await reset_links.get(context.tx, context.message.reset_id)
     if reset_link is None or not reset_link.is_open(context.now):
         raise _LINK_NOT_VALID
+    # A link's ``account_id`` is the ID of its owner. An account has the same ID as the registration that it began as.
     applicant = await applicants.get_for_update(context.tx, reset_link.account_id)
     account = await accounts.get_for_update(context.tx, reset_link.account_id)
     owner = account if account is not None and account.state in ("active", "suspended") else applicant
@@ -126,6 +130,7 @@ async def reset_password(context: HandlerContext[AccountPasswordReset, NewPasswo
     _check_unchanged(owner, context.prepared)
     if not await reset_links.use(context.tx, reset_link.link_id):
         raise Conflict("This link was just used or replaced by another request.")
+    # Clearing the failed sign-in attempts also ends a lockout.
     await logins.clear(context.tx, owner.email)
     if isinstance(owner, Account):
         return await _store_for_account(context, owner, context.prepared, context.today)

@@ -93,6 +93,8 @@ def decrypt_secret(sealed: str, field: str, context: PrepareContext) -> Contents
     """Return a secret in clear text. It must never be stored. Refuse a secret that cannot be opened."""
     programme = context.programme
     envelope = context.envelope
+    # The legacy format has no timestamp. It is accepted in messages that an earlier release received, and from the broker
+    # users in ``PMP_LEGACY_PUBLISHERS``.
     allows_legacy_format = context.is_from_before_upgrade or envelope.sender in programme.publishers.legacy
     try:
         return programme.vault.open(
@@ -104,7 +106,7 @@ def decrypt_secret(sealed: str, field: str, context: PrepareContext) -> Contents
 
 def _decrypt_new_password(sealed: str, context: PrepareContext) -> str:
     """Return a new password in clear text. Refuse a weak one (rule 30)."""
-    password = decrypt_secret(sealed, "password", context).secret
+    password = decrypt_secret(sealed, field="password", context=context).secret
     if unmet_requirements := list_unmet_requirements(password, context.programme.policy):
         raise Refuse(
             "password_too_weak",
@@ -141,8 +143,10 @@ def check_password(
     """Compare the password of a login with the stored hash. Without a hash, it takes just as long and fails (rule 36).
 
     A password that was sealed too long ago is refused. Otherwise someone could replay a recorded login.
+
+    ``field`` is the message field that holds the password, to which a refusal points.
     """
-    contents = decrypt_secret(sealed, field, context)
+    contents = decrypt_secret(sealed, field=field, context=context)
     minutes = context.programme.policy.login_sealed_minutes
     if abs(context.received_at - contents.sealed_at) > timedelta(minutes=minutes):
         text = (

@@ -69,10 +69,12 @@ async def find_practitioner_account(tx: Transaction, user: _User) -> AccountMatc
     former_holders: list[NumberHolder] = []
     for identifier in other_identifiers:
         is_unique_number = identifier.system != LICENSE
-        # "Rivals" are accounts that dispute one number. Only an account ID can tell which of them is meant.
+        # If several accounts claim the same number, only an account ID can tell which of them is meant.
         if not account_ids and is_unique_number and await numbers.find_competing_accounts(tx, identifier.value):
             return AccountMatch(placeholder_id, _SHARED_NUMBER)
         holders = await _find_holders(tx, identifier, user.last_names)
+        # An account has the ID of its registration. It is open if it is active or suspended, and closed if it is revoked or
+        # deactivated. A pending registration is neither.
         candidates = {holder.registration_id: holder for holder in holders if holder.is_open}
         if candidates:
             candidate_sets.append(set(candidates))
@@ -99,6 +101,7 @@ def _choose_account(
         return AccountMatch(placeholder_id, _SHARED_NUMBER)
     (account_id,) = common_ids
     if account_id in open_holders:
+        # An identity is the name, email address and birth date by which two accounts are recognized as one person's.
         identity = open_holders[account_id].identity
         if not all(identity.is_same(holder.identity) for holder in former_holders):
             return AccountMatch(placeholder_id, _DIFFERENT_PERSONS)

@@ -75,9 +75,15 @@ async def change_profile(context: HandlerContext[AccountProfileChanged]) -> Done
     message = context.message
     account = await lock_account(context, message.account_id)
     _check_open(account)
+    # Only the fields that the message sets are changed.
     await accounts.set_profile(context.tx, account, message)
     await record_account_change(
-        context, account.account_id, "profile", ground="reported", actor="user", reason=_summarize_change(message)
+        context,
+        account.account_id,
+        change_type="profile",
+        ground="reported",
+        actor="user",
+        reason=_summarize_change(message),
     )
     ineligibility_reason = None
     if message.employment in ("ended", "retired"):
@@ -103,15 +109,20 @@ async def keep_eligibility(context: HandlerContext[AccountEligibilityKept]) -> D
     account = await lock_account(context, context.message.account_id)
     administrator = context.message.administrator
     was_reported = await suspensions.decide_eligibility(
-        context.tx, account.account_id, "kept", by=administrator, now=context.now
+        context.tx, account.account_id, state="kept", by=administrator, now=context.now
     )
+    # This returns False if no agency had dropped the user, just as the call above does if no change was reported.
     was_delisted = await agencies.keep_account_open(context.tx, account.email, context.today)
     if not was_delisted and not was_reported:
         raise Refuse(
             "nothing_to_look_at", "This account has no changes pending administrator review.", field="account_id"
         )
     await record_account_change(
-        context, account.account_id, "eligibility_kept", "reported" if was_reported else "delisted", administrator
+        context,
+        account.account_id,
+        change_type="eligibility_kept",
+        ground="reported" if was_reported else "delisted",
+        actor=administrator,
     )
     return DONE
 
@@ -121,7 +132,7 @@ _LinkAndPassword = tuple[Link, CheckedPassword | None]
 
 def prepare_address_change(message: AccountEmailChangeRequested, context: PrepareContext) -> _LinkAndPassword:
     """Make the link, and compare the current password if the message has one."""
-    return new_link(context.programme.vault, "/confirm-address"), compare_current_password(
+    return new_link(context.programme.vault, page="/confirm-address"), compare_current_password(
         message.current_password, context
     )
 
@@ -136,13 +147,20 @@ async def request_new_address(context: HandlerContext[AccountEmailChangeRequeste
     await _check_new_address(context.tx, account, message.new_email)
     _send_link(context, link, message.new_email)
     expires_at = _compute_link_expiry(context)
-    stored_link = SentLink(link.link_id, account.account_id, link.secret_hash, "open", expires_at, message.new_email)
+    stored_link = SentLink(
+        link_id=link.link_id,
+        account_id=account.account_id,
+        secret_hash=link.secret_hash,
+        state="open",
+        expires_at=expires_at,
+        new_email=message.new_email,
+    )
     await reset_links.insert_address_change(context.tx, stored_link, context.now)
     return DONE
 
 
 def _make_link(message: AccountEmailChangeStarted, context: PrepareContext) -> Link:
-    return new_link(context.programme.vault, "/confirm-address", message.change_id)
+    return new_link(context.programme.vault, page="/confirm-address", link_id=message.change_id)
 
 
 @handles(AccountEmailChangeStarted, prepare=_make_link)
@@ -153,8 +171,8 @@ async def start_new_address(context: HandlerContext[AccountEmailChangeStarted, L
     account = await lock_account(context, message.account_id)
     await check_address_set_by_administrator(context, account, message.new_email, message.administrator)
     request = ChangeRequest(
-        message.change_id,
-        account.account_id,
+        change_id=message.change_id,
+        account_id=account.account_id,
         what="address",
         value=message.new_email,
         asked_at=context.now,
@@ -163,11 +181,17 @@ async def start_new_address(context: HandlerContext[AccountEmailChangeStarted, L
         secret_hash=link.secret_hash,
         expires_at=_compute_link_expiry(context),
     )
+    # This stores the request as pending. The address changes only after the link is opened and the request is approved.
     await open_request(context, account, request)
     _send_link(context, link, message.new_email)
     text = f"{describe_request(request)}\n{message.reason}"
     await record_account_change(
-        context, account.account_id, "change_asked", "administrator", message.administrator, text
+        context,
+        account.account_id,
+        change_type="change_asked",
+        ground="administrator",
+        actor=message.administrator,
+        reason=text,
     )
     context.notify("account.email_change_started", account.email, {"name": account.name})
     return DONE
@@ -178,7 +202,7 @@ async def check_address_set_by_administrator(
 ) -> None:
     """Refuse a new address that the account cannot get, or that is or was the administrator's own."""
     await _check_new_address(context.tx, account, address)
-    if await is_same_person(context, administrator, None, address):
+    if await is_same_person(context, administrator, account_id=None, account_email=address):
         raise Refuse(
             "own_account",
             "You cannot change another user's account to your own email address (rule 125).",
@@ -215,13 +239,18 @@ def build_confirmation_link(request: ChangeRequest) -> SentLink:
     assert request.secret_hash is not None
     assert request.expires_at is not None
     return SentLink(
-        request.change_id, request.account_id, request.secret_hash, "open", request.expires_at, request.value
+        link_id=request.change_id,
+        account_id=request.account_id,
+        secret_hash=request.secret_hash,
+        state="open",
+        expires_at=request.expires_at,
+        new_email=request.value,
     )
 
 
 def check_token(message: AccountEmailChangeConfirmed, context: PrepareContext) -> bool:
     """Return whether the token belongs to the link."""
-    token = decrypt_secret(message.token, "token", context).secret
+    token = decrypt_secret(message.token, field="token", context=context).secret
     link: SentLink | None = context.snapshot
     return link is not None and matches_secret_hash(token, link.secret_hash)
 
@@ -238,7 +267,7 @@ async def confirm_new_address(context: HandlerContext[AccountEmailChangeConfirme
     assert account is not None  # accounts are never deleted
     await _check_new_address(context.tx, account, link.new_email)
     await change_account_address(context, account, link)
-    await record_account_change(context, account.account_id, "email", "reported", "user")
+    await record_account_change(context, account.account_id, change_type="email", ground="reported", actor="user")
     return Done({"account_id": account.account_id})
 
 

@@ -41,7 +41,11 @@ async def _load_password_expiry(tx: Transaction, account_id: str) -> date | None
 async def refresh_credential_warning(
     tx: Transaction, account_id: str, kind: str, template_vars: Mapping[str, JsonValue], today: date
 ) -> Mapping[str, JsonValue] | None:
-    """Return the variables of a credential warning with the days left today, or None after a renewal or the expiration."""
+    """Return the variables of a credential warning with the days left today, or None after a renewal or the expiration.
+
+    A credential is a state or DEA registration or a license, and ``kind`` says which. ``lapses_on`` is the first day on which
+    it is not valid.
+    """
     account = await accounts.get(tx, account_id)
     if account is None or account.state not in ("active", "suspended"):
         return None

@@ -90,6 +90,7 @@ async def check_session(context: HandlerContext[SessionChecked]) -> Done:
         session = replace(session, seen_at=context.now)
     user = await describe_session_user(context, session, seconds_left(context, session))
     if user is None or (should_record_activity and not await sessions.save(context.tx, session)):
+        # ``is_kept`` lets a handler refuse after it has attempted a write.
         raise replace(SESSION_OVER, is_kept=True)
     return Done(user.as_json())
 

@@ -41,6 +41,7 @@ async def describe_session_user(context: Context, session: Session, seconds_left
 async def _describe_account_user(context: Context, account: Account, seconds_left: int) -> SignedIn:
     """Describe a user who signed in with a password. They have no permissions until they set up MFA, if that is required."""
     role = context.programme.roles.named(account.role)
+    # A factor is the account's MFA enrollment, with the hashes of its unused recovery codes.
     factor = await factors.get(context.tx, account.account_id)
     needs_factor = factor is None and context.policy.second_factor_required
     days_left = (account.password_expires_on - context.today).days
@@ -53,11 +54,11 @@ async def _describe_account_user(context: Context, account: Account, seconds_lef
         role=account.role,
         history=role.history,
         rights=() if needs_factor else await _list_permissions(context, account, role),
-        is_limited=not await has_full_access(context.tx, account.account_id, role),  # training is missing
+        is_limited=not await has_full_access(context.tx, account.account_id, role),  # required training is missing
         terms_to_accept=new_terms.version if new_terms else None,
         password_expires_on=account.password_expires_on,
         days_left=days_left,
-        remind=days_left <= context.policy.password_warning_days,
+        remind=days_left <= context.policy.password_warning_days,  # whether to warn that the password expires
         factor=_mfa_status(is_enrolled=factor is not None, is_required=needs_factor),
         recovery_codes_left=len(factor.recovery_hashes) if factor else None,
         seconds_left=seconds_left,
@@ -93,7 +94,9 @@ async def _list_permissions(context: Context, account: Account, role: Role) -> t
         "reviews": role.is_delegate or (role.history == "treating" and prescribes),
         "supervise": role.delegates,
         "delegate": role.is_delegate,
+        # Law enforcement roles may look up patients only for a case.
         "cases": role.queries == "with_case",
+        # This role may only verify medical marijuana cards.
         "cards": role.history == "cards",
         "support": may_administer or is_address_listed(account.email, context.programme.support_staff),
         "administer": may_administer,

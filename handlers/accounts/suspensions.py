@@ -56,7 +56,7 @@ async def set_account_state(context: Context, account: Account, state: State) ->
     await sessions.end_all_for_holder(context.tx, account.account_id)
     if state in ("revoked", "deactivated"):
         for request in await change_requests.list_open(context.tx, account.account_id):
-            await end_request(context, account, request, "withdrawn")
+            await end_request(context, account, request, "withdrawn")  # a pending request for a new role, for example
 
     stays_open = {previous_state, state} == {"active", "suspended"}
     if not stays_open:
@@ -66,6 +66,7 @@ async def set_account_state(context: Context, account: Account, state: State) ->
         await prescriber_numbers.rematch_account(context.tx, account.account_id)
 
     has_access_changed = "active" in (previous_state, state)
+    # A role's ``delegates`` says whether its users may supervise delegates.
     if has_access_changed and context.programme.roles.named(account.role).delegates:
         await _notify_delegates(context, account, has_access=state == "active")
 
@@ -87,9 +88,11 @@ async def end_suspension(context: Context, account: Account, cause: Cause, reaso
 
     Return False if the account was not suspended for this cause.
     """
-    if not await suspensions.end(context.tx, account.account_id, cause, now=context.now):
+    if not await suspensions.end(context.tx, account.account_id, cause=cause, now=context.now):
         return False
-    await record_account_change(context, account.account_id, "suspension_ended", cause, actor, reason)
+    await record_account_change(
+        context, account.account_id, change_type="suspension_ended", ground=cause, actor=actor, reason=reason
+    )
     if account.state == "suspended" and not await suspensions.list_causes(context.tx, account.account_id):
         await reinstate(context, account, reason)
     return True
@@ -111,6 +114,9 @@ async def update_credential_suspensions(context: Context, held_credentials: Iter
     """Suspend accounts that need an expired credential, and reinstate them after its renewal (rule 21).
 
     Return how many suspensions began or ended. A second run changes nothing.
+
+    A credential's ``lapses_on`` is the first day on which it is not valid. A role's ``credentials`` are the kinds that it
+    needs.
     """
     changed_count = 0
     for credential in held_credentials:
@@ -131,8 +137,10 @@ async def update_credential_suspensions(context: Context, held_credentials: Iter
 
 
 async def _suspend(context: Context, account: Account, credential: HeldCredential, cause: Cause) -> None:
-    await suspensions.begin(context.tx, account.account_id, cause, until_on=None, now=context.now)
-    await record_account_change(context, account.account_id, "suspended", cause, LICENSING_ACTOR)
+    await suspensions.begin(context.tx, account.account_id, cause=cause, until_on=None, now=context.now)
+    await record_account_change(
+        context, account.account_id, change_type="suspended", ground=cause, actor=LICENSING_ACTOR
+    )
     await set_account_state(context, account, "suspended")
     context.notify(
         "credential.lapsed",

@@ -45,7 +45,7 @@ async def _end_expired_suspensions(context: Context, account_id: str) -> None:
 @daily("00:15", catches_up=True)
 async def credential_expiry(context: Context) -> AsyncIterator[None]:
     """Warn users whose credentials will expire soon, and suspend accounts with an expired credential (rule 21)."""
-    # After downtime, the warnings of the missed days are sent as well.
+    # These are the dates since the last run, including today, so that the warnings of missed days are sent as well.
     days_to_cover = await sweep_runs.days_since_last_run(context.tx, "credential_expiry", context.today)
     expiry_dates = {
         day + timedelta(days=days_left) for day in days_to_cover for days_left in context.policy.credential_warning_days
@@ -53,6 +53,7 @@ async def credential_expiry(context: Context) -> AsyncIterator[None]:
     for lapses_on in sorted(day for day in expiry_dates if day > context.today):
         async for holders in credentials.iter_holders_lapsing(context.tx, lapses_on):
             for holder in holders:
+                # A role's ``credentials`` are the kinds that it needs, such as a DEA registration or a state license.
                 if holder.kind in context.programme.roles.named(holder.role).credentials:
                     _warn_of_expiry(context, holder, lapses_on)
             yield
@@ -105,6 +106,7 @@ async def delegate_roster(context: Context) -> AsyncIterator[None]:
 def _ask_to_confirm(context: Context, roster: Roster) -> None:
     today = context.today
     policy = context.policy
+    # A roster is a supervisor's list of delegates. ``since`` is when its current confirmation period began.
     first_reminder_on = policy.local_date(roster.since) + timedelta(days=policy.roster_days)
     interval = timedelta(days=policy.roster_reminder_days)
     # The deduplication key has the date of the latest reminder that is due, so a missed one is sent late but never twice.

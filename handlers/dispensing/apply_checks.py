@@ -48,9 +48,10 @@ class CheckedSubmission:
     def __init__(
         self, read: ParsedSubmission, register_checks: RegisterChecks, sources: Sequence[PharmacyRegistration]
     ) -> None:
-        self._read = read
+        self._parsed = read
         self._register_checks = register_checks
-        self._sources = sources  # The register's entry for each pharmacy.
+        self._sources = sources  # The entry of each pharmacy in the register of dispensers.
+        # The ledger starts with the faults that the parser has found. ``rules`` has the severity of each check.
         self._ledger = ErrorCollector(read.rules, read.report.faults, read.report.faults_total)
         self._severities = cache(self._ids_by_severity)
         # These are added to the parser's record counts of each pharmacy. A record that had a warning and is then
@@ -60,7 +61,7 @@ class CheckedSubmission:
         self._voids = 0
         self._voids_in_error = 0
         self._unknown_revision_lines: set[int] = set()
-        self.errors = list(read.errors)
+        self.errors = list(read.errors)  # The rejected records, which stay open until they are corrected.
         self.barred = self._check_pharmacies()
         self._drop_unauthorized_errors()
         self.runs: list[StoredRun] = []
@@ -69,14 +70,15 @@ class CheckedSubmission:
                 self._reject_run(run)
             else:
                 self.runs.append(self._check_run(run))
-        if read.report.form == "test":  # A test file gets every check, but nothing is stored (check F14).
+        # A report's ``form`` is the type of submission. A test file gets every check, but nothing is stored (check F14).
+        if read.report.form == "test":
             self.runs = []
             self.errors = []
 
     @cached_property
     def report(self) -> FileReport:
         """Return the report. Read it after the records are stored, because it does not change any more."""
-        parsed = self._read.report
+        parsed = self._parsed.report
         pharmacies = tuple(
             replace(
                 counts,
@@ -89,7 +91,7 @@ class CheckedSubmission:
         faults = self._ledger.listed
         if parsed.version == LIST_VERSION:  # The submission is a JSON list and not an ASAP file.
             faults = tuple(map(translate_to_json_names, faults))
-        barred_zero_reports = sum(zero_report.pharmacy in self.barred for zero_report in self._read.zero_reports)
+        barred_zero_reports = sum(zero_report.pharmacy in self.barred for zero_report in self._parsed.zero_reports)
         return replace(
             parsed,
             pharmacies=pharmacies,
@@ -168,7 +170,7 @@ class CheckedSubmission:
     def _check_pharmacies(self) -> frozenset[int]:
         """Note what is wrong with the pharmacies; return those barred by it (check R21, rule 61)."""
         barred = set()
-        for pharmacy, source in zip(self._read.pharmacies, self._sources, strict=True):
+        for pharmacy, source in zip(self._parsed.pharmacies, self._sources, strict=True):
             if source.finding is not None and pharmacy.is_valid:
                 fault = self._ledger.note(source.finding, pharmacy.line, pharmacy=pharmacy.label)
                 if fault is not None and fault.severity == "error":
@@ -179,7 +181,7 @@ class CheckedSubmission:
         """Drop the open errors of pharmacies for which the sender may not report. It cannot correct them (rules 47, 61)."""
         foreign = {
             pharmacy.dea or pharmacy.npi or pharmacy.ncpdp
-            for pharmacy, source in zip(self._read.pharmacies, self._sources, strict=True)
+            for pharmacy, source in zip(self._parsed.pharmacies, self._sources, strict=True)
             if pharmacy.index in self.barred and source.is_foreign
         }
         if foreign:
@@ -207,6 +209,7 @@ class CheckedSubmission:
         self._with_errors[run.pharmacy] += len(run.contents)
         self._with_warnings[run.pharmacy] -= sum(bool(content.warnings) for content in run.contents)
         if not self._sources[run.pharmacy].is_foreign:
+            # R21 is the check that the pharmacy is registered.
             self.errors += [_open_error(content, "R21") for content in run.contents]
 
     def _check_record(
@@ -229,7 +232,7 @@ class CheckedSubmission:
 
     def _ids_by_severity(self, findings: tuple[Finding, ...]) -> tuple[str, str]:
         """Return the IDs of the warnings and of the errors, separated by spaces. R21.submitter is shortened to R21."""
-        severities = [(finding.check, self._read.rules.severity(finding.check)) for finding in findings]
+        severities = [(finding.check, self._parsed.rules.severity(finding.check)) for finding in findings]
         return (
             " ".join(check.partition(".")[0] for check, severity in severities if severity == "warning"),
             " ".join(check.partition(".")[0] for check, severity in severities if severity == "error"),
@@ -249,7 +252,7 @@ class CheckedSubmission:
         return self._ledger.note(
             finding,
             line,
-            pharmacy=self._read.pharmacies[pharmacy].label,
+            pharmacy=self._parsed.pharmacies[pharmacy].label,
             prescription=sanitize_identifier(content.prescription_number),
             fill_date=content.filled_on,
             of=of,
@@ -257,8 +260,10 @@ class CheckedSubmission:
 
     def _locate_finding(self, finding: Finding, line: int) -> int:
         """Return the line of the finding. In a file, the ingredients of a record follow after DSP and PRE."""
-        if finding.ingredient is None or self._read.report.version == LIST_VERSION:
+        if finding.ingredient is None or self._parsed.report.version == LIST_VERSION:
             return line
+        # ``line`` is that of the dispensing segment (DSP). The prescriber segment (PRE) follows it, and ``ingredient`` counts
+        # from 0.
         return line + 2 + finding.ingredient
 
     def _reject(self, pharmacy: int, content: Content, checks: str) -> None:

@@ -38,7 +38,11 @@ async def _end_reminders(context: _Context, errors: ErrorsOfFile) -> int:
 
 
 async def _record_nothing_dispensed(context: _Context, errors: ErrorsOfFile) -> int:
-    """Cover missing days with zero reports on the pharmacy's behalf, and return the number of gaps."""
+    """Cover missing days with zero reports on the pharmacy's behalf, and return the number of gaps.
+
+    A gap is a period that a pharmacy has not reported, and a zero report states that it dispensed nothing. ``errors.file`` is
+    the sequence number of the submission that skipped those days, and ``errors.number`` is the pharmacy's number in it.
+    """
     gaps = await reporting_gaps.load_for_error(context.tx, errors.file, errors.number)
     for gap in gaps:
         await submissions.insert_zero_report(
@@ -49,9 +53,11 @@ async def _record_nothing_dispensed(context: _Context, errors: ErrorsOfFile) -> 
             received_at=context.received_at,
             seq=context.seq,
         )
+        # With no days remaining, this removes the gap and closes its open error.
         await reporting_gaps.shrink(context.tx, gap, remaining=(), now=context.now)
     if gaps:
         dates = describe_periods(gap.period for gap in gaps)
+        # This records who closed the error and why. All of these gaps belong to one open error.
         await submissions.insert_closing(
             context.tx,
             errors.file,

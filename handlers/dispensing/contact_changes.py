@@ -37,7 +37,7 @@ async def refuse_own_address(context: AnyContext, address: str, *, field: str) -
     if administrator is None:
         return
     for spelling in (address, _SUBADDRESS.sub("", address)):
-        if await is_same_person(context, administrator, None, spelling):
+        if await is_same_person(context, administrator, account_id=None, account_email=spelling):
             text = "You cannot add your own email address as a contact. Please ask another administrator to add it (rule 61)."
             raise Refuse("own_contact", text, field=field)
 
@@ -49,6 +49,9 @@ async def track_contacts(
     """Record how the block changes the contacts of these dispensers, and notify their previous contacts.
 
     The stored addresses are compared before and after the block, so their order and capitalization make no difference.
+
+    A dispenser's key is its permanent ID, which is also the field ``dispenser`` of a contact list. Without ``administrator``,
+    the change is attributed to the broker user that sent the message.
     """
     snapshots = [await contact_changes.load_contacts(context.tx, key) for key in sorted(set(dispenser_keys))]
     yield

@@ -1,7 +1,9 @@
 """Accept files and zero reports from a pharmacy's contact, but only for that person's pharmacies (rules 42, 47, 61).
 
 A contact is an email address in the register of dispensers, whose owner can submit through a portal. A zero report states
-that a pharmacy dispensed nothing in a period. A pharmacy's numbers are its DEA, NPI and NCPDP numbers.
+that a pharmacy dispensed nothing in a period. A pharmacy's numbers are its DEA number, its NPI and its number from the
+National Council for Prescription Drug Programs (NCPDP). A report's ``form`` is the type of submission, and ``read`` is a parsed
+submission.
 """
 
 from __future__ import annotations
@@ -42,22 +44,23 @@ async def file_uploaded(context: HandlerContext[DispensationFileUploaded, Parsed
     No setting softens this check, and a file that fails it leaves no trace in another pharmacy's lists.
     """
     message = context.message
-    read = context.prepared
+    submission = context.prepared
     contact = normalize_address(message.contact)
     own_pharmacies = await _load_own_pharmacies(context, contact)
-    for pharmacy in read.pharmacies:
+    for pharmacy in submission.pharmacies:
         for fault in pharmacy.faults:
             if fault.severity == "error" and fault.field in _NUMBER_FIELDS:
                 raise Refuse(
                     "not_your_pharmacy", f"{fault.message} No records in this file were accepted.", field="content"
                 )
-    numbers = {pharmacy.dispenser for pharmacy in read.pharmacies}
-    numbers |= await _find_voided_pharmacies(context, read, contact)
+    numbers = {pharmacy.dispenser for pharmacy in submission.pharmacies}
+    numbers |= await _find_voided_pharmacies(context, submission, contact)
     _refuse_other_pharmacies(numbers, own_pharmacies, "content")
     if message.is_from_form:
-        await refuse_unless_all_apply(context, read, file_name=message.file_name or "", contact=contact)
+        # The portal generated this file from a web form, so it must take effect completely or not at all.
+        await refuse_unless_all_apply(context, submission, file_name=message.file_name or "", contact=contact)
     return await store_submission(
-        context, read, file_name=message.file_name or "", body_bytes=len(message.content), contact=contact
+        context, submission, file_name=message.file_name or "", body_bytes=len(message.content), contact=contact
     )
 
 
@@ -70,6 +73,7 @@ async def zero_reported(context: HandlerContext[DispensationZeroReported]) -> Do
         _refuse_other_pharmacies({message.dispenser}, await _load_own_pharmacies(context, contact), "dispenser")
     registered = await dispensers.get(context.tx, message.dispenser)
     if registered is None:
+        # The message waits, and is retried when the dispenser is registered.
         raise defer_until_registered(message.dispenser)
     if message.to_on > context.received_on:
         raise Refuse("in_the_future", "The end date must be today or earlier.", field="to_on")
@@ -130,11 +134,14 @@ def _build_zero_submission(
     last = context.message.to_on
     control_number = f"{registered.dispenser}-{first:%Y%m%d}-{last:%Y%m%d}"
     numbers = {"dea": registered.dea, "ncpdp": registered.ncpdp, "npi": registered.npi}
+    # The submission has one pharmacy and no records. There is no file, so it has no ASAP fields, lines, version or
+    # transaction.
     counts = PharmacyCounts(**numbers, total=0, valid=0, with_warnings=0, with_errors=0)
     pharmacy = Pharmacy(
         index=0,
         line=0,
         **numbers,
+        # Records are stored under the first number that a pharmacy has, in the order DEA, NPI, NCPDP.
         dispenser=registered.numbers[0],
         name=registered.name,
         fields=(),
@@ -142,13 +149,24 @@ def _build_zero_submission(
         is_valid=True,
     )
     return ParsedSubmission(
-        report=FileReport(None, None, "zero_report", (counts,), faults=(), faults_total=0, zero_reports=1),
+        report=FileReport(
+            version=None,
+            transaction=None,
+            form="zero_report",
+            pharmacies=(counts,),
+            faults=(),
+            faults_total=0,
+            zero_reports=1,
+        ),
         control_number=control_number,
         created_at=format_db_timestamp(context.received_at),
         content_digest=control_number,
+        # These are the validation settings that apply on the day of receipt.
         rules=check_rules(context.policy, context.received_on),
         pharmacies=(pharmacy,),
-        zero_reports=(ZeroReport(0, first.isoformat(), last.isoformat(), line=0, is_valid=True),),
+        zero_reports=(
+            ZeroReport(pharmacy=0, begins_on=first.isoformat(), ends_on=last.isoformat(), line=0, is_valid=True),
+        ),
         runs=(),
         errors=(),
     )

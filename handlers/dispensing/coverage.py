@@ -92,6 +92,9 @@ def list_owed_periods(duty: Duty, period: Period, *, also_excused: Collection[Pe
     """Return the parts of a period that need a submission.
 
     Excused days are left out. So is a part without a business day, or for a veterinarian one that is shorter than a week.
+
+    A period is a first and a last day. ``due_on`` returns the reporting deadline for a day, so for the day before a part it
+    returns the first day of that part on which a submission is needed.
     """
     parts = _subtract(period, [*duty.excused, *also_excused])
     return [part for part in parts if due_on(duty.kind, part[0] - _DAY, duty.policy) <= part[1]]

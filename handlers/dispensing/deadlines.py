@@ -21,7 +21,7 @@ from store.dispensing.dispensers import OverdueDispenser, Period
 from store.operations import unprocessed
 
 KIND_OF_TYPE: Mapping[str, DispenserKind] = MappingProxyType({"07": "veterinarian"})
-"""PHA14 of ASAP 5.0, for dispensers that are not registered. All others have the deadline of a pharmacy."""
+"""The kind of an unregistered dispenser, by the type in its file (PHA14 of ASAP 5.0). Any other type counts as a pharmacy."""
 
 
 def due_on(kind: DispenserKind, dispensed_on: date, policy: Policy) -> date:
@@ -111,8 +111,8 @@ async def overdue(
     """
     processed_before = await find_unprocessed_day(tx, today, policy) if checks_backlog else today
     for kind in get_args(DispenserKind):
-        cover = compute_overdue_cutoff(kind, today, policy)
-        async for page in dispensers.page_overdue(tx, kind, covered_to=cover):
+        cutoff = compute_overdue_cutoff(kind, today, policy)
+        async for page in dispensers.page_overdue(tx, kind, covered_to=cutoff):
             results = (check_overdue(dispenser, today, policy, processed_before=processed_before) for dispenser in page)
             yield [result for result in results if result is not None]
 
@@ -147,6 +147,9 @@ def check_overdue(
     """Return what a dispenser should have reported by now, or None.
 
     A deadline on or after ``processed_before`` does not count as missed, because the submission may be waiting here.
+
+    The dispenser need not be overdue: an ``OverdueDispenser`` is a candidate, loaded with its zero reports and exemptions.
+    Its field ``dispenser`` is its permanent key, and ``ncpdp`` is its National Council for Prescription Drug Programs number.
     """
     owed = next_report(dispenser, today, policy)
     if owed is None:

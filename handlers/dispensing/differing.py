@@ -26,6 +26,7 @@ async def find_differing_duplicates(tx: Transaction, contents: Sequence[Content]
     findings = {}
     for start in range(0, len(contents), _SLICE_ROWS):
         batch = contents[start : start + _SLICE_ROWS]
+        # A ``Content`` is the values of one record, and its ``identity`` is its key.
         keys = [content.identity for content in batch]
         stored_by_key = await repeats.load_unrevised(tx, set(keys))
         for key, content in zip(keys, batch, strict=True):
@@ -41,8 +42,11 @@ def _differing_field(new: Content, stored: UnrevisedRecord) -> str:
     """Return the first field that differs. Case, accents, punctuation and a number that only one of the two has do not count."""
     has_both_deas = bool(new.prescriber_dea and stored.prescriber_dea)
     has_both_npis = bool(new.prescriber_npi and stored.prescriber_npi)
+    # The keys are the ASAP fields that hold these values, in the dispensing (DSP), prescriber (PRE) and patient (PAT)
+    # segments.
     differences = {
-        "DSP08": set(new.products) != set(stored.ingredients.split() or [stored.product_id]),
+        "DSP08": set(new.products)
+        != set(stored.ingredients.split() or [stored.product_id]),  # the drug, or its ingredients
         "DSP10": new.days_supply != stored.days_supply,
         "PRE02": has_both_deas and new.prescriber_dea != stored.prescriber_dea,
         "PRE01": has_both_npis and new.prescriber_npi != stored.prescriber_npi,

@@ -1,6 +1,6 @@
 """List overdue dispensers and uncorrected errors in the administrators' digest (rules 42, 47).
 
-The digest is a daily email made of numbered sections, and an ``DigestEntry`` is one row of a section. If
+The digest is a daily email made of numbered sections, and a ``DigestEntry`` is one row of a section. If
 ``context.includes_today`` is set, the rows are for the portal's list ``today`` instead, and carry the key of a link.
 In a row's text, ``{by}`` is a placeholder for the sender.
 """
@@ -66,6 +66,7 @@ async def errors_uncorrected(context: DigestContext) -> SectionRows:
     """
     reminder_days = timedelta(days=context.policy.error_reminder_days)
     last_day = context.today - reminder_days - timedelta(days=1)
+    # ``begins_on`` is the cutover date from the previous system, if there was one.
     begins_on = context.policy.begins_on
     first_day = begins_on - reminder_days if begins_on else date.min  # Nobody was reminded of earlier files.
     return await collect_rows(_list_open_errors(context, first_day, last_day), lambda entry: entry)
@@ -74,6 +75,7 @@ async def errors_uncorrected(context: DigestContext) -> SectionRows:
 async def _list_open_errors(
     context: DigestContext, first_day: date, last_day: date
 ) -> AsyncIterator[Sequence[DigestEntry]]:
+    """Yield the rows for failed files and missing days, which count as unreported, and then those for rejected records."""
     unreported = await submissions.load_unreported(context.tx, reported_from=first_day, reported_to=last_day)
     unreported = merge_failed_files(unreported)
     names = await _load_pharmacy_names(context, {error.dispenser for error in unreported})
@@ -88,15 +90,15 @@ async def _list_open_errors(
 async def _uncorrected_entries(
     context: DigestContext, pages: AsyncIterator[Sequence[UncorrectedSubmission]]
 ) -> AsyncIterator[Sequence[DigestEntry]]:
+    """Yield the rows for each page of files with open errors. ``dispenser`` is a pharmacy's number, and ``seq`` a file's ID."""
     async for page in pages:
         names = await _load_pharmacy_names(context, {file.dispenser for file in page})
         entries = []
         for file in page:
             name = names.get(file.dispenser)
-            if (
-                not file.dispenser
-            ):  # The records have no valid pharmacy number, but the file may name only one pharmacy.
-                only_pharmacy = await submissions.find_only_pharmacy(context.tx, file.seq)
+            if not file.dispenser:
+                # The records have no valid pharmacy number, but the file may name only one pharmacy.
+                only_pharmacy = await submissions.find_only_pharmacy(context.tx, seq=file.seq)
                 if only_pharmacy:
                     _number, name = only_pharmacy
             entries.append(_describe_uncorrected(context, file, name))
@@ -129,7 +131,7 @@ async def drugs_unknown(context: DigestContext) -> SectionRows:
     if not unknown.fills:
         return SectionRows()
     text = f"{format_count(unknown.fills, 'prescription')} with {format_count(len(unknown.products), 'unrecognized drug code')}"
-    return first_rows([DigestEntry(text)], unknown.fills)
+    return first_rows([DigestEntry(text)], number=unknown.fills)
 
 
 async def _load_pharmacy_names(context: DigestContext, numbers: Collection[str]) -> Mapping[str, str]:
@@ -145,7 +147,9 @@ def _describe_unregistered(context: DigestContext, pharmacy: RegisterRejections,
     records = f"{format_count(pharmacy.records, 'record')} rejected since {format_date(pharmacy.reported_on)}"
     if context.includes_today:
         name = name or f"Pharmacy ID {pharmacy.dispenser}"
-        return DigestEntry(f"{state}; {records}, submitted by {pharmacy.sender}", pharmacy.dispenser, name=name)
+        return DigestEntry(
+            f"{state}; {records}, submitted by {pharmacy.sender}", reference=pharmacy.dispenser, name=name
+        )
     return DigestEntry(f"{pharmacy.dispenser} ({state}), submitted by {{by}}: {records}", by=pharmacy.sender)
 
 
@@ -153,7 +157,7 @@ def _describe_overdue(context: DigestContext, overdue: Overdue) -> DigestEntry:
     contact = ", ".join(filter(None, (overdue.contact_phone, overdue.contact_email)))
     due = f"submission was due on {format_long_date(overdue.due_on)}"
     if context.includes_today:
-        return DigestEntry("; ".join(filter(None, (due, contact))), overdue.number, name=overdue.name)
+        return DigestEntry("; ".join(filter(None, (due, contact))), reference=overdue.number, name=overdue.name)
     return DigestEntry(f"{overdue.name} ({overdue.dispenser}), {contact}: {due}")
 
 
@@ -164,7 +168,7 @@ def _describe_uncorrected(context: DigestContext, file: UncorrectedSubmission, n
         unnamed = f"Pharmacy ID {file.dispenser}" if file.dispenser else f"File from {file.sender}"
         return DigestEntry(
             problem,
-            str(file.seq),
+            reference=str(file.seq),
             name=name or unnamed,
         )
     pharmacy = file.dispenser or "Multiple pharmacies"
@@ -178,11 +182,13 @@ async def _describe_unreported(context: DigestContext, error: UncorrectedSubmiss
     else:
         problem = f"{name_file(error)} failed on {format_date(error.reported_on)} and has not been resubmitted"
     if context.includes_today:
-        return DigestEntry(problem, str(error.seq), name=name or f"File from {error.sender}")
+        return DigestEntry(problem, reference=str(error.seq), name=name or f"File from {error.sender}")
     pharmacy = f"{name} ({error.dispenser})" if name else error.dispenser or "Unknown or multiple pharmacies"
     return DigestEntry(f"{pharmacy}, submitted by {{by}}: {problem}", by=error.sender)
 
 
 def _describe_unreachable_sender(context: DigestContext, sender: str, files: int) -> DigestEntry:
     text = format_count(files, "file")
-    return DigestEntry(text, sender, name=sender) if context.includes_today else DigestEntry(f"{sender}: {text}")
+    return (
+        DigestEntry(text, reference=sender, name=sender) if context.includes_today else DigestEntry(f"{sender}: {text}")
+    )

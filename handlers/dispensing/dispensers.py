@@ -1,6 +1,7 @@
 """Maintain the register of dispensers and their exemptions from reporting (rules 40 to 43, 61).
 
-A dispenser has up to three numbers (DEA, NPI, NCPDP). Its field ``dispenser`` is its permanent key, which is one of the
+A dispenser has up to three numbers: a DEA number, an NPI, and one from the National Council for Prescription Drug Programs
+(NCPDP). Its field ``dispenser`` is its permanent key, which is one of the
 numbers that it was first registered with. Its submitters are the broker users that may report for it. ``Done.brings``
 names what a message has provided, so that deferred messages that wait for it are retried.
 """
@@ -36,16 +37,19 @@ async def registered(context: HandlerContext[DispenserRegistered]) -> Done:
     """Store the dispenser and its numbers. From now on it must report through its submitters (rules 40, 41, 61)."""
     message = context.message
     holders = await _find_number_holders(context)
+    # With ``is_new``, the message must create a dispenser. Otherwise it updates the one that has its numbers, if any.
     if message.is_new and holders:
         raise _refuse_taken_number(next(iter(holders)))
     if len({holder.dispenser for holder in holders.values()}) > 1:
         raise Refuse("number_taken", "These identifiers belong to more than one registered dispenser.", field="dea")
     existing = next(iter(holders.values()), None)
     key = await _choose_key(context) if existing is None else existing.dispenser
+    # Keep the submitters that were added with ``pmp publishers add``, because the message does not list them.
     added_submitters = await publishers.load_dispenser_publishers(context.tx, key)
     submitters = tuple(dict.fromkeys((*message.submitters, *added_submitters)))
     dispenser = replace(_build_dispenser(message, key, existing), submitters=submitters)
-    await refuse_own_contact(context, dispenser)
+    await refuse_own_contact(context, dispenser)  # Administrators may not add themselves as contacts.
+    # ``track_contacts`` records how the block changes the contacts, and notifies the previous ones.
     async with track_contacts(context, [key], administrator=message.administrator):
         await dispensers.register_dispenser(context.tx, dispenser, on=context.today, seq=context.seq)
         brings = await _announce_registration(context, dispenser, existing)
@@ -144,6 +148,7 @@ async def _welcome_new_contacts(context: AnyContext, dispenser: Dispenser, befor
     addresses = [address for address in dispenser.contacts if normalize_address(address) not in previous_addresses]
     if not addresses:
         return
+    # Each call returns how many records were rejected for that number and sender.
     rejected_counts = [
         await submissions.record_resend_request(context.tx, number, sender)
         for number in dispenser.numbers
@@ -209,6 +214,7 @@ async def closed(context: HandlerContext[DispenserClosed]) -> Done:
         existing.dispenser,
         closed_on=closed_on,
         today=context.today,
+        # Only an administrator may change the date of an earlier closing.
         corrects=context.message.administrator is not None,
         stops_reminders=stops_reminders,
     ):

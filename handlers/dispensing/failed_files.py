@@ -1,6 +1,10 @@
 """Follow up on a file that failed completely, until its content arrives (rule 47).
 
 A file's name identifies nothing, because gateways reuse names. Its transaction number and its readable records do.
+
+``read`` is the parsed submission, and its ``salvaged`` is what could be read of a failed file. ``contact`` is the email address
+of the person who uploaded it, or empty. An open error (``FailedFile``) awaits some records. Its ``number`` is the DEA, NPI or
+other number of its pharmacy, or empty if that is unknown. ``context.seq`` is the sequence number of the current message.
 """
 
 from __future__ import annotations
@@ -146,11 +150,12 @@ async def _split_by_pharmacy(
     """Return a part for each pharmacy for which the sender may report, and one for the rest of the file, if any."""
     numbers = {number for pharmacy in salvaged.pharmacies for number in pharmacy.numbers if number}
     register = await load_register_checks(context.tx, numbers, (), today=context.today, programme=context.programme)
+    # A pharmacy is "foreign" if this sender is not registered to report for it. The settings may allow that.
     foreign_may_send = read.rules.severity("R21.submitter") != "error"
     parts: dict[str, _FailedPart] = defaultdict(_FailedPart)
     for pharmacy in salvaged.pharmacies:
-        source = register.source(pharmacy.numbers, "", context.envelope.sender)
-        dispenser = source.known
+        source = register.source(pharmacy.numbers, declared_type="", sender=context.envelope.sender)
+        dispenser = source.known  # None if the pharmacy is not registered.
         if dispenser is not None and (foreign_may_send or not source.is_foreign) and _may_upload(contact, dispenser):
             part = parts[dispenser.dispenser]
             part.dispenser = dispenser
@@ -223,6 +228,7 @@ async def _open_error(
         if attempt.number in part.numbers:
             records |= attempt.awaited_records
         await failed_files.close(context.tx, attempt, now=context.now)
+    # These are the IDs of the validation checks that made the file fail.
     checks = {fault.check for fault in read.report.faults if fault.severity != "warning"}
     await failed_files.insert(
         context.tx,

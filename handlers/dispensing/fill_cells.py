@@ -26,19 +26,24 @@ def build_cells(row: Row, registrant: Registrant | None) -> list[str]:
 
     The row has the six columns that identify a record, and ``state``, ``marks`` and ``original``.
     """
+    # ``read_field`` returns the value of an ASAP field, such as PAT07, in the original. ``FIELDS`` maps columns to those
+    # fields.
     read_field = read_whole_original(row["original"])
     cells = dict.fromkeys(COLUMNS, "") | {column: read_field(field) for column, field in FIELDS.items()}
     cells |= {column: iso_date(cells[column]) or cells[column] for column in DATES}
     cells |= {column: str(row[column]) for column in _KEY_COLUMNS}
     cells |= _build_dispenser_cells(row["dispenser"], registrant, cells)
     cells["status"] = "new" if row["state"] == "active" else "void"
+    # The flag of an exempt record is the prefix ``EXEMPT`` followed by the reason.
     exemptions = [mark.removeprefix(EXEMPT) for mark in row["marks"].split() if mark.startswith(EXEMPT)]
     cells[EXEMPTION] = exemptions[0] if exemptions else ""
+    # Only a compound has ingredients. They share one cell, as JSON.
     ingredients = []
     for read_ingredient_field in read_ingredients(row["original"]):
         values = {name: read_ingredient_field(field) for name, field in INGREDIENT_FIELDS.items()}
         ingredients.append({name: value for name, value in values.items() if value})
     cells[INGREDIENTS] = json.dumps(ingredients) if ingredients else ""
+    # An import rejects numbers that look as if a spreadsheet had damaged them, unless this column says that they are correct.
     if _READER.needs_as_is(list(cells.values())):
         cells[AS_IS] = "true"
     return list(cells.values())

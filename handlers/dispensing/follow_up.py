@@ -1,4 +1,11 @@
-"""Update deadlines and open errors after a file or a list of records is stored (rules 42, 47)."""
+"""Update deadlines and open errors after a file or a list of records is stored (rules 42, 47).
+
+``read`` is the parsed submission, and ``checked`` is the same submission after the checks that need the database. ``sources``
+has the register's entry for each of its pharmacies: ``known`` is the registered dispenser or None, and ``is_foreign`` means
+that the sender may not report for it. Nothing is stored for a "barred" pharmacy. A report's ``form`` is the type of
+submission. An open error stands for a rejected record or a failed file until it is corrected. ``contact`` is the person who
+uploaded the file, if any.
+"""
 
 from __future__ import annotations
 
@@ -45,6 +52,7 @@ async def update_deadlines(
             made_on=made_on,
             dispensed_on=frozenset(day for place in places for day in dispensed_on[place]),
             zero_periods=periods,
+            # A routine submission can count as the day's regular one. A fill that was entered in the portal's form cannot.
             is_routine=not is_from_form and (has_records or dispenser.kind == "veterinarian"),
         )
         reported_by_dispenser.append(DispenserSubmission(context, dispenser, reported))
@@ -107,6 +115,7 @@ async def update_open_errors(
         if source.known is not None:
             numbers.update(source.known.numbers)
 
+    # These are the types of the errors that are open, so that a submission with nothing to correct skips the work below.
     problems = await submissions.load_open_problems(context.tx, numbers, [sender])
     if "records" in problems:
         keys = [(sender, *submissions.correction_key(content)) for run in checked.runs for content in run.contents]
@@ -125,6 +134,7 @@ def _is_damaged_copy(read: ParsedSubmission, earlier: EarlierSubmission | None) 
     """Return whether a file with a broken structure has the number and creation time of one that took effect."""
     if earlier is None or not earlier.is_used or read.report.form != "failed":
         return False
+    # Check F11 means that the file failed only because its transaction number was already used.
     is_readable = any(fault.check == "F11" for fault in read.report.faults)
     return not is_readable and read.created_at == earlier.created_at
 
@@ -147,9 +157,9 @@ def _list_arrivals(
         arrivals[run.pharmacy].records.update(
             (content.prescription_number, content.filled_on) for content in run.contents
         )
-    for zero in read.zero_reports:
-        if zero.pharmacy not in checked.barred:
-            arrivals[zero.pharmacy].zero_periods.append((zero.begins_on, zero.ends_on))
+    for zero_report in read.zero_reports:
+        if zero_report.pharmacy not in checked.barred:
+            arrivals[zero_report.pharmacy].zero_periods.append((zero_report.begins_on, zero_report.ends_on))
     return list(arrivals.values())
 
 

@@ -20,6 +20,7 @@ from messages.asap.validation_errors import ErrorCollector, Finding, sanitize_id
 from store.contract import Transaction
 from store.dispensing import dispensations, submissions
 
+# R30 reports a new record that is already stored, and points to its prescription number (DSP02).
 _FINDING_BY_STATUS: Final = {"new": Finding("R30", "DSP02"), "revise": UNKNOWN_REVISED, "void": UNKNOWN_VOIDED}
 _PORTAL_WAIT: Final = timedelta(seconds=10)
 """A portal waits a little longer for the answer. After that, only an email reaches the person."""
@@ -28,7 +29,8 @@ _PORTAL_WAIT: Final = timedelta(seconds=10)
 async def refuse_unless_all_apply(context: AnyContext, read: ParsedSubmission, *, file_name: str, contact: str) -> None:
     """Refuse the file unless each of its records can do what its status says.
 
-    The person still has the form, so a refusal leaves no submission and no open error.
+    The person still has the form, so a refusal leaves no submission and no open error. ``read`` is the parsed file, and each of
+    its ``runs`` is a series of valid records with one pharmacy and status. ``contact`` is the person's email address.
     """
     ledger = ErrorCollector(read.rules, read.report.faults, read.report.faults_total)
     if not await _may_close_errors(context, read):
@@ -38,6 +40,7 @@ async def refuse_unless_all_apply(context: AnyContext, read: ParsedSubmission, *
     failed_report = replace(read.report, form="failed", faults=ledger.listed, faults_total=ledger.total)
     failed = replace(read, report=failed_report)
     products = {product for run in read.runs for content in run.contents for product in content.products}
+    # ``sources`` has each pharmacy's entry in the register of dispensers. Creating a ``CheckedSubmission`` runs the checks.
     register_checks, sources = await load_checks_and_registrations(context, read.pharmacies, products)
     dry_run = CheckedSubmission(failed, register_checks, sources)
     has_rejected_records = any(counts.with_errors for counts in dry_run.report.pharmacies)
@@ -47,10 +50,13 @@ async def refuse_unless_all_apply(context: AnyContext, read: ParsedSubmission, *
     sent_at = context.envelope.sent_at or context.received_at
     portal_stopped_waiting = context.now - sent_at > _PORTAL_WAIT
     if portal_stopped_waiting:
-        await mail_reports(context, failed, dry_run, (), sources=sources, file_name=file_name, contact=contact)
+        await mail_reports(context, failed, dry_run, counts=(), sources=sources, file_name=file_name, contact=contact)
     # ``is_kept`` commits the handler's writes despite the refusal, so that the email is sent.
     raise Refuse(
-        "file_failed", dry_run.report.text, is_kept=portal_stopped_waiting, result=build_result(dry_run.report, ())
+        "file_failed",
+        dry_run.report.text,
+        is_kept=portal_stopped_waiting,
+        result=build_result(dry_run.report, counts=()),
     )
 
 

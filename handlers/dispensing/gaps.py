@@ -67,27 +67,34 @@ def _needs_history(submission: DispenserSubmission) -> bool:
 
 
 async def _apply_submissions(submissions: Sequence[DispenserSubmission], history: OverdueDispenser | None) -> Report:
-    """Update the gaps of one dispenser, and return its new last reported day."""
+    """Update the gaps of one dispenser, and return its new last reported day.
+
+    A gap is an overdue period that a later submission skipped. ``covered_to`` is the last reported day. ``history`` has the
+    dispenser's zero reports, exemptions and closing day, and is None if they cannot affect the result.
+    """
     dispenser = submissions[0].dispenser
     first_context = submissions[0].context
     policy = first_context.policy
-    duty = Duty(dispenser.kind, policy, _list_excused_periods(history))
+    duty = Duty(dispenser.kind, policy, excused=_list_excused_periods(history))
     covered_to = clamp_to_program_start(date.fromisoformat(dispenser.covered_to), first_context.today, policy)
     has_gaps = dispenser.has_gaps
 
     for submission in submissions:
         if has_gaps:
             await _fill_gaps(submission, duty)
+        # This returns the new last reported day, and the overdue periods before it that the submission left out.
         progress = advance(duty, covered_to, submission.reported)
         covered_to = progress.covered_to
+        # No deadlines apply before ``first_day``, the cutover from the previous system.
         if progress.skipped and submission.context.today >= policy.first_day:
             await _open_gaps(submission, progress.skipped)
             has_gaps = True
 
     if history is not None:
+        # Zero reports that directly follow the last reported day extend it.
         covered_to = extend_coverage(dispenser.kind, covered_to, history.zero_periods, policy)
     received_on = max(submission.context.received_on for submission in submissions)
-    return Report(dispenser.numbers[0], covered_to.isoformat(), received_on.isoformat())
+    return Report(number=dispenser.numbers[0], covered_to=covered_to.isoformat(), reported_on=received_on.isoformat())
 
 
 def _list_excused_periods(history: OverdueDispenser | None) -> list[Period]:
@@ -113,7 +120,13 @@ async def _open_gaps(submission: DispenserSubmission, periods: Sequence[Period])
     context = submission.context
     dispenser = submission.dispenser
     gaps = [
-        Gap(dispenser.dispenser, first_day, last_day, seq=context.seq, number=dispenser.numbers[0])
+        Gap(
+            dispenser=dispenser.dispenser,
+            missing_from=first_day,
+            missing_to=last_day,
+            seq=context.seq,
+            number=dispenser.numbers[0],
+        )
         for first_day, last_day in periods
     ]
     await reporting_gaps.open_gaps(context.tx, gaps, sender=context.envelope.sender, reported_on=context.today)

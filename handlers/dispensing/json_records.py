@@ -197,7 +197,11 @@ class RecordChecks:
         )
 
     def content(self, record: Record, original: str, *, said_at: str) -> Content:
-        """Return what is kept of a record; with its text as it was sent (rule 50)."""
+        """Return the values to store for a record. ``original`` is its text as it was sent (rule 50).
+
+        A record is stored under the first number that its dispenser has: the DEA number, the NPI, or the number from the
+        National Council for Prescription Drug Programs (NCPDP).
+        """
         patient = record.patient
         dea, npi, ncpdp = get_dispenser_numbers(record.dispenser)
         # The arguments are positional because this runs for every record, and keywords are slower.
@@ -213,6 +217,7 @@ class RecordChecks:
             record.written_on.isoformat(),
             record.days_supply,
             self.product(record),
+            # This is the prescriber's DEA number, with the suffix if it is an institution's.
             prescribing_number(record.prescriber.dea or "", record.prescriber.dea_suffix or ""),
             record.prescriber.npi or "",
             patient.last_name,
@@ -228,7 +233,7 @@ class RecordChecks:
             "",  # warnings
             1,  # revision
             said_at,  # The time at which the sender created the record.
-            "",  # marks
+            "",  # The flags, such as late or exempt, are set by later checks.
             self.ingredients(record),
         )
 
@@ -299,13 +304,18 @@ class _ListReader:
         self.errors: list[OpenError] = []
 
     def read(self, record: Record, line: int) -> None:
-        """Collect a valid record. For an invalid one, collect the values by which its correction is recognized."""
+        """Collect a valid record. For an invalid one, collect the values by which its correction is recognized.
+
+        ``line`` is the record's position in the list, from 1.
+        """
         original = record.model_dump_json(exclude_none=True)
         as_sent = record
         record = normalize_record(as_sent)
         pharmacy = self._get_or_add_pharmacy(record.dispenser, line)
+        # The digest is a hash of all records, by which a repeated submission is recognized.
         self.digest.add_record(original)
         content = self._checks.content(record, original, said_at=self._created_at)
+        # The status report shows the prescription number only in this sanitized form.
         prescription = sanitize_identifier(content.prescription_number)
         subject: Subject = "void" if record.status == "void" else "record"
         faults = []
@@ -328,7 +338,8 @@ class _ListReader:
             return
         if faults:
             tally.with_warnings += 1
-            content = copy_with_flags(content, "", " ".join(fault.check for fault in faults))
+            content = copy_with_flags(content, flags="", warnings=" ".join(fault.check for fault in faults))
+        # The later checks of deadlines and exemptions need these values, which are not stored.
         detail = Detail(
             dispensed_on(record),
             record.patient.location or "",

@@ -117,33 +117,36 @@ def read_file(body: bytes, now: datetime, policy: Policy, *, is_made_now: bool =
     With ``is_made_now``, the time in its header does not count.
     """
     rules = file_rules(policy, now)
-    reading = FileReader(body, rules)
-    made_at = reading.header.made_at(policy.zone, now) if reading.header and not is_made_now else None
+    reader = FileReader(body, rules)
+    # ``made_at`` is the creation time that the file states. A file never counts as created after it was received.
+    made_at = reader.header.made_at(policy.zone, now) if reader.header and not is_made_now else None
     created_at = format_db_timestamp(min(made_at or now, now))
     collector = _RunCollector(rules.today.isoformat(), created_at)
     errors = []
-    for chunk in reading.chunks():
+    for chunk in reader.chunks():
         for record in chunk:
             if record.is_valid:
                 collector.add(record)
             else:
-                faults = (*record.faults, *reading.pharmacies[record.pharmacy].faults)
+                # A record is also invalid if its pharmacy is. ``record.pharmacy`` is an index into the file's pharmacies.
+                faults = (*record.faults, *reader.pharmacies[record.pharmacy].faults)
                 errors.append(build_open_error(record, faults))
-    report = reading.report()
-    is_test = reading.header is not None and reading.header.is_test
+    report = reader.report()
+    is_test = reader.header is not None and reader.header.is_test
     return ParsedSubmission(
         report=report,
-        control_number=reading.header.control_number if reading.header else "",
+        control_number=reader.header.control_number if reader.header else "",
         created_at=created_at,
-        content_digest=reading.content_digest,
+        content_digest=reader.content_digest,
         rules=rules,
-        pharmacies=tuple(reading.pharmacies),
-        zero_reports=tuple(zero for zero in reading.zero_reports if zero.is_valid and report.form != "test"),
+        pharmacies=tuple(reader.pharmacies),
+        # A zero report states that a pharmacy dispensed nothing. A report's ``form`` is the type of submission.
+        zero_reports=tuple(zero for zero in reader.zero_reports if zero.is_valid and report.form != "test"),
         runs=tuple(collector.runs),
         errors=tuple(errors),
         patients=collect_patients(collector.runs),
         made_at=made_at,
-        salvaged=salvage_file(body, rules, is_test=is_test) if reading.failed else None,
+        salvaged=salvage_file(body, rules, is_test=is_test) if reader.failed else None,
     )
 
 
@@ -181,7 +184,7 @@ class _RunCollector:
         self._contents: list[Content] = []
         self._lines = array("L")
         self._details: list[Detail] = []
-        self._shared = Memo(str)
+        self._shared = Memo(str)  # Looking up a text returns one shared copy of it.
         self._detail = cache(Detail)
 
     def add(self, record: Record) -> None:
@@ -228,8 +231,8 @@ class _RunCollector:
             record.text,  # original
             " ".join(fault.check for fault in record.faults) if record.faults else "",  # warnings
             1,  # revision
-            self._created_at,  # said_at
-            "",  # marks
+            self._created_at,  # said_at: when the sender created the record
+            "",  # marks: the flags, such as late or exempt, which later checks set
             record.ingredients,
         )
         return Content._make(values)

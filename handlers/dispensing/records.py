@@ -177,6 +177,7 @@ class _Batch:
         This runs for every message, so it is one function that allocates little for a record without findings.
         """
         dispenser = record.dispenser
+        # ``source`` looks up the pharmacy in the register of dispensers, and checks that the sender may report for it.
         declared_type = "" if dispenser.details is None else dispenser.details.type or ""
         registration = self._register_checks.source(
             get_dispenser_numbers(dispenser), declared_type, context.envelope.sender
@@ -189,16 +190,18 @@ class _Batch:
         # A record never counts as created after it was received (rule 49).
         created_at = min(context.envelope.sent_at or context.received_at, context.received_at)
         content = self._checks.content(record, _original(context), said_at=self._as_text(created_at))
+        # Normalizing returns the same object if it changes nothing, and then the texts need not be checked again.
         findings = self._checks.findings(record, content, is_as_sent=record is context.message)
         if pharmacy_findings := dispenser_findings(dispenser):
             findings = (*pharmacy_findings, *findings)
 
-        marks = ""  # The flags that are stored with the record: late, exempt or not reportable.
+        flags = ""  # The flags that are stored with the record: late, exempt or not reportable.
         day = dispensed_on(record)
         if record.status != "void":
+            # The checks of deadlines and exemptions need these values, which are not stored.
             detail = Detail(day, record.patient.location or "", record.treatment_type or "")
             is_new = record.status == "new"
-            marks, register_findings = self._register_checks.record(content, detail, registration, is_new=is_new)
+            flags, register_findings = self._register_checks.record(content, detail, registration, is_new=is_new)
             if register_findings:
                 findings = (*findings, *register_findings)
         if registration.finding is not None:
@@ -207,8 +210,8 @@ class _Batch:
         faults = _build_faults(self._rules, findings, record)
         if errors := [fault for fault in faults if fault.severity == "error"]:
             return _build_refusal(errors)
-        if faults or marks:
-            content = copy_with_flags(content, marks, " ".join(fault.check for fault in faults))
+        if faults or flags:
+            content = copy_with_flags(content, flags, " ".join(fault.check for fault in faults))
         made_on = context.policy.local_date(created_at)
         return CheckedRecord(
             context, content, faults, self._rules, dispenser=registration.known, made_on=made_on, dispensed_on=day
@@ -280,8 +283,11 @@ def _build_faults(
 def _build_refusal(errors: Sequence[Fault]) -> Refuse:
     """Refuse a record for the first of its errors, and list them all."""
     first = errors[0]
-    faults = (FieldFault(error.field or "", error.check, f"{error.message} ({error.for_vendor})") for error in errors)
-    return Refuse(first.check, first.message, first.field, tuple(faults))
+    faults = (
+        FieldFault(field=error.field or "", code=error.check, text=f"{error.message} ({error.for_vendor})")
+        for error in errors
+    )
+    return Refuse(first.check, first.message, field=first.field, faults=tuple(faults))
 
 
 def _format_warning(fault: Fault) -> JsonValue:
@@ -322,9 +328,11 @@ async def _store_record(record: CheckedRecord) -> Outcome:
     """Store, revise or void one record, and return its outcome."""
     context = record.context
     content = record.content
-    counts = Counts()
-    is_outdated = False
+    counts = Counts()  # The store adds the result to these counts.
+    is_outdated = False  # Whether a newer message has already changed the record.
     if context.message.status != "new":
+        # This keeps the sender's timestamp if it is later than the time of receipt, because our own clock may be the wrong
+        # one.
         await receipts.store_header_time(
             context.tx, context.seq, context.envelope.sent_at, received_at=context.received_at
         )

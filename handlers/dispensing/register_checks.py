@@ -2,7 +2,7 @@
 
 Both tables are read once for a batch. A finding names a failed check and the ASAP field that it concerns, such as PRE02.
 A mark is a flag that is stored with a record: late, exempt or not reportable (rules 40, 43, 44). A submitter is a broker
-user that may report for a dispenser.
+user that may report for a dispenser. NCPDP is a pharmacy's number from the National Council for Prescription Drug Programs.
 """
 
 from __future__ import annotations
@@ -130,9 +130,9 @@ class RegisterChecks:
         facility = dispenser.facility or facility
         finding = None
         if sender not in dispenser.submitters:
-            finding = self._foreign
+            finding = self._foreign  # The sender may not report for this dispenser.
         elif self._has_conflicting_numbers(numbers, dispenser):
-            finding = Finding("R21.numbers", "PHA03")
+            finding = Finding("R21.numbers", "PHA03")  # PHA03 is the pharmacy's DEA number.
         may_be_exempt = bool(facility or dispenser.exemptions)
         return PharmacyRegistration(dispenser, facility, finding, dispenser.kind, may_be_exempt)
 
@@ -217,13 +217,18 @@ class RegisterChecks:
         days_supply: int,
         species: str,
     ) -> tuple[bool, tuple[Finding, ...], str]:
-        """Return whether the drug is scheduled, its findings and its mark. In a compound, the strictest ingredient decides."""
+        """Return whether the drug is scheduled, its findings and its mark. In a compound, the strictest ingredient decides.
+
+        ``products`` has the product ID, which is normally a National Drug Code (NDC), or the ID of each ingredient of a
+        compound. A drug is scheduled if it is a controlled substance.
+        """
         if self._table is None:
             return False, NO_FINDINGS, ""
         listed_drugs = [drug for product in products if (drug := self._table.get(product))]
         findings = []
         for index, product in enumerate(products):
             if _is_ndc(product, self._policy) and product not in self._table:
+                # For a compound, the finding points to the ingredient's product ID (CDI03) instead of the record's.
                 finding = self._unlisted._replace(field="CDI03", ingredient=index) if is_compound else self._unlisted
                 findings.append(finding)
         is_scheduled = any(drug.schedule for drug in listed_drugs)
@@ -244,6 +249,7 @@ class RegisterChecks:
         due = due_on(kind, day, self._policy)
         if self._today <= due:
             return NO_FINDINGS
+        # The finding points to the date filled (DSP05).
         return (Finding("R31", "DSP05", expected=format_long_date(due)),)
 
 

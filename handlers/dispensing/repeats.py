@@ -2,7 +2,8 @@
 
 A pharmacy is "barred" if the first attempt stored nothing for it because of the register of dispensers (check R21).
 Barred pharmacies are processed again, with the timestamp of the first attempt. All other pharmacies are "settled": they
-only appear in the status report. A fault is an error or a warning in that report.
+only appear in the status report. A fault is an error or a warning in that report. ``read`` is the parsed submission, and each
+of its ``runs`` is a series of valid records with one pharmacy and status.
 """
 
 from __future__ import annotations
@@ -92,6 +93,8 @@ class SettledPharmacies:
             )
         labels = {read.pharmacies[index].label for index in self.places}
         listed = {(fault.check, fault.line) for fault in report.faults}
+        # A stored ``message`` already includes its closing sentence, so ``ending`` is empty. A ``label`` is a pharmacy's name
+        # in faults.
         earlier = tuple(
             Fault(**fault, ending="")
             for fault in self.report["faults"]
@@ -101,13 +104,17 @@ class SettledPharmacies:
         return replace(
             report,
             pharmacies=tuple(pharmacies),
-            faults=tuple(faults[: read.rules.faults_listed]),
+            faults=tuple(faults[: read.rules.faults_listed]),  # The most that a report may list, errors first.
             faults_total=report.faults_total + len(earlier),
         )
 
 
 async def backdate_to_first_attempt(context: AnyContext, read: ParsedSubmission, contact: str) -> ParsedSubmission:
-    """Return a submission with the time of its first attempt, if any, so that it undoes no correction made since."""
+    """Return a submission with the time of its first attempt, if any, so that it undoes no correction made since.
+
+    ``contact`` is the person who uploaded the file, if any. A record's ``said_at`` is the time that orders its versions, and
+    ``identity`` is its key. ``made_at``, the creation time that the file states, is cleared.
+    """
     first = await repeats.find_first_attempt(
         context.tx, context.envelope.sender, read.control_number, content_digest=read.content_digest, contact=contact
     )
@@ -116,6 +123,7 @@ async def backdate_to_first_attempt(context: AnyContext, read: ParsedSubmission,
     created_at = min(first.created_at, read.created_at)
     prescriptions = {(content.dispenser, content.prescription_number) for run in read.runs for content in run.contents}
     prescriptions |= {(error.dispenser, error.prescription_number) for error in read.errors}
+    # These are the records that later messages have changed, each with the time of its last version.
     change_times = await repeats.load_changed_records(context.tx, prescriptions, first.seq)
     # If two versions have the same time, the later message wins. That would be this one, so it is dated just before.
     just_before = format_db_timestamp(parse_timestamp(created_at) - timedelta(microseconds=1))

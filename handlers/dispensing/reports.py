@@ -2,7 +2,8 @@
 
 A fault is a validation error or warning. A zero report states that a pharmacy dispensed nothing in a period. A report's
 ``form`` is the type of submission: records, zero_report, void (of a whole transaction), test or failed. One submission can
-cover several pharmacies, and a pharmacy's contact may only see the part about their own.
+cover several pharmacies, and a pharmacy's contact may only see the part about their own. A pharmacy is identified by its DEA
+number, its NPI, or its number from the National Council for Prescription Drug Programs (NCPDP).
 """
 
 from __future__ import annotations
@@ -65,8 +66,16 @@ def restrict_result(result: Mapping[str, Any], numbers: Collection[str]) -> dict
     else:
         form = "zero_report"
     counts = tuple(_read_pharmacy_counts(pharmacy) for pharmacy in all_pharmacies)
+    # A stored ``message`` already includes its closing sentence, so ``ending`` is empty.
     faults = tuple(Fault(**fault, ending="") for fault in result["faults"])
-    full_report = FileReport(result["version"], result["transaction"], form, counts, faults, result["faults_total"])
+    full_report = FileReport(
+        version=result["version"],
+        transaction=result["transaction"],
+        form=form,
+        pharmacies=counts,
+        faults=faults,
+        faults_total=result["faults_total"],
+    )
 
     # A pharmacy with neither records nor errors has sent a valid zero report.
     labels_with_errors = {fault.pharmacy for fault in faults if fault.severity == "error"}
@@ -120,7 +129,12 @@ async def mail_reports(
     file_name: str,
     contact: str = "",
 ) -> None:
-    """Email the report on a submission: failed, the counts, or that zero reports were accepted (rules 46, 47)."""
+    """Email the report on a submission: failed, the counts, or that zero reports were accepted (rules 46, 47).
+
+    ``read`` is the parsed submission, and ``checked`` is the same submission after the checks that need the database.
+    ``counts`` says what became of each pharmacy's records, and ``sources`` has each one's entry in the register of
+    dispensers. ``contact`` is the person who uploaded the file, if any.
+    """
     full_report = checked.report
     file_variables = _describe_file(context, file_name, full_report.transaction)
     recipients = await _find_recipients(context, sources, contact)
@@ -168,7 +182,7 @@ async def _find_recipients(
         recipients = dict.fromkeys(shared_contacts, all_indexes)
     if recipients:
         return recipients
-    fallback = await publishers.load_contact(context.tx, sender) or configured_addresses.get("*")
+    fallback = await publishers.load_contact(context.tx, sender) or configured_addresses.get("*")  # "*" is any sender.
     return {fallback: all_indexes} if fallback else {}
 
 
@@ -228,11 +242,10 @@ def _describe_fill(
 ) -> dict[str, JsonValue]:
     """Return the template variables for a fill that was entered in a portal form. Its author never saw a file."""
     fill_counts = counts[0] if counts else Counts()
+    # The advice has each distinct error or warning, in the wording of the portal's form.
     variables: dict[str, JsonValue] = {
         "outcome": _choose_fill_outcome(report, fill_counts),
-        "advice": list(
-            dict.fromkeys(map(format_form_error, report.faults))
-        ),  # Each distinct message, in the form's wording.
+        "advice": list(dict.fromkeys(map(format_form_error, report.faults))),
         "entered_by": context.message.contact,
     }
     variables |= _describe_file(context, "", None)
@@ -246,7 +259,7 @@ def _describe_fill(
 def _choose_fill_outcome(report: FileReport, counts: Counts) -> str:
     if report.status != "accepted":
         return "refused"
-    is_outdated = any(fault.check == "R33" for fault in report.faults)
+    is_outdated = any(fault.check == "R33" for fault in report.faults)  # A newer message has changed the record.
     if not is_outdated:
         if counts.revised or (counts.stored and counts.voided):
             return "corrected"

@@ -30,7 +30,11 @@ async def find_duplicates(
 
 
 async def find_revised_quantities(tx: Transaction, identities: Collection[RecordKey]) -> dict[RecordKey, Finding]:
-    """Return a finding for each of these records that is active beside another quantity of the same fill and drug."""
+    """Return a finding for each of these records that is active beside another quantity of the same fill and drug.
+
+    A record's ``identity`` is its key, and a record is active until it is voided. A finding is a failed check, which becomes
+    a warning for the sender. Drugs are looked up by National Drug Code (NDC).
+    """
     fills = [records for records in await repeats.load_active_by_fill(tx, identities) if len(records) > 1]
     if not fills:
         return {}
@@ -58,6 +62,7 @@ def _check_record(
     if not all(_is_revision_of(newest, other, drug_table) for other in older):
         return REPORTED_TWICE
     quantities = [other.quantity for other in older[:_QUANTITIES_NAMED_MAX]]
+    # The warning points to the quantity (DSP09).
     return Finding("R32.revised", "DSP09", found=" or ".join(quantities), expected=newest.quantity)
 
 

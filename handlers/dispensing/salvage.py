@@ -48,7 +48,12 @@ class SalvagedFile:
 
 
 def salvage_file(body: bytes, rules: CheckRules, *, is_test: bool) -> SalvagedFile:
-    """Read the pharmacies and records of a file without checking its structure."""
+    """Read the pharmacies and records of a file without checking its structure.
+
+    An ASAP file is a series of segments. ``fields[0]`` is a segment's name: IS (information source), PHA (pharmacy), PAT
+    (patient) or DSP (dispensing record). A zero report, which states that nothing was dispensed, has its period in the third
+    field of IS, and a patient whose last and first names (PAT07, PAT08) are REPORT and ZERO.
+    """
     records_by_pharmacy: dict[tuple[str, ...], list[AwaitedRecord]] = {}
     records: list[AwaitedRecord] = []
     period_ends_on = ""
@@ -72,11 +77,14 @@ def _read_segments(body: bytes, rules: CheckRules) -> Iterator[list[str]]:
     if len(body) > rules.body_bytes_max:
         return
     try:
+        # A frame is the file with its delimiters. If they cannot be determined, the result is a validation ``Finding``
+        # instead.
         frame = open_frame(convert_utf16_to_utf8(unpack_single_file(body, ArchiveLimits(rules.body_bytes_max))))
     except Malformed:
         return
     if isinstance(frame, Finding):
         return
+    # ``windows`` yields the complete segments in batches, and ``tail`` is the text after the last terminator.
     terminated = islice(chain.from_iterable(frame.windows()), rules.segments_max)
     unterminated = frame.tail.rpartition(frame.separator)[0]  # Its last field may be cut short.
     for segment in chain(terminated, [unterminated]):
@@ -85,6 +93,7 @@ def _read_segments(body: bytes, rules: CheckRules) -> Iterator[list[str]]:
 
 
 def _read_numbers(pha: Sequence[str]) -> tuple[str, ...]:
+    """Return the DEA number (PHA03), the NPI (PHA01) and the NCPDP pharmacy number (PHA02)."""
     return tuple(number[:_NUMBER_CHARS_MAX] for number in (pha[3].upper(), pha[1], pha[2]))
 
 

@@ -65,9 +65,11 @@ async def _sender_decided(context: HandlerContext[DispenserSenderDecided]) -> Do
 async def _sender_contact_set(context: HandlerContext[DispenserSenderContactSet]) -> Done:
     """Store the contact of a sender, and notify the previous one. It takes no report away from a pharmacy's contacts."""
     message = context.message
+    # A sender's contact gets the file status reports that no pharmacy's contact gets.
     previous_address = await publishers.load_contact(context.tx, message.sender)
     is_changed = normalize_address(previous_address or "") != normalize_address(message.contact_email or "")
     if is_changed and message.contact_email:
+        # Administrators may not make themselves a contact.
         await refuse_own_address(context, message.contact_email, field="contact_email")
     await publishers.set_contact(context.tx, message.sender, message.contact_email)
     if is_changed and previous_address:

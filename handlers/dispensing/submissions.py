@@ -83,11 +83,15 @@ async def store_submission(
 
     settled = SettledPharmacies()  # The pharmacies that an earlier attempt already processed.
     completes_seq = 0  # The earlier attempt that this one completes, if any.
+    # A report's ``form`` is the type of submission. ``is_used`` says that the earlier attempt has used up its number.
     if earlier is not None and earlier.is_used and submission.report.form in ("records", "zero_report"):
         if earlier.is_same(submission.content_digest, submission.created_at, body_bytes):
+            # This copy is intact, so the open errors of copies that arrived damaged can be closed.
             await close_damaged_copies(context, submission, contact)
             settled = SettledPharmacies.of(submission, json.loads(earlier.report))
             completes_seq = earlier.seq
+            # ``places`` has the indexes of the settled pharmacies. ``build_outcome`` raises ``Refuse`` if the report says
+            # that it failed.
             if len(settled.places) == len(submission.pharmacies):
                 return build_outcome(settled.report)
             submission = settled.drop_settled(submission)
@@ -106,16 +110,18 @@ async def store_submission(
     register_checks, sources = await load_checks_and_registrations(
         context, submission.pharmacies, _collect_products(submission)
     )
-    sources = settled.sources(sources)
+    sources = settled.sources(sources)  # Blanks the entries of settled pharmacies, so that they are not checked again.
     checked = CheckedSubmission(submission, register_checks, sources)
     if completes_seq and _is_everything_barred(submission, checked):
         return build_outcome(settled.report)
     if context.policy.unknown_dispenser_holds:
         _defer_if_unregistered(submission, sources)
 
+    # This keeps the creation time that the sender states if it is later than the receipt, because our own clock may be wrong.
     await receipts.store_header_time(tx, context.seq, submission.made_at, received_at=context.received_at)
     counts = [settled.counts(index) for index in range(len(sources))]
     await _store_runs(context, submission.rules, checked, counts)
+    # Searches can then find the patients at once, before the background projection has indexed their records.
     await unprojected_patients.add(tx, submission.patients, seq=context.seq)
     if submission_type == "void":
         void_counts, void_findings = await _void_transaction(context, submission, earlier, contact)
@@ -196,8 +202,15 @@ async def _link_pharmacies(
 def _fail_for_used_number(read: ParsedSubmission) -> ParsedSubmission:
     """Return the submission as failed, because another one has its number (check F11)."""
     ledger = ErrorCollector(read.rules)
-    ledger.note(Finding("F11", "TH02"), 1)
-    report = FileReport(read.report.version, read.report.transaction, "failed", (), ledger.listed, ledger.total)
+    ledger.note(Finding("F11", "TH02"), line=1)
+    report = FileReport(
+        version=read.report.version,
+        transaction=read.report.transaction,
+        form="failed",
+        pharmacies=(),
+        faults=ledger.listed,
+        faults_total=ledger.total,
+    )
     return replace(
         read, report=report, pharmacies=(), zero_reports=(), runs=(), errors=(), patients=(), salvaged=_salvage(read)
     )
@@ -210,8 +223,8 @@ def _salvage(read: ParsedSubmission) -> SalvagedFile:
         records[run.pharmacy] += [
             AwaitedRecord(content.prescription_number, content.filled_on) for content in run.contents
         ]
-    for zero in read.zero_reports:
-        records[zero.pharmacy].append(AwaitedRecord("", zero.ends_on))
+    for zero_report in read.zero_reports:
+        records[zero_report.pharmacy].append(AwaitedRecord("", zero_report.ends_on))
     pharmacies = [
         SalvagedPharmacy((pharmacy.dea, pharmacy.npi, pharmacy.ncpdp), records[pharmacy.index])
         for pharmacy in read.pharmacies
@@ -321,9 +334,11 @@ async def _void_transaction(
         context.tx, context.envelope.sender, read.control_number, contact
     )
     attempt_seqs = sorted({earlier.seq, *stored_seqs})
+    # ``MessageOrder`` decides in which order messages take effect. ``void`` is the time and sequence number under which this
+    # one does.
     order = await MessageOrder.among(context.tx, {earlier.seq, context.seq})
     void = order.place_transaction_void(
-        MessageStamp(read.created_at, context.seq), MessageStamp(earlier.created_at, earlier.seq)
+        MessageStamp(at=read.created_at, seq=context.seq), MessageStamp(at=earlier.created_at, seq=earlier.seq)
     )
     if void is None:  # The transaction is newer than this void.
         return Counts(), {"": OUTDATED_TRANSACTION}
@@ -362,7 +377,7 @@ async def _apply_earlier_void(context: AnyContext, read: ParsedSubmission, conta
     if not voids:
         return
     order = await MessageOrder.among(context.tx, {context.seq, *(void.seq for void in voids)})
-    transaction = MessageStamp(read.created_at, context.seq)
+    transaction = MessageStamp(at=read.created_at, seq=context.seq)
     applicable_voids = []
     for void in voids:
         if effective_void := order.place_transaction_void(void, transaction):
@@ -376,14 +391,14 @@ async def _apply_earlier_void(context: AnyContext, read: ParsedSubmission, conta
 async def _store_zero_reports(
     context: AnyContext, read: ParsedSubmission, sources: Sequence[PharmacyRegistration], checked: CheckedSubmission
 ) -> None:
-    for zero in read.zero_reports:
-        if zero.pharmacy not in checked.barred:
-            registered = sources[zero.pharmacy].known
+    for zero_report in read.zero_reports:
+        if zero_report.pharmacy not in checked.barred:
+            registered = sources[zero_report.pharmacy].known
             await submissions.insert_zero_report(
                 context.tx,
-                read.pharmacies[zero.pharmacy].dispenser if registered is None else registered.dispenser,
-                period_from=zero.begins_on,
-                period_to=zero.ends_on,
+                read.pharmacies[zero_report.pharmacy].dispenser if registered is None else registered.dispenser,
+                period_from=zero_report.begins_on,
+                period_to=zero_report.ends_on,
                 received_at=context.received_at,
                 seq=context.seq,
             )

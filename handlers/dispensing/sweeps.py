@@ -35,6 +35,7 @@ async def error_reminders(context: Context) -> AsyncIterator[None]:
     spellings: dict[str, str] = {}
     async for page in _load_due_errors(context):
         register = await dispensers.load_by_number(context.tx, {error.dispenser for error in page}) or {}
+        # A sender is either in the settings, or was added with ``pmp publishers add`` and is stored in the database.
         possibly_added = context.programme.publishers.may_be_added(error.sender for error in page)
         added_senders = await publishers.select_active(context.tx, possibly_added)
         for error in page:
@@ -66,6 +67,7 @@ async def _find_recipients(
     context: Context, error: UncorrectedSubmission, dispenser: Dispenser | None, *, may_send: bool
 ) -> Sequence[str]:
     """Return who is reminded of an open error. An uploader is left out after they stopped being a contact."""
+    # ``error.contact`` is the person who uploaded the file, if any. ``submitters`` has the configured address of each sender.
     sender_address = None if error.contact else context.programme.submitters.get(error.sender)
     if error.problem == "missing_days" and dispenser is not None:
         # Only the pharmacy knows whether it dispensed anything on those days.
@@ -115,7 +117,11 @@ async def _send_reminder(context: Context, address: str, errors: Sequence[Uncorr
 
 
 async def _describe_error(context: Context, error: UncorrectedSubmission) -> dict[str, JsonValue]:
-    """Return one row of a reminder."""
+    """Return one row of a reminder.
+
+    ``error.seq`` identifies the submission, ``dispenser`` is the pharmacy's number, and ``errors`` counts its open errors. A
+    gap is a period that the pharmacy has not reported.
+    """
     last_reminder_on = error.reported_on + timedelta(days=context.policy.error_reminder_days)
     row: dict[str, JsonValue] = {
         "file": name_file(error),
@@ -130,6 +136,7 @@ async def _describe_error(context: Context, error: UncorrectedSubmission) -> dic
         row["file"] = f"Unreported dates: {dates}"  # A site's own template may show only this field.
         row["missing_days"] = dates
     elif error.problem == "failed_file":
+        # This is the stored file status report, whose ``faults`` are its errors and warnings.
         reports = await submissions.load_reports(context.tx, [error.seq])
         causes = [fault["message"] for fault in reports[error.seq]["faults"] if fault["severity"] != "warning"]
         row["failure"] = causes[0] if causes else reports[error.seq]["text"]

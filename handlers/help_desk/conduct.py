@@ -27,18 +27,20 @@ CASE_UNKNOWN: Final = Defer("case_unknown", "No complaint with this ID has been 
 async def open_case(context: HandlerContext[ConductReported]) -> Done:
     """Open a case and email the administrators at once. The email does not contain the report (rules 25, 27)."""
     message = context.message
-    report = Complaint(
-        message.case_id,
-        message.what,
-        message.text,
-        await _find_accused_account_id(context),
-        message.reporter_name,
-        message.reporter_email,
+    # ``what`` is the type of misconduct.
+    complaint = Complaint(
+        case_id=message.case_id,
+        what=message.what,
+        text=message.text,
+        account_id=await _find_accused_account_id(context),
+        reporter_name=message.reporter_name,
+        reporter_email=message.reporter_email,
         account_email=message.account_email,
     )
-    case = await conduct.insert(context.tx, report, year=context.today.year, now=context.now, seq=context.seq)
+    case = await conduct.insert(context.tx, complaint, year=context.today.year, now=context.now, seq=context.seq)
     if case is None:
         raise Refuse("case_exists", "A complaint with this ID has already been filed.", field="case_id")
+    # This emails the administrators and publishes the event.
     await announce_case(context, case)
     # ``brings`` wakes the messages about this case that arrived before it existed.
     return Done({"reference": case.reference}, brings=(f"case_id:{case.case_id}",))
@@ -91,6 +93,8 @@ async def _store_step(
 ) -> Case:
     """Store a step of the case, and return the case after it.
 
+    ``agency`` and ``email`` say to whom the case is referred, if the step is a referral.
+
     Raises:
         Defer: there is no such case yet.
         Refuse: the case allows no such step.
@@ -102,6 +106,8 @@ async def _store_step(
     next_state = NEXT_CASE_STATE[case.state][action]
     if isinstance(next_state, Refuse):
         raise next_state
-    step = CaseStep(action, message.actor, context.now, context.seq, text, agency, email)
+    step = CaseStep(
+        act=action, actor=message.actor, at=context.now, seq=context.seq, text=text, agency=agency, agency_email=email
+    )
     outcome = message.outcome if action == "outcome_recorded" else None
     return await conduct.store_step(context.tx, replace(case, state=next_state), step, outcome=outcome)

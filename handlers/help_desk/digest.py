@@ -17,12 +17,13 @@ from store.help_desk import conduct, ticket_targets, tickets
 @digest_section(70, "Overdue tickets", "Respond to, resolve, or escalate each ticket.", page="admin_ticket")
 async def tickets_past_target(context: DigestContext) -> SectionRows:
     """Return the targets that were overdue when the day began and are still not met, most overdue first (rule 74)."""
+    # A target's ``what`` is "response" or "resolution", and its ``number`` is the ticket's.
     pages = ticket_targets.iter_missed(context.tx, context.policy.day_begins(context.today))
     return await collect_rows(
         pages,
         lambda target: DigestEntry(
             f"{target.category} priority: {target.what} was due on {format_long_date(context.policy.local_date(target.due_at))}",
-            target.number,
+            reference=target.number,
         ),
     )
 
@@ -38,7 +39,7 @@ async def tickets_opened(context: DigestContext) -> SectionRows:
     """Return the new medium and low tickets that have no answer. There was no email about them (rule 74)."""
     since, until = context.since_last
     opened = await tickets.opened_since(context.tx, since, until)
-    return first_rows([DigestEntry(f"{category} priority", number) for number, category in opened])
+    return first_rows([DigestEntry(f"{category} priority", reference=number) for number, category in opened])
 
 
 @digest_section(
@@ -76,7 +77,7 @@ async def _build_case_rows(context: DigestContext, cases: list[tuple[str, str]])
     for reference, text in cases:
         if context.reader:
             accused_id, accused_email = await conduct.person_by_reference(context.tx, reference)
-            if await is_same_person(context, context.reader, accused_id, accused_email):
+            if await is_same_person(context, context.reader, account_id=accused_id, account_email=accused_email):
                 continue
-        rows.append(DigestEntry(text, reference, name=f"Complaint {reference}"))
+        rows.append(DigestEntry(text, reference=reference, name=f"Complaint {reference}"))
     return first_rows(rows)

@@ -57,6 +57,7 @@ NEXT_CASE_STATE: Final[Mapping[CaseState, Mapping[CaseAct, CaseState | Refuse]]]
 def next_ticket_state(ticket: Ticket, action: Act, today: date, policy: Policy) -> State | Refuse:
     """Return the state of a ticket after a step today, or why the step is not allowed."""
     new_state = NEXT_TICKET_STATE[ticket.state][action]
+    # ``ended_at`` is when the ticket was resolved or closed.
     if new_state == "open" and ticket.ended_at is not None and today > compute_reopen_deadline(ticket.ended_at, policy):
         return Refuse(
             "reopening_over",

@@ -17,15 +17,16 @@ from store.help_desk.ticket_targets import TargetName, TargetTimes
 
 def compute_target_times(target_name: TargetName, category: Category, since: datetime, policy: Policy) -> TargetTimes:
     """Return when to warn of a target, and when it is missed (rules 71, 74)."""
+    # A target is a setting such as "2 business days", and ``as_time`` converts it for a given length of a business day.
     targets = policy.ticket_response if target_name == "response" else policy.ticket_resolution
     target = targets.of(category)
     if category == "critical":
         allowed_time = target.as_time(timedelta(days=1))
-        return TargetTimes(since + _time_before_warning(allowed_time, policy), since + allowed_time)
+        return TargetTimes(warn_at=since + _time_before_warning(allowed_time, policy), due_at=since + allowed_time)
     allowed_time = target.as_time(_business_day_length(policy))
     warn_at = add_business_hours(since, _time_before_warning(allowed_time, policy), policy)
     due_at = add_business_hours(since, allowed_time, policy)
-    return TargetTimes(warn_at, due_at)
+    return TargetTimes(warn_at=warn_at, due_at=due_at)
 
 
 def add_business_hours(start: datetime, duration: timedelta, policy: Policy) -> datetime:

@@ -50,6 +50,7 @@ async def open_ticket(context: HandlerContext[TicketOpened]) -> Done:
     administrators' daily email.
     """
     message = context.message
+    # The store assigns the next ticket number of ``year``, and returns None if the ticket's ID is taken.
     ticket = await tickets.insert(context.tx, message, year=context.today.year, now=context.now, seq=context.seq)
     if ticket is None:
         raise Refuse("ticket_exists", "A ticket with this ID has already been opened.", field="ticket_id")
@@ -201,7 +202,9 @@ async def _store_step(
 ) -> Ticket:
     actor = ticket.requester_email if action == "reply_received" else context.message.actor
     ticket = await tickets.store_step(
-        context.tx, ticket, TicketStep(action, actor, context.now, context.seq, text, target)
+        context.tx,
+        ticket,
+        TicketStep(act=action, actor=actor, at=context.now, seq=context.seq, text=text, target=target),
     )
     _publish_ticket_event(context, action, ticket)
     return ticket

@@ -53,7 +53,7 @@ def _search_parameters(request: ListRequested) -> Mapping[str, str]:
     return {
         "typed": search,
         "number": normalize_identifier(search),
-        "csp": match_key("csp", search),
+        "csp": match_key("csp", search),  # as a state controlled substance practitioner (CSP) number
         **build_search_parameters(search),
     }
 
@@ -83,6 +83,7 @@ async def _describe_account(context: AnyContext, row: Row, *, is_for_staff: bool
     tx = context.tx
     account_id = row["account_id"]
     registration = await registrations.get(tx, account_id)
+    # This query returns the user's specialty, their training date, and any open question about their eligibility.
     (details,) = await tx.rows("lists_accounts.standing", account_id=account_id)
     assert registration is not None, "every account began as a registration"
     is_suspended = row["state"] == "suspended"  # a closed account keeps the rows of its last suspension
@@ -99,12 +100,11 @@ async def _describe_account(context: AnyContext, row: Row, *, is_for_staff: bool
     shared_numbers = None
     if is_single and is_for_staff:
         if row["state"] in ("active", "suspended"):
-            delisted_by = await agencies.find_dropping_agency(
-                tx, row["email"]
-            )  # the agency whose staff list dropped the user
+            # This is the law enforcement agency that has dropped the user from its staff list, if any.
+            delisted_by = await agencies.find_dropping_agency(tx, row["email"])
         shared_numbers = await _list_shared_numbers(context, account_id) or None
 
-    # Fields that are None are left out of the reply.
+    # Fields that are not passed here come from the columns of ``row``. Fields that are None are left out of the reply.
     return row_to_model(
         ListedAccount,
         row,
@@ -112,9 +112,8 @@ async def _describe_account(context: AnyContext, row: Row, *, is_for_staff: bool
         causes=[row_to_model(SuspensionCause, cause_row) for cause_row in cause_rows],
         decisions=_list_possible_decisions(row["state"], cause_rows) if is_for_staff else (),
         has_factor=await factors.get(tx, account_id) is not None,  # whether MFA is set up
-        in_question=details[
-            "in_question"
-        ],  # a reported change, such as retirement, that may end the user's eligibility
+        # This is a reported change, such as retirement, that may end the user's eligibility.
+        in_question=details["in_question"],
         credentials=[_describe_credential(credential_row, context.today) for credential_row in credential_rows],
         needs_training=role is not None and role.training,
         trained_on=details["trained_on"],

@@ -49,6 +49,7 @@ async def describe_change_request(context: AnyContext, request: ChangeRequest, *
         what=request.what,
         value=role_title(request.value) if request.what == "role" else request.value,
         asked_at=request.asked_at,
+        # ``form`` is the registration form that came with the request, if any, and ``needs`` lists the unmet requirements.
         form=request.form,
         needs=tuple(
             Need(field=requirement.field, code=requirement.code, text=requirement.text) for requirement in unmet
@@ -56,6 +57,7 @@ async def describe_change_request(context: AnyContext, request: ChangeRequest, *
     )
     if not is_for_staff:
         return build(warnings=(), started_by=None, approver=None, reason=None, newer_data=None)
+    # The warnings are about impossible values, and about numbers that other people have or had.
     warnings = [warning async for warning in find_form_warnings(context, registration)]
     return build(
         warnings=tuple(warnings),

@@ -3,6 +3,7 @@
 A list is a paged, read-only query that a portal requests by name. In a request, ``only`` selects one item, and
 ``state`` and ``search`` filter. A dispenser is a pharmacy or veterinarian that must submit its prescriptions, and a
 sender is the broker user that delivers them. A gap is a past period for which a dispenser has submitted nothing.
+NCPDP is a pharmacy's number from the National Council for Prescription Drug Programs.
 """
 
 from __future__ import annotations
@@ -92,10 +93,15 @@ def _primary_number(row: Row) -> str:
 async def _describe_dispenser(
     context: AnyContext, row: Row, dispenser: Dispenser, reporting_status: OverdueDispenser, processed_before: date
 ) -> ListedDispenser:
-    """Return a dispenser with its overdue days, gaps and open errors. Its history is included only if it is requested alone."""
+    """Return a dispenser with its overdue days, gaps and open errors. Its history is included only if it is requested alone.
+
+    ``reporting_status`` has the last reported day, the zero reports and the exemptions, even if the dispenser is not overdue.
+    Deadlines from ``processed_before`` on do not count as missed, because those submissions may still be in our queue.
+    """
     tx = context.tx
     dispenser_key = dispenser.dispenser
     is_single = bool(context.message.only)
+    # When a dispenser is closed, its reminders about unreported days can be stopped.
     stops_reminders = bool(row["closed_on"] and row["stops_reminders"])
     overdue = None
     if not stops_reminders:
@@ -107,6 +113,7 @@ async def _describe_dispenser(
     optional_columns = {
         name: row[name] or None for name in ("facility", "dea", "npi", "ncpdp", "contact_phone", "last_report_on")
     }
+    # Fields that are not passed here come from the columns of ``row``.
     return row_to_model(
         ListedDispenser,
         row,
@@ -114,7 +121,7 @@ async def _describe_dispenser(
         number=_primary_number(row),
         dispenser_kind=dispenser.kind,
         contacts=dispenser.contacts,
-        submitters=dispenser.submitters,
+        submitters=dispenser.submitters,  # the senders that may report for it
         missing_from=overdue and overdue.missing_from,
         days_overdue=overdue and overdue.business_days,
         open_errors=await read_count(tx, "lists_dispensers.open_errors", dispenser=dispenser_key),

@@ -33,6 +33,7 @@ async def tickets(context: AnyContext, rows: Sequence[Row]) -> Sequence[ListedTi
     items = []
     for row in rows:
         step_rows = await context.tx.rows("lists_help_desk.ticket_steps", no=row["no"])
+        # A model's fields come from the row unless they are passed. None hides who acted, and to whom the ticket was passed.
         steps = [
             row_to_model(ListedStep, step_row, by=None, to=None, category=None)
             for step_row in step_rows
@@ -76,13 +77,14 @@ async def conduct_cases(context: AnyContext, rows: Sequence[Row]) -> Sequence[Co
     return [
         await _describe_case(context, row)
         for row in rows
-        if not await is_same_person(context, reader, row["account_id"], row["account_email"])
+        if not await is_same_person(context, reader, account_id=row["account_id"], account_email=row["account_email"])
     ]
 
 
 async def _describe_ticket_for_staff(context: AnyContext, row: Row) -> ListedTicket:
     steps = await context.tx.rows("lists_help_desk.ticket_steps", no=row["no"])
     targets = await context.tx.rows("lists_help_desk.ticket_targets", no=row["no"])
+    # A target is the deadline for the first response or for the resolution.
     deadlines = {target["what"]: target["due_at"] for target in targets}
     return row_to_model(
         ListedTicket,

@@ -37,18 +37,19 @@ async def _list_members(context: AnyContext, agency: Row) -> Sequence[AgencyMemb
 
 
 def _describe_member(context: AnyContext, row: Row) -> AgencyMember:
+    """Return a member with their status. Fields that are not passed come from the columns of the row."""
     status = _member_status(row)
     needs_training = (
         status not in ("not_registered", "closed")
         and row["trained_on"] is None
-        and context.programme.roles.named(row["role"]).training
+        and context.programme.roles.named(row["role"]).training  # whether the role requires training
     )
     registration_form = json.loads(row["applicant"] or "{}")
     return row_to_model(
         AgencyMember,
         row,
         standing=status,
-        applied_for=registration_form.get("agency_name"),
+        applied_for=registration_form.get("agency_name"),  # the agency that the member named when registering
         needs_training=needs_training,
     )
 

@@ -52,7 +52,7 @@ async def anyone(_: AnyContext) -> Sequence[str]:
 
 async def prescriber(context: AnyContext) -> Sequence[str]:
     """Return the identifying numbers of the prescriber, or of the supervisor on whose behalf a delegate reads (rules 7, 52)."""
-    actor = await check_reviewer(context, _require_field(context, "reader"), "reader")
+    actor = await check_reviewer(context, _require_field(context, "reader"), field="reader")
     return list(await reviews.load_prescriber_numbers(context.tx, actor.acts_for))
 
 
@@ -62,7 +62,10 @@ async def account(context: AnyContext) -> Sequence[str]:
 
 
 async def requester(context: AnyContext) -> Sequence[str]:
-    """Return the address of the reader. Tickets belong to addresses, because some requesters have no account yet."""
+    """Return the address of the reader. Tickets belong to addresses, because some requesters have no account yet.
+
+    The request identifies the reader by a verified ``address``, by the registration ID in ``applicant``, or by an account ID.
+    """
     if context.message.address is not None:
         return [normalize_address(context.message.address)]
     if context.message.applicant is None:
@@ -92,13 +95,14 @@ async def staff(context: AnyContext) -> Sequence[str]:
 
 async def submitter(context: AnyContext) -> Sequence[str]:
     """Return the requesting sender itself, or the senders whose file status reports go to the reader's address (rule 47)."""
-    if isinstance(context.message, DispensationListRequested):
+    if isinstance(context.message, DispensationListRequested):  # a sender's own request, which names no person
         return [context.envelope.sender]
     (address,) = await contact(context)
     submitters = context.programme.submitters  # maps a sender to the address that gets its reports
     configured_senders = [
         sender for sender, reports_to in submitters.items() if normalize_address(reports_to) == address
     ]
+    # A sender without a configured address has its reports sent to the contacts of its pharmacies.
     pharmacy_senders = await dispensers.load_contact_submitters(context.tx, address)
     return [*configured_senders, *(sender for sender in pharmacy_senders if sender not in submitters)]
 
@@ -106,7 +110,7 @@ async def submitter(context: AnyContext) -> Sequence[str]:
 async def contact(context: AnyContext) -> Sequence[str]:
     """Return the address of the reader. The contact of a pharmacy needs no account."""
     if context.message.address is not None:
-        await check_contact(context, context.message.address, "address")
+        await check_contact(context, context.message.address, field="address")
     return [normalize_address(context.message.address or (await _load_reader_account(context)).email)]
 
 
@@ -117,13 +121,13 @@ async def reporter(context: AnyContext) -> Sequence[str | OtherOwner]:
         return senders
     (address,) = await contact(context)
     pharmacies = await dispensers.load_by_contact(context.tx, address)
-    return [*senders, *(OtherOwner(pharmacy.dispenser, "pharmacy") for pharmacy in pharmacies)]
+    return [*senders, *(OtherOwner(key=pharmacy.dispenser, sort="pharmacy") for pharmacy in pharmacies)]
 
 
 async def uploader(context: AnyContext) -> Sequence[str | OtherOwner]:
     """Return the reader's senders and pharmacies, and the reader's address for files that name no pharmacy."""
     addresses = [] if isinstance(context.message, DispensationListRequested) else await contact(context)
-    return [*await reporter(context), *(OtherOwner(address, "contact") for address in addresses)]
+    return [*await reporter(context), *(OtherOwner(key=address, sort="contact") for address in addresses)]
 
 
 async def _load_reader_account(context: AnyContext) -> Account:

@@ -228,8 +228,10 @@ def _build_date_parameters(context: AnyContext) -> Mapping[str, Value]:
     today = context.today
     return {
         "today": today.isoformat(),
+        # Reviews are listed if they are due by this day.
         "due_to": (today + timedelta(days=max(policy.review_reminder_days, default=0))).isoformat(),
         "alerts_since": (today - timedelta(days=policy.alert_window_days)).isoformat(),
+        # A dispenser is overdue if its last reported day is this one or earlier.
         "reported_to": compute_overdue_cutoff("pharmacy", today, policy).isoformat(),
         "veterinarians_reported_to": compute_overdue_cutoff("veterinarian", today, policy).isoformat(),
     }
@@ -241,6 +243,7 @@ async def _record_patient_access(context: AnyContext, items: Iterable[Item]) -> 
     patients = (getattr(item, "patient", None) for item in items)
     for patient_id in dict.fromkeys(patient.patient_id for patient in patients if patient):
         patient_key, suffix = split_patient_id(patient_id)
+        # The suffix separates different people whose name, birth date and sex give the same key.
         await reviews.log_query(
             context.tx,
             patient_key,

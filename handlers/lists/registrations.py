@@ -75,6 +75,7 @@ async def _describe_registration(context: AnyContext, row: Row, *, is_for_admini
     listing_agencies = None
     warnings = None
     if application.state in PENDING_STATES:
+        # The progress is the facts that decide the state, such as the documents and approvals received so far.
         progress = await load_progress(tx, application)
         unmet = list_unmet_requirements(progress, role)
         if role.agency_list:
@@ -82,13 +83,15 @@ async def _describe_registration(context: AnyContext, row: Row, *, is_for_admini
             listing_agencies = progress.listed_by or None
         if is_for_administrator:
             warnings = [warning async for warning in find_form_warnings(context, application)]
+    # ``STEP_VERDICTS`` says which steps are possible in which state, and ``time_is_up`` is the step of expiring.
     can_expire = STEP_VERDICTS["time_is_up"][application.state] == "possible"
 
+    # Fields that are not passed here come from the columns of ``row``. ``missing`` has only the texts of ``needs``.
     return row_to_model(
         ListedRegistration,
         row,
-        form=application.applicant,
-        form_version=hash_form(application.applicant),
+        form=application.applicant,  # the completed registration form
+        form_version=hash_form(application.applicant),  # lets an approval detect that the form has changed since
         missing=[requirement.text for requirement in unmet],
         needs=[Need(field=requirement.field, code=requirement.code, text=requirement.text) for requirement in unmet],
         warnings=warnings,

@@ -141,10 +141,12 @@ async def missing_days(context: AnyContext, rows: Sequence[Row]) -> Sequence[Mis
     # Nobody counts as late for a day whose submissions are still waiting in our own queue.
     processed_before = await find_unprocessed_day(context.tx, context.today, context.policy)
     items = []
+    # Each dispenser is loaded with its zero reports and exemptions. Its field ``dispenser`` is its permanent key.
     for dispenser in await dispensers.read_with_periods(context.tx, rows):
         key = dispenser.dispenser
         # A gap is an unreported period between two submissions. The overdue period is the one since the last submission.
         for gap in await reporting_gaps.load_for_dispenser(context.tx, key):
+            # The deadline is computed from the last day that was reported, which is the day before the gap.
             due_on = compute_next_deadline(dispenser.kind, gap.missing_from - timedelta(days=1), context.policy)
             items.append(
                 MissingDays(
@@ -186,6 +188,7 @@ async def pharmacies(context: AnyContext, _: Sequence[Row]) -> Sequence[OwnPharm
                 name=pharmacy.name,
                 allows_sender=context.envelope.sender in pharmacy.submitters,
                 report_days=policy.veterinarian_report_days if pharmacy.kind == "veterinarian" else None,
+                # ``covered_to`` is the day through which everything is reported. It is shown only after the first submission.
                 reported_to=reporting_status.covered_to if row["last_report_on"] else None,
                 due_on=due_on,
             )

@@ -46,11 +46,13 @@ async def today(context: Context, _: Sequence[Row]) -> Sequence[TodaySection]:
     if isinstance(context, HandlerContext):
         reader = context.message.administrator
         only = context.message.only
+    # The email covers the days before today, but this list also shows today's events.
     digest = DigestContext(
         tx=tx, programme=context.programme, now=context.now, last_on=last_digest_on, includes_today=True, reader=reader
     )
     items = []
     for section in sections():
+        # Some sections appear only in the email, and have ``is_listed`` off.
         if not section.is_listed or only not in (None, section.follow_up):
             continue
         content, instructions = await _load_section(digest, section)
@@ -61,6 +63,8 @@ async def today(context: Context, _: Sequence[Row]) -> Sequence[TodaySection]:
             TodaySection(
                 title=section.title,
                 to_do=instructions,
+                # ``needs_you`` marks a section that requires action. ``number`` counts its pending items, and ``left_out``
+                # the rows that did not fit.
                 needs_you=section.needs_you and content.number > 0,
                 number=content.number,
                 page=section.page or None,
@@ -98,7 +102,7 @@ async def _load_section(digest: DigestContext, section: Section) -> tuple[Sectio
 
 def _placeholder(text: str) -> SectionRows:
     """Return a single row of text that does not count as a task."""
-    return first_rows([DigestEntry(text)], 0)
+    return first_rows([DigestEntry(text)], number=0)
 
 
 async def _describe_entry(tx: Transaction, entry: DigestEntry, section: Section) -> TodayRow:
@@ -110,6 +114,7 @@ async def _describe_entry(tx: Transaction, entry: DigestEntry, section: Section)
     reference = entry.reference
     text = entry.text_with(user_name)
     sentence = entry.sentence(user_name)
+    # ``page`` is the portal page that a row links to. In a section without one, ``about`` says what the reference is.
     if reference and section.page:
         return build_row(
             text=text, reference=reference, name=entry.name or await _find_display_name(tx, reference, section.page)

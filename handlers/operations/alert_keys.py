@@ -82,11 +82,15 @@ def parse_alert_key(text: str) -> AlertKey:
     if not separator:
         description = text
         machine = ""
+    # Intake failures are about receiving messages from the broker. The result names the failed check, if the text is such a
+    # failure.
     if intake_check := parse_intake_check(text):
         return AlertKey("queues_unchecked" if intake_check == "unchecked" else "intake_blocked", intake_check, machine)
     alert, _, subject = description.partition(" ")
+    # ``HELP`` has an entry for every operator alert. Any other first word belongs to the name of a component.
     if alert not in HELP:
         return AlertKey(COMPONENT_FAILS, description, machine)
     if alert in ("clock_wrong", "replicas_missing") and not machine:
+        # These two alerts are stored as ``ALERT MACHINE, SUBJECT``, without the word "on".
         machine, _, subject = subject.partition(", ")
     return AlertKey(alert, subject, machine)

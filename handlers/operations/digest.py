@@ -102,7 +102,8 @@ async def failing(context: DigestContext) -> list[DigestEntry]:
 
 def _describe_failure(failure: Failure, context: DigestContext) -> DigestEntry:
     since = format_date(context.policy.local_date(failure.since_at))
-    text = f"{describe_component(failure.part)}: {failure.error.removesuffix('.')}, {format_times(failure.failures)} since {since}"
+    component = describe_component(failure.part)
+    text = f"{component}: {failure.error.removesuffix('.')}, {format_times(failure.failures)} since {since}"
     return DigestEntry(text, task=failure.part, newest=format_db_timestamp(failure.since_at))
 
 
@@ -121,4 +122,4 @@ async def audit_heads(context: DigestContext) -> SectionRows:
         return SectionRows()
     is_monday = context.today.isoweekday() == 1
     pending_count = len(heads) if is_monday else 0  # The digest is sent only if some section has a count.
-    return first_rows([DigestEntry(audit.format_heads(heads))], pending_count)
+    return first_rows([DigestEntry(audit.format_heads(heads))], number=pending_count)

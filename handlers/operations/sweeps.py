@@ -34,14 +34,15 @@ async def administrators_digest(context: Context) -> AsyncIterator[None]:
     item_count = 0
     task_count = 0  # only the items that require an administrator to act
     for section in sections():
-        result = await section.find(digest)
+        # The result has the section's rows, and in ``number`` the count of its pending items.
+        section_rows = await section.find(digest)
         if section.is_slow:  # The portal shows the stored rows instead of repeating a slow query.
-            await change(context, partial(store_section_rows, section=section, section_rows=result))
-        item_count += result.number
-        if result.rows:
-            email_sections.append(_build_email_section(section, result))
+            await change(context, partial(store_section_rows, section=section, section_rows=section_rows))
+        item_count += section_rows.number
+        if section_rows.rows:
+            email_sections.append(_build_email_section(section, section_rows))
             if section.needs_you:
-                task_count += result.number
+                task_count += section_rows.number
     if item_count:
         payload: dict[str, JsonValue] = {
             "date": context.today.isoformat(),
@@ -129,6 +130,7 @@ async def operators_on_call(context: Context) -> AsyncIterator[None]:
     """Email the on-call operators when an urgent alert fires or is resolved."""
     if context.programme.operators_on_call:
         snapshot = await operator_alerts.take_snapshot(context.tx, context.policy, context.now)
+        # ``needs`` has the operator alerts that are firing, and the urgency "now" is the highest.
         urgent_alerts = [alert for alert in snapshot.needs if alert.urgency == "now"]
         firing = {alert.name for alert in urgent_alerts}
         already_emailed = await alarms.list_emailed(context.tx)

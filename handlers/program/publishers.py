@@ -61,9 +61,8 @@ class Publishers:
         _validate_patterns(allowed)
         self._allowed = MappingProxyType(dict(allowed))
         self._speaks_for = MappingProxyType({user: frozenset(groups) for user, groups in (speaks_for or {}).items()})
-        self._is_configured_kind_cached = lru_cache(maxsize=1000)(
-            self._is_configured_kind
-        )  # this is called for every message
+        # The result is cached because it is needed for every message.
+        self._is_configured_kind_cached = lru_cache(maxsize=1000)(self._is_configured_kind)
         self._added: set[str] = set()
         missing = [user for user in allowed if user not in self._speaks_for and self._needs_groups(user)]
         if missing:
@@ -131,6 +130,7 @@ class Publishers:
         field = message.acting  # the name of the field that identifies the acting person, if there is one
         if not field:
             return
+        # ``acted_by`` maps each such field to the group of people that it identifies.
         group = message.acted_by[field]
         if not self._may_speak_for(sender, group):
             raise NotAuthorised(
@@ -167,6 +167,7 @@ def _validate_patterns(allowed: Mapping[str, Collection[str]]) -> None:
 
 def _list_acting_groups(model: type[Message]) -> set[str]:
     """Return the groups on whose behalf a kind is sent. A sender needs permission for at least one of them."""
+    # ``acted_by`` maps the fields that identify a person to their groups. With ``sender_may_act``, the person is optional.
     return {"anyone"} if model.sender_may_act or not model.acted_by else set(model.acted_by.values())
 
 

@@ -56,16 +56,21 @@ def copy_with_only_values(registration: Registration, values: Mapping[str, str |
 async def validate_form_values(
     context: Context, registration: Registration, values: Mapping[str, str], removed: Collection[str] = ()
 ) -> dict[str, str]:
-    """Validate individual form values as on a new registration, and return them normalized. Refuse to remove a required one."""
+    """Validate individual form values as on a new registration, and return them normalized. Refuse to remove a required one.
+
+    ``values`` has the new values by field name, and ``removed`` names the fields to clear. A refusal names the fields without
+    the prefix ``applicant.``, because they are at the top level of the caller's message.
+    """
     role = context.programme.roles.named(registration.role)
-    # Only the removed fields are checked for being required.
+    # A role's ``fields`` are its required ones. Only those that are being removed are checked.
     role = role.model_copy(update={"fields": tuple(name for name in role.fields if name in removed)})
     form = copy_with_only_values(registration, {**values, "date_of_birth": None}).applicant
     try:
         form = await validate_form(context, form, role, own_id=registration.registration_id)
     except Refuse as refusal:
         errors = tuple(
-            FieldFault(error.field.removeprefix("applicant."), error.code, error.text) for error in refusal.faults
+            FieldFault(field=error.field.removeprefix("applicant."), code=error.code, text=error.text)
+            for error in refusal.faults
         )
         raise replace(refusal, field=errors[0].field, faults=errors) from None
     return {name: getattr(form, name) for name in values}
@@ -85,7 +90,11 @@ def describe_differences(old: Mapping[str, object], new: Mapping[str, object]) -
 
 
 async def recheck_credentials(context: Context, account_id: str, changed: Collection[Kind], *, by: str) -> None:
-    """Suspend or reinstate an account after its role, or the numbers of the ``changed`` credentials, have changed (rule 21)."""
+    """Suspend or reinstate an account after its role, or the numbers of the ``changed`` credentials, have changed (rule 21).
+
+    ``by`` is the administrator who made the change. ``CREDENTIAL_CAUSES`` has the cause of suspension for each kind of
+    credential.
+    """
     account = await lock_account(context, account_id)
     reported_credentials = await credentials.list_for_account(context.tx, account_id)
     await update_credential_suspensions(context, reported_credentials)

@@ -60,24 +60,26 @@ async def register(context: HandlerContext[RegistrationSubmitted, str]) -> Done:
     if not message.hides_accounts:
         await check_address_free(context.tx, message.email, field="email")
     role, form = await _validate_role_and_form(context, message)
-    await check_consent(context, message.consent)
+    await check_consent(context, message.consent)  # the applicant's acceptance of the terms of use
     if message.hides_accounts and await registrations.address_in_use(context.tx, message.email):
         notices.send_address_in_use(context, message.email)
         return DONE
     supervisors = [] if message.hides_accounts else await load_supervisors(context, message.supervisors)
-    link = new_link(context.programme.vault, "/verify", registration_id)
+    # Only the hash of the verification link's secret is stored. The vault encrypts the secret for the email.
+    link = new_link(context.programme.vault, page="/verify", link_id=registration_id)
     await registrations.insert(
         context.tx,
         message.model_copy(update={"applicant": form}),
         role=role.name,
         state=compute_pending_state(RegistrationProgress(), role),  # no requirement is met yet
-        password_hash=context.prepared,
+        password_hash=context.prepared,  # the result of ``hash_password``
         verification_hash=link.secret_hash,
         verification_ends_at=context.now + timedelta(hours=context.policy.verification_hours),
         now=context.now,
         seq=context.seq,
     )
     for supervisor in supervisors:
+        # This link is the relationship between a delegate and a supervisor. It stays pending until the supervisor decides.
         await delegates.request_link(context.tx, registration_id, supervisor.account_id, now=context.now)
     notices.send_registration_received(context, role, link)
     context.publish("registration.received", {"registration_id": registration_id, "role": role.name})
@@ -113,7 +115,7 @@ def _combine_refusals(refusals: list[Refuse]) -> Refuse:
     """Return the first refusal, extended with the field errors of all of them."""
     errors: list[FieldFault] = []
     for refusal in refusals:
-        errors += refusal.faults or [FieldFault(refusal.field or "", refusal.code, refusal.text)]
+        errors += refusal.faults or [FieldFault(field=refusal.field or "", code=refusal.code, text=refusal.text)]
     return replace(refusals[0], faults=tuple(errors))
 
 
@@ -152,11 +154,12 @@ def _refuse_unneeded_supervisors(supervisors: Collection[str], role: Role) -> No
 @handles(RegistrationEmailVerified, prepare=hash_token)
 async def verify_address(context: HandlerContext[RegistrationEmailVerified, str]) -> Done:
     """Store that the address is verified, and ask the supervisors for approval (rules 7, 13)."""
+    # Without ``must_exist``, a message about an unknown registration waits for it instead of being refused.
     if context.message.must_exist and await registrations.get(context.tx, context.message.registration_id) is None:
         raise Refuse(
             "link_unknown", "No verification link was sent for this registration ID (rule 13).", field="registration_id"
         )
-    registration = await load_for_step(context, "email_verified")
+    registration = await load_for_step(context, step="email_verified")
     token_hash = context.prepared
     if token_hash != registration.verification_hash:
         raise Refuse(
@@ -183,7 +186,7 @@ async def _compare_with_accounts(context: AnyContext, registration: Registration
     unknown_supervisors = []
     for address in await registrations.named_supervisors(tx, registration_id):
         try:
-            supervisor = await check_supervisor(context, address, "supervisors")
+            supervisor = await check_supervisor(context, address, field="supervisors")
         except Refuse:
             unknown_supervisors.append(address)
         else:
@@ -209,7 +212,7 @@ async def _compare_with_accounts(context: AnyContext, registration: Registration
 @handles(RegistrationVerificationRequested)
 async def send_new_link(context: HandlerContext[RegistrationVerificationRequested]) -> Done:
     """Send a new link to verify the address. The earlier one no longer works (rule 13)."""
-    registration = await load_for_step(context, "verification_requested")
+    registration = await load_for_step(context, step="verification_requested")
     lifetime = timedelta(hours=context.policy.verification_hours)
     pause = timedelta(minutes=context.policy.verification_pause_minutes)
     if registration.verification_ends_at is not None:
@@ -218,7 +221,7 @@ async def send_new_link(context: HandlerContext[RegistrationVerificationRequeste
             raise Refuse(
                 "too_soon", "A link was just sent. Please wait before requesting another one.", field="registration_id"
             )
-    link = new_link(context.programme.vault, "/verify", registration.registration_id)
+    link = new_link(context.programme.vault, page="/verify", link_id=registration.registration_id)
     changed = replace(registration, verification_hash=link.secret_hash, verification_ends_at=context.now + lifetime)
     notices.send_verification_link(context, await save_registration(context, changed), link)
     return DONE
@@ -228,7 +231,7 @@ async def send_new_link(context: HandlerContext[RegistrationVerificationRequeste
 async def store_document(context: HandlerContext[RegistrationDocumentReceived]) -> Done:
     """Store the reference of a document. The last document of each type counts (rules 4, 62)."""
     message = context.message
-    registration = await load_for_step(context, "document_received")
+    registration = await load_for_step(context, step="document_received")
     if not await documents.insert(context.tx, message, seq=context.seq):
         raise Refuse("document_exists", "This registration already has a document with this ID.", field="document_id")
     if registration.state != "approved":
@@ -249,7 +252,7 @@ async def store_information(context: HandlerContext[RegistrationInformationSuppl
     """Store an answer, a corrected form or more supervisors (rules 6, 7)."""
     message = context.message
     step = _classify_information(message)
-    registration = await load_for_step(context, step)
+    registration = await load_for_step(context, step=step)
     role = get_requested_role(context, registration)
     form = registration.applicant
     if message.applicant is not None:
@@ -291,7 +294,7 @@ def _identity_values(form: Applicant) -> tuple[object, ...]:
 @handles(RegistrationWithdrawn)
 async def withdraw(context: HandlerContext[RegistrationWithdrawn]) -> Done:
     """Withdraw the registration. Its address can register again (rule 2)."""
-    registration = await load_for_step(context, "withdrawn")
+    registration = await load_for_step(context, step="withdrawn")
     await close_registration(context, registration, "withdrawn", by="applicant", reason=context.message.reason)
     context.publish("registration.withdrawn", {"registration_id": registration.registration_id})
     return DONE

@@ -39,8 +39,8 @@ async def decide_as_supervisor(context: HandlerContext[ApprovalSupervisorDecided
     """Store a supervisor's decision. One approval is enough. Email the applicant if no supervisor is left (rule 7)."""
     message = context.message
     registration_id = context.message.registration_id
-    registration = await load_for_step(context, "supervisor_decided")
-    supervisor = await check_supervisor(context, message.supervisor, "supervisor")
+    registration = await load_for_step(context, step="supervisor_decided")
+    supervisor = await check_supervisor(context, message.supervisor, field="supervisor")
     ids = registration_id, supervisor.account_id
     decision: Literal["approved", "refused"] = "approved" if message.decision == "approve" else "refused"
     if not await delegates.decide(context.tx, *ids, decision, now=context.now, reason=message.reason):
@@ -52,7 +52,7 @@ async def decide_as_supervisor(context: HandlerContext[ApprovalSupervisorDecided
         if not has_supervisor:
             notices.send_supervisors_refused(context, saved, message.reason)
     elif (account := await accounts.get(context.tx, registration_id)) is not None:
-        notify_delegate(context, account, supervisor, decision, message.reason)
+        notify_delegate(context, account, supervisor, decision=decision, reason=message.reason)
     context.publish(
         "approval.supervisor_decided",
         {"registration_id": registration_id, "supervisor_id": supervisor.account_id, "decision": message.decision},
@@ -64,7 +64,7 @@ async def decide_as_supervisor(context: HandlerContext[ApprovalSupervisorDecided
 async def judge_document(context: HandlerContext[ApprovalDocumentJudged]) -> Done:
     """Accept a document, or email the applicant what is wrong with it (rules 4, 14)."""
     message = context.message
-    registration = await load_for_step(context, "document_judged")
+    registration = await load_for_step(context, step="document_judged")
     if not await documents.record_decision(context.tx, message, now=context.now):
         raise Refuse("document_unknown", "This registration has no document with this ID.", field="document_id")
     if registration.state != "approved":
@@ -83,7 +83,7 @@ async def judge_document(context: HandlerContext[ApprovalDocumentJudged]) -> Don
 async def decide_as_administrator(context: HandlerContext[ApprovalAdministratorDecided]) -> Done:
     """Approve or reject a registration, or ask the applicant a question (rule 6)."""
     message = context.message
-    registration = await load_for_step(context, message.decision)
+    registration = await load_for_step(context, step=message.decision)
     match message.decision:
         case "approve":
             return await _approve(context, registration)
@@ -98,6 +98,7 @@ async def _approve(context: HandlerContext[ApprovalAdministratorDecided], regist
     account_id = registration.registration_id
     today = context.today
     message = context.message
+    # ``form_version`` is the hash of the form that the administrator saw, if the portal sends it.
     if message.form_version not in (None, hash_form(registration.applicant)):
         raise Refuse(
             "form_changed",
@@ -108,7 +109,8 @@ async def _approve(context: HandlerContext[ApprovalAdministratorDecided], regist
     if message.agency_confirmed and get_requested_role(context, registration).agency_list:
         form = registration.applicant.model_copy(update={"agency_name": message.agency_confirmed})
         registration = replace(registration, applicant=form)
-    await check_ready(context, registration)
+    await check_ready(context, registration)  # refuses the approval if a requirement is unmet
+    # This refuses the approval if the form has another person's NPI or DEA number.
     await check_numbers(context, registration, are_confirmed=bool(message.numbers_confirmed))
     if message.agency_confirmed:
         registration = await save_registration(context, registration)
@@ -117,6 +119,7 @@ async def _approve(context: HandlerContext[ApprovalAdministratorDecided], regist
     await close_registration(
         context, registration, "approved", by=context.message.administrator, reason=context.message.reason
     )
+    # The two dates are those of the password, whose lifetime starts at approval.
     await accounts.open_account(
         context.tx,
         registration,
@@ -126,6 +129,7 @@ async def _approve(context: HandlerContext[ApprovalAdministratorDecided], regist
     )
 
     links = await delegates.list_supervisors(context.tx, account_id)
+    # Some roles have limited access until the user has completed a training.
     is_limited = not await has_full_access(context.tx, account_id, get_requested_role(context, registration))
     supervisor_names = [link.name for link in links if link.state == "approved"]
     notices.send_approval(context, registration, supervisor_names, is_limited=is_limited)

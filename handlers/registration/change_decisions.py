@@ -66,7 +66,12 @@ async def decide_change(context: _DecisionContext) -> Done:
     history_lines = filter(None, (describe_request(request), *details, message.reason))
     text = "\n".join(history_lines)
     await record_account_change(
-        context, account.account_id, "change_approved", "administrator", message.administrator, text
+        context,
+        account.account_id,
+        change_type="change_approved",
+        ground="administrator",
+        actor=message.administrator,
+        reason=text,
     )
     await _notify_user(context, account, request, message.reason, is_approved=True)
     for other in await change_requests.list_open(context.tx, account.account_id):
@@ -81,7 +86,12 @@ async def _reject(context: _DecisionContext, account: Account, request: ChangeRe
     await end_request(context, account, request, "rejected")
     text = f"{describe_request(request)}\n{reason}"
     await record_account_change(
-        context, account.account_id, "change_rejected", "administrator", context.message.administrator, text
+        context,
+        account.account_id,
+        change_type="change_rejected",
+        ground="administrator",
+        actor=context.message.administrator,
+        reason=text,
     )
     await _notify_user(context, account, request, reason, is_approved=False)
 
@@ -109,6 +119,7 @@ async def _check_ready(context: _DecisionContext, account: Account, request: Cha
         )
         raise Refuse("not_ready", text, field=unmet[0].field, faults=tuple(requirement.fault for requirement in unmet))
     if request.started_by is None:
+        # In the form of a registration, the request's NPI and DEA numbers can be compared with other people's.
         registration = await as_registration(context, account, request)
         await check_numbers(context, registration, are_confirmed=bool(message.numbers_confirmed))
         return
@@ -123,6 +134,7 @@ async def _check_ready(context: _DecisionContext, account: Account, request: Cha
         text = "The person who started this change is no longer an administrator. Please start the change again (rule 125)."
         raise Refuse("not_ready", text, field="change_id")
     if request.what == "numbers":
+        # The account may have changed since the request was made, so it is validated again.
         await check_correction(context, account, request, is_confirmed=bool(message.numbers_confirmed))
     else:
         await check_address_set_by_administrator(context, account, request.value, message.administrator)
@@ -161,6 +173,7 @@ async def _change_role(
     role = context.programme.roles.named(request.value)
     registration = await load_approved_registration(context, account)
     approved = registration.applicant
+    # ``approved`` is the current form. The newer data is the numbers and profile fields that have changed since the request.
     newer_data = await find_newer_data(context, request, approved)
     requested = _replace_outdated_numbers(requested, approved, newer_data)
     form = _merge_forms(requested, approved)
@@ -170,6 +183,7 @@ async def _change_role(
     other_numbers = requested.model_copy(update={"dea_number": None})
     await credentials.set_numbers(context.tx, account.account_id, other_numbers)
     await registrations.amend(context.tx, replace(registration, role=role.name, applicant=form))
+    # The numbers decide which prescriptions are this user's, so the reviews that are due must be recalculated.
     await flag_patients_for_recount(context.tx, account.account_id)
     await accounts.set_role(context.tx, account.account_id, role.name)
     await _update_profile(context, account, requested, newer_data)
@@ -228,7 +242,7 @@ async def _end_incompatible_links(context: _DecisionContext, account: Account, r
     for link in supervised:
         await delegates.end(context.tx, link.delegate_id, account.account_id, now=context.now, reason=None)
         if (delegate := await accounts.get(context.tx, link.delegate_id)) is not None:
-            notify_delegate(context, delegate, account, "ended", None)
+            notify_delegate(context, delegate, account, decision="ended", reason=None)
     await update_applicants(context, supervised, None)
 
 

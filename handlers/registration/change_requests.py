@@ -36,10 +36,10 @@ from store.registration.registrations import Registration
 from store.reviews import reviews
 
 _LINK_OPEN: Final = Requirement(
-    "email_verification",
-    "email_unverified",
-    "new_email",
-    "Verification of the new email address, using the link that was sent to it",
+    state="email_verification",
+    code="email_unverified",
+    field="new_email",
+    text="Verification of the new email address, using the link that was sent to it",
 )
 _LINK_EXPIRED: Final = replace(
     _LINK_OPEN,
@@ -63,18 +63,27 @@ async def request_role(context: HandlerContext[AccountRoleRequested]) -> Done:
         raise Refuse("role_not_offered", "This account already has this role.", field="role")
     registration = await load_approved_registration(context, account)
     _check_same_person(message.applicant, registration.applicant)
+    # The form comes back normalized. With ``own_id``, the account's own numbers do not count as taken.
     form = await validate_form(context, message.applicant, role, own_id=account.account_id)
 
     supervisor_addresses = list(message.supervisors)
+    # ``role.supervisor`` says that the role needs a supervisor. A link to one is open while it is requested or approved.
     if role.supervisor and current_role.is_delegate:  # a delegate's current supervisors also count for the new role
         links = await delegates.list_supervisors(context.tx, account.account_id)
         supervisor_addresses += [link.email for link in links if link.is_open]
-    check_named_supervisors(supervisor_addresses, role)
+    check_named_supervisors(supervisor_addresses, role)  # refuses missing or unneeded supervisors
     supervisors = await load_supervisors(context, message.supervisors)
     if account in supervisors:
         raise Refuse("not_a_supervisor", "You cannot be your own supervisor (rule 7).", field="supervisors")
 
-    request = ChangeRequest(message.change_id, account.account_id, "role", role.name, context.now, form=form)
+    request = ChangeRequest(
+        change_id=message.change_id,
+        account_id=account.account_id,
+        what="role",
+        value=role.name,
+        asked_at=context.now,
+        form=form,
+    )
     await _store_request(context, account, request)
     for supervisor in supervisors:
         is_new_link = await delegates.request_link(
@@ -90,7 +99,7 @@ async def request_role(context: HandlerContext[AccountRoleRequested]) -> Done:
 def _check_same_person(form: Applicant, approved: Applicant) -> None:
     """Refuse another name or birth date, because the identity documents prove those of the approved form (rule 4)."""
     errors = tuple(
-        FieldFault(f"applicant.{name}", "not_valid", "must match the approved registration")
+        FieldFault(field=f"applicant.{name}", code="not_valid", text="must match the approved registration")
         for name in ("first_name", "last_name", "date_of_birth")
         if getattr(approved, name) and getattr(form, name) not in (None, getattr(approved, name))
     )
@@ -98,8 +107,8 @@ def _check_same_person(form: Applicant, approved: Applicant) -> None:
         raise Refuse(
             "form_invalid",
             "The name or date of birth does not match the approved registration (rule 4).",
-            errors[0].field,
-            errors,
+            field=errors[0].field,
+            faults=errors,
         )
 
 
@@ -121,7 +130,13 @@ async def request_dea_number(context: HandlerContext[AccountDeaNumberRequested])
     current_numbers = filter(None, [*personal_numbers, registration.applicant.institution_dea_number])
     if normalize_identifier(number) in map(normalize_identifier, current_numbers):
         raise Refuse("number_not_needed", "This account already has this number.", field="dea_number")
-    request = ChangeRequest(message.change_id, account.account_id, "dea_number", number, context.now)
+    request = ChangeRequest(
+        change_id=message.change_id,
+        account_id=account.account_id,
+        what="dea_number",
+        value=number,
+        asked_at=context.now,
+    )
     await _store_request(context, account, request)
     return DONE
 
@@ -129,7 +144,12 @@ async def request_dea_number(context: HandlerContext[AccountDeaNumberRequested])
 async def _store_request(context: Context, account: Account, request: ChangeRequest) -> None:
     await open_request(context, account, request)
     await record_account_change(
-        context, account.account_id, "change_asked", "reported", "user", describe_request(request)
+        context,
+        account.account_id,
+        change_type="change_asked",
+        ground="reported",
+        actor="user",
+        reason=describe_request(request),
     )
 
 
@@ -141,7 +161,12 @@ async def withdraw_change(context: HandlerContext[AccountChangeWithdrawn]) -> Do
         raise Refuse("nothing_asked", "Only an administrator can cancel a correction.", field="change_id")
     await end_request(context, account, request, "withdrawn")
     await record_account_change(
-        context, account.account_id, "change_withdrawn", "reported", "user", describe_request(request)
+        context,
+        account.account_id,
+        change_type="change_withdrawn",
+        ground="reported",
+        actor="user",
+        reason=describe_request(request),
     )
     return DONE
 
@@ -200,7 +225,7 @@ async def may_approve(context: Context, administrator: str, request: ChangeReque
 
     Both conditions come from rule 125.
     """
-    if await is_same_person(context, administrator, request.account_id, None):
+    if await is_same_person(context, administrator, account_id=request.account_id, account_email=None):
         return False
     return request.started_by is None or await are_independent(context, request.started_by, administrator)
 

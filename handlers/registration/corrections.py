@@ -79,6 +79,7 @@ async def correct_account(context: HandlerContext[AccountCorrected]) -> Done:
     message = context.message
     account = await lock_account(context, message.account_id)
     plan = await _plan_correction(context, account, message)
+    # This refuses the correction if the account would get another person's NPI or DEA number.
     await check_numbers(context, plan.checked, are_confirmed=bool(message.numbers_confirmed))
     if not plan.lines:
         raise Refuse("nothing_changed", "This account already has these values.")
@@ -86,13 +87,20 @@ async def correct_account(context: HandlerContext[AccountCorrected]) -> Done:
     changes_only_name = not plan.dropped and _NUMBER_FIELD_NAMES.isdisjoint(plan.changed)
     if changes_only_name:
         await record_account_change(
-            context, account.account_id, "corrected", "administrator", message.administrator, text
+            context,
+            account.account_id,
+            change_type="corrected",
+            ground="administrator",
+            actor=message.administrator,
+            reason=text,
         )
         await apply_correction(context, account, message)
         return DONE
+    # A pending request holds the correction until the second administrator decides. ``context.seq`` is the message's unique
+    # number.
     request = ChangeRequest(
-        f"correction-{context.seq}",
-        account.account_id,
+        change_id=f"correction-{context.seq}",
+        account_id=account.account_id,
         what="numbers",
         value=plan.summary,
         asked_at=context.now,
@@ -103,7 +111,12 @@ async def correct_account(context: HandlerContext[AccountCorrected]) -> Done:
     )
     await open_request(context, account, request)
     await record_account_change(
-        context, account.account_id, "change_asked", "administrator", message.administrator, text
+        context,
+        account.account_id,
+        change_type="change_asked",
+        ground="administrator",
+        actor=message.administrator,
+        reason=text,
     )
     return Done(StartedCorrection(change_id=request.change_id).as_json())
 
@@ -149,6 +162,7 @@ async def apply_correction(context: Context, account: Account, message: AccountC
         if new_number := plan.changed.get(field):
             await _replace_credential_number(tx, account.account_id, kind, new_number, old_number=plan.old[field])
             changed_kinds.append(kind)
+    # The name and numbers decide which prescriptions are this user's, so the reviews that are due must be recalculated.
     await flag_patients_for_recount(tx, account.account_id)
     if account.state in ("active", "suspended"):  # the address of a closed account may be another person's by now
         corrected_account = await lock_account(context, account.account_id)
@@ -237,7 +251,7 @@ def _collect_edits(message: AccountCorrected, old_values: _Values) -> dict[str, 
 
 async def _find_additional_numbers_to_remove(context: Context, message: AccountCorrected) -> list[str]:
     """Return the additional DEA numbers to remove, in their stored spelling. Refuse the main number and unknown ones."""
-    main_number = await credentials.get_number(context.tx, message.account_id, "dea")
+    main_number = await credentials.get_number(context.tx, message.account_id, kind="dea")
     stored_by_key = {
         normalize_identifier(number): number
         for number in await additional_dea_numbers.load_account_numbers(context.tx, message.account_id)
@@ -254,9 +268,8 @@ async def _replace_credential_number(
     tx: Transaction, account_id: str, kind: Kind, number: str, *, old_number: str | None
 ) -> None:
     """Replace the number of a credential. Nothing is attributed to the account under an incorrect DEA number anymore."""
-    wrong_numbers = {normalize_identifier(old_number or ""), await credentials.get_number(tx, account_id, kind)} - {
-        normalize_identifier(number)
-    }
+    previous_numbers = {normalize_identifier(old_number or ""), await credentials.get_number(tx, account_id, kind)}
+    wrong_numbers = previous_numbers - {normalize_identifier(number)}
     await credentials.set_number(tx, account_id, kind, number)
     if kind == "dea":
         for additional_number in await additional_dea_numbers.load_account_numbers(tx, account_id):

@@ -21,6 +21,7 @@ from store.registration import agencies, registrations
 from store.registration.registrations import WaitingRegistration
 
 _WAITING_SUFFIXES = {"administrator": "", "authorisation": ", awaiting the program manager's authorization"}
+"""The end of a row, by the registration's state: it waits for an administrator's decision, or for the program manager's."""
 _CHANGE_LABELS = {
     "role": "new role",
     "dea_number": "additional DEA number",
@@ -33,11 +34,11 @@ async def _list_waiting_registrations(how_late: Lateness, context: DigestContext
     """Return the registrations that wait for a decision, longest first (rule 11)."""
 
     def build_entry(registration: WaitingRegistration) -> DigestEntry:
-        days = context.days_since(registration.since)
-        waiting = "pending since today" if days == "today" else f"pending for {days}"
+        duration_text = context.days_since(registration.since)  # "today", "1 day" or "12 days"
+        waiting = "pending since today" if duration_text == "today" else f"pending for {duration_text}"
         return DigestEntry(
             f"{role_title(registration.role)}, {waiting}{_WAITING_SUFFIXES[registration.state]}",
-            registration.registration_id,
+            reference=registration.registration_id,
         )
 
     return await collect_rows(_filter_by_lateness(how_late, context), build_entry)
@@ -48,6 +49,7 @@ async def _filter_by_lateness(
 ) -> AsyncIterator[Sequence[WaitingRegistration]]:
     today = context.today
     policy = context.policy
+    # These registrations wait for an administrator or the program manager, and ``since`` is when they began to.
     async for page in registrations.waiting_on_programme(context.tx):
         matches = []
         for registration in page:
@@ -73,9 +75,10 @@ async def waiting_changes(context: DigestContext) -> SectionRows:
             if context.reader and not await may_approve(context, context.reader, request):
                 continue
             account = await accounts.get(context.tx, request.account_id)
+            # A request is left out while its user still has to do something, such as send a document.
             if account is not None and not await list_requirements_for_user(context, account, request):
                 text = f"{_CHANGE_LABELS[request.what]}, requested {context.ago(request.asked_at)}"
-                rows.append(DigestEntry(text, request.account_id, separator=":"))
+                rows.append(DigestEntry(text, reference=request.account_id, separator=":"))
     return first_rows(rows[::-1])  # the query returns the newest first
 
 
@@ -90,7 +93,8 @@ async def delisted_accounts(context: DigestContext) -> SectionRows:
     return await collect_rows(
         agencies.delisted_accounts(context.tx),
         lambda account: DigestEntry(
-            f"{account.agency}, not on the staff list dated {format_date(account.dropped_on)}", account.account_id
+            f"{account.agency}, not on the staff list dated {format_date(account.dropped_on)}",
+            reference=account.account_id,
         ),
     )
 
@@ -111,5 +115,7 @@ async def shared_numbers(context: DigestContext) -> SectionRows:
             # Each row names the next account in the group, and the last row names the first.
             other = claimants[(index + 1) % len(claimants)]
             text = f"{account.state}, number also used by {{by}}"  # the digest fills in ``{by}``
-            entries.append(DigestEntry(text, account.registration_id, by=other.registration_id, separator=":"))
+            entries.append(
+                DigestEntry(text, reference=account.registration_id, by=other.registration_id, separator=":")
+            )
     return first_rows(list(dict.fromkeys(entries)))

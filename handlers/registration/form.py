@@ -5,7 +5,8 @@ with the person's suffix. A "holder" is an account or pending registration that 
 it is active or suspended, and closed otherwise.
 
 The checks are here instead of in the model, because stored forms and queued messages of earlier releases must stay
-readable.
+readable. A CSP number is that of the state's controlled substance practitioner registration, and NCPDP is a pharmacy's number
+from the National Council for Prescription Drug Programs.
 """
 
 from __future__ import annotations
@@ -59,11 +60,14 @@ async def validate_form(
     Neither is a number of the account ``own_id``. With ``hides_accounts``, other accounts are not checked at all (rule 127).
     """
     form = _normalize_numbers(form)
+    # ``role.missing`` returns the fields that the role requires and the form leaves empty.
     missing = [
-        FieldFault(f"applicant.{name}", "missing", "is required for this role (rule 3)") for name in role.missing(form)
+        FieldFault(field=f"applicant.{name}", code="missing", text="is required for this role (rule 3)")
+        for name in role.missing(form)
     ]
     invalid = [
-        FieldFault(f"applicant.{name}", "not_valid", text) for name, text in find_impossible_values(form, context.today)
+        FieldFault(field=f"applicant.{name}", code="not_valid", text=text)
+        for name, text in find_impossible_values(form, context.today)
     ]
     in_use = []
     if not hides_accounts:
@@ -72,16 +76,24 @@ async def validate_form(
             "Otherwise, contact the program office"
         )
         for name in await find_fields_with_used_numbers(context, form, own_id):
-            in_use.append(FieldFault(f"applicant.{name}", "number_in_use", text))
+            in_use.append(FieldFault(field=f"applicant.{name}", code="number_in_use", text=text))
 
     errors = (*missing, *invalid, *in_use)
     if missing:
-        raise Refuse("form_incomplete", "Required fields are missing from the form (rule 3).", errors[0].field, errors)
+        raise Refuse(
+            "form_incomplete",
+            "Required fields are missing from the form (rule 3).",
+            field=errors[0].field,
+            faults=errors,
+        )
     if invalid:
-        raise Refuse("form_invalid", "The form contains invalid values (rule 3).", errors[0].field, errors)
+        raise Refuse("form_invalid", "The form contains invalid values (rule 3).", field=errors[0].field, faults=errors)
     if in_use:
         raise Refuse(
-            "number_in_use", "An open account already has this NPI or DEA number (rule 3).", errors[0].field, errors
+            "number_in_use",
+            "An open account already has this NPI or DEA number (rule 3).",
+            field=errors[0].field,
+            faults=errors,
         )
     return form
 
@@ -162,7 +174,7 @@ async def find_form_warnings(context: Context, registration: Registration) -> As
     form = registration.applicant
     for name, text in find_impossible_values(form, context.today):
         yield FormWarning(field=name, code="not_valid", text=f"This value {text}.")
-    identity = PersonDetails(registration.name, registration.email, form.date_of_birth)
+    identity = PersonDetails(name=registration.name, email=registration.email, born_on=form.date_of_birth)
     for name, number in numbers.list_personal_numbers(form).items():
         for other in await numbers.find_holders(context.tx, number):
             if other.registration_id == registration.registration_id:

@@ -57,6 +57,7 @@ async def find_newer_data(context: Context, request: ChangeRequest, approved_for
     assert request.form is not None, "a request for a role has a form"
     reassigned = await find_reassigned_credentials(context, request)
     numbers: dict[Kind, str] = {}
+    # ``NUMBER_FIELDS`` maps each kind of credential to the form field that holds its number.
     for kind, field in NUMBER_FIELDS.items():
         requested = getattr(request.form, field)
         current = await credentials.get_number(context.tx, request.account_id, kind)

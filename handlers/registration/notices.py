@@ -43,6 +43,7 @@ def send_registration_received(context: HandlerContext[RegistrationSubmitted, st
     The address may belong to a stranger, so the email contains nothing that the applicant wrote.
     """
     message = context.message
+    # These are the requirements that remain if nothing but the address has been verified.
     next_steps: list[JsonValue] = [*list_applicant_tasks(RegistrationProgress(is_verified=True), role)]
     context.notify(
         "registration.received",
@@ -157,7 +158,10 @@ def _revision_key(registration: Registration) -> str:
 def send_approval(
     context: AnyContext, registration: Registration, supervisors: Sequence[str], *, is_limited: bool
 ) -> None:
-    """Send a copy of the approved form. Say if access is limited until a training (rule 8)."""
+    """Send a copy of the approved form. Say if access is limited until a training (rule 8).
+
+    ``registration.applicant`` is the form, and ``supervisors`` has the names of the supervisors who have approved.
+    """
     form = registration.applicant.model_dump(exclude_none=True)
     details: list[JsonValue] = [
         ["Name", registration.name],

@@ -46,7 +46,8 @@ async def complete_training(context: HandlerContext[ApprovalTrainingCompleted]) 
     """Store the training. If an account waited for it, email its user that access is full now (rule 8)."""
     message = context.message
     registration_id = context.message.registration_id
-    registration = await load_for_step(context, "training_completed")
+    # This refuses or defers the message unless the registration exists and its state allows this step.
+    registration = await load_for_step(context, step="training_completed")
     if message.trained_on > context.today:
         raise Refuse("in_the_future", "The training completion date cannot be in the future.", field="trained_on")
     is_new = await agencies.record_training(
@@ -56,10 +57,11 @@ async def complete_training(context: HandlerContext[ApprovalTrainingCompleted]) 
         raise Refuse("already_trained", "This training has already been recorded.", field="registration_id")
     if registration.state != "approved":
         await save_registration(context, registration)
-    elif get_requested_role(context, registration).training and (
-        account := await accounts.get(context.tx, registration_id)
-    ):
-        notices.send_full_access(context, account)
+    elif get_requested_role(context, registration).training:  # the role has limited access until the training
+        # An account has the same ID as its registration.
+        account = await accounts.get(context.tx, registration_id)
+        if account is not None:
+            notices.send_full_access(context, account)
     context.publish("approval.training_completed", {"registration_id": registration_id})
     return DONE
 
@@ -68,7 +70,7 @@ async def complete_training(context: HandlerContext[ApprovalTrainingCompleted]) 
 async def authorise_admin(context: HandlerContext[ApprovalAdminAuthorised]) -> Done:
     """Store that the program manager allows an applicant to become an administrator (rule 10)."""
     address = context.message.programme_manager
-    registration = await load_for_step(context, "admin_authorised")
+    registration = await load_for_step(context, step="admin_authorised")
     if not get_requested_role(context, registration).authorised:
         raise Refuse("not_needed", "This role does not require authorization (rule 10).", field="registration_id")
     await save_registration(context, replace(registration, authorised_at=context.now, authorised_by=address))

@@ -122,7 +122,7 @@ class Requirement:
     @property
     def fault(self) -> FieldFault:
         """Return the requirement as a fault in a refusal."""
-        return FieldFault(self.field, self.code, self.text)
+        return FieldFault(field=self.field, code=self.code, text=self.text)
 
 
 def compute_registration_expiry(state_since: datetime, policy: Policy) -> date:
@@ -131,7 +131,11 @@ def compute_registration_expiry(state_since: datetime, policy: Policy) -> date:
 
 
 def list_unmet_requirements(progress: RegistrationProgress, role: Role) -> tuple[Requirement, ...]:
-    """Return all that is missing before the approval, in the order of the states (rules 13, 6, 4, 7, 8, 10)."""
+    """Return all that is missing before the approval, in the order of the states (rules 13, 6, 4, 7, 8, 10).
+
+    The role's ``supervisor``, ``agency_list`` and ``authorised`` say whether it needs a supervisor's approval, a place on an
+    agency's staff list, and the program manager's authorization.
+    """
     unmet = []
     if not progress.is_verified:
         unmet.append(_VERIFIED_ADDRESS)
@@ -148,19 +152,30 @@ def list_unmet_requirements(progress: RegistrationProgress, role: Role) -> tuple
     return tuple(sorted(unmet, key=lambda requirement: requirement.state == "administrator"))
 
 
-_VERIFIED_ADDRESS = Requirement("email_verification", "email_unverified", "email", "Email address verification")
-_ANSWERED_QUESTION = Requirement("information", "information_wanted", "question", "Your response to our question")
-_SUPERVISOR_APPROVAL = Requirement("supervisor", "supervisor_missing", "supervisors", "Supervisor approval")
+_VERIFIED_ADDRESS = Requirement(
+    state="email_verification", code="email_unverified", field="email", text="Email address verification"
+)
+_ANSWERED_QUESTION = Requirement(
+    state="information", code="information_wanted", field="question", text="Your response to our question"
+)
+_SUPERVISOR_APPROVAL = Requirement(
+    state="supervisor", code="supervisor_missing", field="supervisors", text="Supervisor approval"
+)
 _AGENCY_LIST = Requirement(
-    "agency_list",
-    "not_listed",
-    "applicant.agency_name",
-    "Your name and email address on the list submitted by your agency's highest-ranking official",
+    state="agency_list",
+    code="not_listed",
+    field="applicant.agency_name",
+    text="Your name and email address on the list submitted by your agency's highest-ranking official",
 )
 _AGENCY_CONFIRMED = Requirement(
-    "administrator", "not_listed", "applicant.agency_name", "Confirmation of the agency that listed this email address"
+    state="administrator",
+    code="not_listed",
+    field="applicant.agency_name",
+    text="Confirmation of the agency that listed this email address",
 )
-_AUTHORISATION = Requirement("authorisation", "not_authorised", "role", "Authorization by the program manager")
+_AUTHORISATION = Requirement(
+    state="authorisation", code="not_authorised", field="role", text="Authorization by the program manager"
+)
 
 
 def _list_document_requirements(progress: RegistrationProgress, role: Role) -> list[Requirement]:
@@ -171,13 +186,18 @@ def _list_document_requirements(progress: RegistrationProgress, role: Role) -> l
         document = progress.documents.get(name)
         field = f"documents.{name}"
         if document is None:
-            unmet.append(Requirement("documents", "document_missing", field, f"{label}: not yet received"))
+            unmet.append(
+                Requirement(state="documents", code="document_missing", field=field, text=f"{label}: not yet received")
+            )
         elif document.state == "deficient":
+            # An administrator has rejected the document, and ``lacks`` has the codes of the reasons.
             reasons = ", ".join(_DEFICIENCIES[deficiency] for deficiency in document.lacks)
-            unmet.append(Requirement("documents", "document_deficient", field, f"{label}: {reasons}"))
+            unmet.append(
+                Requirement(state="documents", code="document_deficient", field=field, text=f"{label}: {reasons}")
+            )
         elif document.state == "received":
             text = f"{label}: not yet accepted"
-            unmet.append(Requirement("administrator", "document_not_accepted", field, text))
+            unmet.append(Requirement(state="administrator", code="document_not_accepted", field=field, text=text))
     return unmet
 
 

@@ -63,6 +63,7 @@ async def _load_or_refresh(context: Context, registration_id: str) -> Registrati
 
 async def _remind_or_expire(context: Context, registration_id: str) -> None:
     registration = await _load_or_refresh(context, registration_id)
+    # ``STEP_VERDICTS`` says which steps are possible in which state, and ``time_is_up`` is the step of expiring.
     if registration is None or STEP_VERDICTS["time_is_up"][registration.state] != "possible":
         return
     policy = context.policy

@@ -62,6 +62,7 @@ async def check_card_checker(context: AnyContext, account_id: str, field: str) -
 
 async def check_record_reader(context: AnyContext, account_id: str, field: str) -> None:
     """Refuse a user who may not see patients' records in a portal's own store (rule 24)."""
+    # This refuses an inactive account, and a delegate who is not linked to the supervisor in ``on_behalf_of``.
     actor = await resolve_actor(context, account_id, context.message.on_behalf_of, field=field)
     if actor.role.queries == "with_case":
         await _check_training(context, actor)

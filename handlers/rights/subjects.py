@@ -77,7 +77,7 @@ async def _check_account(context: AnyContext, address: str, field: str) -> None:
 
 async def _check_case(context: AnyContext, address: str, field: str) -> None:
     accused_id, accused_email = await conduct.reported_person(context.tx, context.message.case_id)
-    if await is_same_person(context, address, accused_id, accused_email):
+    if await is_same_person(context, address, account_id=accused_id, account_email=accused_email):
         raise Refuse(
             "own_case",
             "You cannot work on a complaint about yourself. Please ask another administrator (rules 20, 25).",

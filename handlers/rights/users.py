@@ -61,21 +61,22 @@ async def resolve_actor(context: AnyContext, account_id: str, on_behalf_of: str 
     if not role.is_delegate:
         if on_behalf_of not in (None, account_id):
             raise Refuse("not_a_delegate", "Only a delegate can act on behalf of another user.", field="on_behalf_of")
-        return Actor(account_id, role, account_id)
+        return Actor(account_id, role, acts_for=account_id)
     if on_behalf_of is None:
         raise Refuse(
             "supervisor_missing",
             "A delegate must specify the supervisor on whose behalf the request is made.",
             field="on_behalf_of",
         )
-    since = await delegates.get_approval_time(context.tx, account_id, on_behalf_of)
-    if since is None:
+    # This is None unless the supervisor has approved a link to this delegate.
+    linked_since = await delegates.get_approval_time(context.tx, account_id, on_behalf_of)
+    if linked_since is None:
         raise Refuse(
             "not_linked",
             "This delegate is not authorized to act on behalf of this supervisor (rules 7, 23).",
             field="on_behalf_of",
         )
-    return Actor(account_id, role, on_behalf_of, since)
+    return Actor(account_id, role, acts_for=on_behalf_of, linked_since=linked_since)
 
 
 async def has_full_access(tx: Transaction, account_id: str, role: Role) -> bool:

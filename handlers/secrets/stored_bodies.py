@@ -24,7 +24,7 @@ def shorten_body(envelope: Envelope) -> Envelope:
     """Return a refused message with only the beginning of its body. It is never replayed."""
     if envelope.sealed_with or len(envelope.body) <= REFUSED_BYTES_MAX:
         return envelope
-    original = OriginalBody(envelope.size, envelope.digest())
+    original = OriginalBody(size=envelope.size, digest=envelope.digest())
     return replace(envelope, body=envelope.body[:REFUSED_BYTES_MAX], whole=original)
 
 
@@ -34,7 +34,8 @@ def seal_body(envelope: Envelope, vault: Vault) -> Envelope:
     This takes 4 ms for each MB, so call it before the transaction begins. Without a key, a body that may contain a
     secret is dropped. Its size and digest are kept.
     """
-    original = OriginalBody(envelope.size, envelope.digest())
+    original = OriginalBody(size=envelope.size, digest=envelope.digest())
+    # A private message type requests an encrypted reply, and its body may name a patient.
     if is_private(envelope.kind):
         return replace(envelope, body=b"", whole=original, sealed_with="")
     if envelope.sealed_with:

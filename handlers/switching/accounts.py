@@ -59,9 +59,9 @@ def find_account_errors(row: ImportedAccount, roles: Roles, today: date) -> list
     if role is None:
         return [
             FieldFault(
-                "role",
-                "not_valid",
-                "is not a known role. Run `pmp roles` to list the roles, and use --columns to map yours",
+                field="role",
+                code="not_valid",
+                text="is not a known role. Run `pmp roles` to list the roles, and use --columns to map yours",
             )
         ]
     errors = _find_missing_essentials(row, role, today)
@@ -73,7 +73,7 @@ def find_account_errors(row: ImportedAccount, roles: Roles, today: date) -> list
         errors["suspended_until"] = "has already passed. Clear the date, or make the account active"
     if (row.suspended_until or row.suspended_for) and row.state == "active":
         errors["state"] = "is active, but suspended_until or suspended_for is filled in"
-    return [FieldFault(name, "not_valid", text) for name, text in errors.items()]
+    return [FieldFault(field=name, code="not_valid", text=text) for name, text in errors.items()]
 
 
 def _find_missing_essentials(row: ImportedAccount, role: Role, today: date) -> dict[str, str]:
@@ -103,7 +103,9 @@ def list_account_warnings(row: ImportedAccount, roles: Roles, today: date) -> li
     warnings = [build_dropped_cell_warning(fault) for fault in impossible]
     for name in missing_fields:
         if name not in already_reported:
-            warnings.append(FieldFault(name, "missing", "is missing, although this role normally requires it"))
+            warnings.append(
+                FieldFault(field=name, code="missing", text="is missing, although this role normally requires it")
+            )
     return warnings
 
 
@@ -116,7 +118,7 @@ def _drop_impossible_values(row: ImportedAccount, today: date) -> tuple[Imported
         reasons["institution_dea_suffix"] = "is a placeholder, not a suffix"
     if is_placeholder(row.middle_name or ""):
         reasons["middle_name"] = _PLACEHOLDER_NAME_TEXT
-    faults = [FieldFault(name, "not_valid", text) for name, text in reasons.items()]
+    faults = [FieldFault(field=name, code="not_valid", text=text) for name, text in reasons.items()]
     cleaned_row = row.model_copy(update=dict.fromkeys(reasons, None)) if reasons else row
     return cleaned_row, faults
 
@@ -127,7 +129,10 @@ async def import_accounts(contexts: Sequence[HandlerContext[ImportAccounts]]) ->
     await numbers.lock(contexts[0].tx)  # No other transaction may give out a license or DEA number in the meantime.
     # The lambda names what a stored row provides, so that messages that are waiting for this account are retried.
     return await store_row_by_row(
-        contexts, _store_account, lambda row: [f"account_id:{row.account_id}"], finish=_find_account_warnings
+        contexts,
+        store=_store_account,
+        provides=lambda row: [f"account_id:{row.account_id}"],
+        finish=_find_account_warnings,
     )
 
 
@@ -145,7 +150,7 @@ async def _find_account_warnings(context: AnyContext, rows: Mapping[int, Importe
         held_kinds = {credential.kind for credential in await credentials.list_for_account(tx, row.account_id)}
         if "csp" in roles.named(account.role).credentials and "csp" not in held_kinds:
             text = _UNMATCHED_LICENSE_TEXT if has_licenses else _UNCHECKED_LICENSE_TEXT
-            yield position, FieldFault("csp_number", "unmatched", text)
+            yield position, FieldFault(field="csp_number", code="unmatched", text=text)
         if row.state in _OPEN_STATES and row.state != account.state:
             yield position, await _describe_state_change(context, row, account.state)
 
@@ -156,7 +161,9 @@ async def _describe_state_change(context: AnyContext, row: ImportedAccount, curr
     # ``CREDENTIAL_CAUSES`` maps each kind of credential to its cause of suspension, and ``CREDENTIAL_NAMES`` to its display name.
     lapsed_names = [CREDENTIAL_NAMES[kind] for kind, cause in CREDENTIAL_CAUSES.items() if cause in suspension_causes]
     reason = f", because its {lapsed_names[0]} is inactive or has expired" if lapsed_names else ""
-    return FieldFault("state", "changed", f"is {row.state}, but the account is {current_state} in this system{reason}")
+    return FieldFault(
+        field="state", code="changed", text=f"is {row.state}, but the account is {current_state} in this system{reason}"
+    )
 
 
 async def _store_account(context: AnyContext, row: ImportedAccount) -> bool:
@@ -180,6 +187,7 @@ async def _store_account(context: AnyContext, row: ImportedAccount) -> bool:
         raise RowRefused("email", "belongs to another open account or registration")
     form = await _build_registration_form(context, row, role)
     approved_at = context.policy.day_begins(row.approved_on)
+    # An institution's DEA number is shared by its prescribers, so it is never one of a person's additional numbers.
     additional_numbers = [number for number in row.further_dea_numbers if number != form.institution_dea_number]
     if is_open:
         await _check_numbers_unused(context, additional_numbers)
@@ -189,6 +197,7 @@ async def _store_account(context: AnyContext, row: ImportedAccount) -> bool:
     for number in additional_numbers:
         await add_dea_number(tx, account_id, number, field="further_dea_numbers")
     if row.trained_on is not None:
+        # ``IMPORT`` is the name that the records show in place of an administrator's.
         await agencies.record_training(tx, account_id, trained_on=row.trained_on, by=IMPORT, now=context.now)
     if row.state != "active":
         await _store_inactive_state(context, row, approved_at)
@@ -207,13 +216,18 @@ async def _check_numbers_unused(context: AnyContext, dea_numbers: Iterable[str])
 async def _store_inactive_state(context: AnyContext, row: ImportedAccount, approved_at: datetime) -> None:
     """Add a suspended or closed state to the account's history, and store the suspension."""
     await record_account_change(
-        context, row.account_id, row.state, ground="other", actor=IMPORT, reason="Imported from the previous system."
+        context,
+        row.account_id,
+        change_type=row.state,
+        ground="other",
+        actor=IMPORT,
+        reason="Imported from the previous system.",
     )
     if row.state == "suspended":
         # Its start is unknown. With today's date, the administrators' digest would report it as news.
         cause = row.suspended_for or "administrator"
         started_at = context.now if cause == "administrator" else approved_at
-        await suspensions.begin(context.tx, row.account_id, cause, until_on=row.suspended_until, now=started_at)
+        await suspensions.begin(context.tx, row.account_id, cause=cause, until_on=row.suspended_until, now=started_at)
 
 
 async def _check_is_repetition(context: AnyContext, row: ImportedAccount, registration: Registration) -> None:
@@ -271,7 +285,7 @@ async def apply_silently(context: Context, held: Iterable[HeldCredential]) -> No
 @handles(ImportDelegates, bulk=True)
 async def import_delegates(contexts: Sequence[HandlerContext[ImportDelegates]]) -> list[Outcome]:
     """Store each link as approved on its old day. The days until the supervisor's next confirmation begin now (rule 23)."""
-    return await store_row_by_row(contexts, _store_link, finish=_find_link_warnings)
+    return await store_row_by_row(contexts, store=_store_link, finish=_find_link_warnings)
 
 
 async def _find_link_warnings(context: AnyContext, rows: Mapping[int, ImportedLink]) -> Warnings:
@@ -283,9 +297,9 @@ async def _find_link_warnings(context: AnyContext, rows: Mapping[int, ImportedLi
                 yield (
                     position,
                     FieldFault(
-                        name,
-                        "not_active",
-                        f"is {account.state} in this system, so this delegate relationship grants no access",
+                        field=name,
+                        code="not_active",
+                        text=f"is {account.state} in this system, so this delegate relationship grants no access",
                     ),
                 )
 

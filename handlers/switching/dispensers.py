@@ -1,6 +1,7 @@
 """Import dispensers from a state's previous system, with their closing days and exemptions (rules 40 to 43, 130).
 
-A dispenser, usually a pharmacy, can have a DEA, an NPI and an NCPDP number. Its key, the field ``Dispenser.dispenser``, is
+A dispenser, usually a pharmacy, can have a DEA number, an NPI, and a number from the National Council for Prescription Drug
+Programs (NCPDP). Its key, the field ``Dispenser.dispenser``, is
 the first of these that it had when it was registered. Its submitters are the broker users that may report for it.
 """
 
@@ -30,7 +31,7 @@ async def import_dispensers(contexts: Sequence[HandlerContext[ImportDispensers]]
         # ``track_contacts`` records in each dispenser's history how the batch changed its contacts.
         async with track_contacts(context, await _find_affected_keys(context)):
             outcomes += await store_row_by_row(
-                [context], _store_dispenser, _list_prerequisites, finish=_warn_of_missing_email
+                [context], store=_store_dispenser, provides=_list_prerequisites, finish=_warn_of_missing_email
             )
     return outcomes
 
@@ -60,7 +61,7 @@ async def _warn_of_missing_email(context: AnyContext, rows: Mapping[int, Importe
             continue
         stored = await dispensers.get(context.tx, _list_numbers(row)[0])
         if stored is not None and not stored.contact_email:
-            yield position, FieldFault("contact_email", "missing", text)
+            yield position, FieldFault(field="contact_email", code="missing", text=text)
 
 
 def _list_numbers(row: ImportedDispenser) -> list[str]:
@@ -82,9 +83,11 @@ async def _store_dispenser(context: AnyContext, row: ImportedDispenser) -> bool:
         is_changed = dispenser != existing or closed_on != details.closed_on
     key = dispenser.dispenser
     if is_changed:
+        # This inserts or updates the dispenser, and reopens it if it was closed. ``seq`` is the batch's message number.
         await dispensers.register_dispenser(tx, dispenser, on=context.today, seq=context.seq)
         if closed_on is not None:
             await dispensers.close(tx, key, closed_on=closed_on, today=context.today)
+    # An exemption is a period in which the dispenser need not report, and ``row.exemption`` is its reason.
     if row.exemption and row.exempt_from_on and not _has_exemption(dispenser, row.exemption, row.exempt_from_on):
         await dispensers.exempt(
             tx, key, reason=row.exemption, from_on=row.exempt_from_on, to_on=row.exempt_to_on, seq=context.seq

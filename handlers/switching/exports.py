@@ -138,6 +138,8 @@ async def _export_account(tx: Transaction, row: Row, policy: Policy) -> list[str
     values["employer_name"] = row["facility"] or values.get("employer_name")
 
     # Current numbers are stored without punctuation. The form's spelling is kept as long as it is the same number.
+    # The keys are the kinds of credential: ``dea``, ``license``, and ``csp`` for the state's controlled substance
+    # registration.
     current_numbers = await exports.load_credential_numbers(tx, account_id)
     for credential, number in current_numbers.items():
         field = f"{credential}_number"
@@ -151,6 +153,7 @@ async def _export_account(tx: Transaction, row: Row, policy: Policy) -> list[str
 
     if row["state"] == "suspended":
         values["suspended_for"], values["suspended_until"] = await exports.load_suspension(tx, account_id)
+    # These are the identity documents, each under the name of its field in the row.
     documents = await exports.load_documents(tx, account_id)
     for name, document in documents.items():
         document_fields = {field: document[field] for field in ImportedDocument.model_fields}

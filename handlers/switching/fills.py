@@ -123,7 +123,15 @@ class _RowReader:
         self._ledger = ledger  # It collects the validation errors.
         self._is_old_version = message.version == OLD_VERSION
         # A frame describes a file. There is none here, so only the delimiters and the encoding matter.
-        frame = Frame(b"", 0, 0, 0, message.separator, message.terminator, UTF_8)
+        frame = Frame(
+            body=b"",
+            start=0,
+            tail_at=0,
+            end=0,
+            separator=message.separator,
+            terminator=message.terminator,
+            encoding=UTF_8,
+        )
         self._reader = RecordReader(frame, "4.2" if self._is_old_version else message.version, rules, self._ledger)
         self._escapes = Escapes(message.separator, message.terminator)
         self._required_prefixes = [f"{name}{message.separator}" for name in ("PHA", "PAT", "DSP")]
@@ -166,9 +174,10 @@ class _RowReader:
                 raise RowRefused(
                     "", "After DSP, a row can have only one PRE segment, one AIR segment, and CDI segments"
                 )
-        pre = pre or f"PRE{self._message.separator}"
+        pre = pre or f"PRE{self._message.separator}"  # A missing prescriber is read as an empty segment.
 
         patient = _flag_placeholder_names(self._reader.patient(pat, position))
+        # The reader validates the segments, and puts any errors into the record instead of raising them.
         record = self._reader.record(self._pharmacy_by_segment[pha], patient, (dsp, pre, cdi, air), position)
         if self._is_old_version:
             record = _convert_from_old_version(record)
@@ -256,6 +265,7 @@ async def _store_batch(context: HandlerContext[ImportFills, ParsedFills]) -> Out
         contents = _flag_contents(run, checks, registrations[run.pharmacy], context.message.exemptions)
         rows += _build_rows(run, contents, dispenser=numbers[run.pharmacy][0])
     tally = await _store_rows(context, rows)
+    # Searches can then find the patients at once, before the background projection has indexed their records.
     await unprojected_patients.add(context.tx, batch.patients, seq=context.seq)
 
     contact_details = [
@@ -350,9 +360,8 @@ def _flag_contents(
             flag = EXEMPT + exemption
         warnings = content.warnings
         if findings:
-            check_ids = (
-                finding.check.partition(".")[0] for finding in findings
-            )  # The part after a dot names a variant.
+            # The part of a check's ID after a dot names a variant, and is not stored.
+            check_ids = (finding.check.partition(".")[0] for finding in findings)
             warnings = " ".join((warnings, *check_ids)).strip()
         flags = f"{IMPORTED} {flag}" if flag and flag != LATE else IMPORTED
         yield copy_with_flags(content, flags, warnings)

@@ -58,6 +58,7 @@ async def load_todays_invitees(context: Context, limit: int = INVITATIONS_MAX) -
     head_of_queue = await invitations.load_next_invitees(context.tx, limit=1)
     if not head_of_queue:
         return None
+    # Every entry of the queue has the same ``per_day``, which the operator chose when filling it.
     daily_limit = head_of_queue[0].per_day
     while True:
         invited_today = await invitations.count_invited(context.tx, context.today)

@@ -65,9 +65,11 @@ class KeyConflicts:
         row = self.rows[index]
         if row.status != "new" or not self._is_same_extract(row.content, last_message):
             return True
+        # The stored versions of the fill come newest first.
         current, *superseded = await imports.load_fill_versions(self.tx, row.content)
         conflict = _describe_conflict(row.content, current)
         if conflict is None:
+            # A ``RefusedRow`` is only a position, a column and a text, so it also serves as a warning about an accepted row.
             self.warnings.append(RefusedRow(row=row.position, field=_COLUMN, text=_OTHER_DETAILS))
             return True
         # When an extract is imported again, a row meets the revision that followed it. That is no conflict.

@@ -32,7 +32,7 @@ Exports of releases up to 0.4.0 contain it as a date.
 @handles(ImportLicenses, bulk=True)
 async def import_licenses(contexts: Sequence[HandlerContext[ImportLicenses]]) -> list[Outcome]:
     """Store the status of each registration, and apply it to the accounts that need it."""
-    return await store_row_by_row(contexts, _store_license, finish=_apply_to_accounts)
+    return await store_row_by_row(contexts, store=_store_license, finish=_apply_to_accounts)
 
 
 async def _apply_to_accounts(context: AnyContext, rows: Mapping[int, ImportedLicense]) -> Warnings:
@@ -46,22 +46,25 @@ async def _apply_to_accounts(context: AnyContext, rows: Mapping[int, ImportedLic
             await apply_silently(context, [credential])
             after = await accounts.get(tx, credential.account_id)
             if before and after and before.state != after.state:
-                number = await credentials.get_number(tx, credential.account_id, "csp")
+                number = await credentials.get_number(tx, credential.account_id, kind="csp")
                 position = position_by_number[credentials.match_key("csp", number or "")]
                 yield position, _describe_state_change(rows[position], is_suspended=after.state == "suspended")
 
 
 def _describe_state_change(row: ImportedLicense, *, is_suspended: bool) -> FieldFault:
     if not is_suspended:
-        return FieldFault("status", "changed", "is active, so the import reinstated the account with this number")
+        return FieldFault(
+            field="status", code="changed", text="is active, so the import reinstated the account with this number"
+        )
     consequence = "so the import suspended the account with this number"
     if row.status == "active":
-        return FieldFault("expires_on", "changed", f"has passed, {consequence}")
-    return FieldFault("status", "changed", f"is {row.status}, {consequence}")
+        return FieldFault(field="expires_on", code="changed", text=f"has passed, {consequence}")
+    return FieldFault(field="status", code="changed", text=f"is {row.status}, {consequence}")
 
 
 async def _store_license(context: AnyContext, row: ImportedLicense) -> bool:
     """Store the status of one registration. Return False if that changes nothing."""
+    # ``as_of`` is when the status was true. ``lapses_on`` is the first day on which the registration is not valid.
     as_of = min(row.as_of or UNDATED, context.now)
     reported_on = context.policy.local_date(context.now if as_of == UNDATED else as_of)
     status = CredentialStatus(
@@ -77,6 +80,7 @@ async def _store_license(context: AnyContext, row: ImportedLicense) -> bool:
     stored = await imports.csp_status(context.tx, row.csp_number)
     if stored is not None and _adds_nothing(status, stored):
         return False
+    # This returns how many statuses were stored. It skips one that is older than the stored status.
     return await credentials.store_all(context.tx, [status], context.seq) > 0
 
 

@@ -25,7 +25,7 @@ from store.switching import imports
 @handles(ImportReviews, bulk=True)
 async def import_reviews(contexts: Sequence[HandlerContext[ImportReviews]]) -> list[Outcome]:
     """Store each review for its prescriber, whatever has become of the account or the link since."""
-    return await store_row_by_row(contexts, _store_review)
+    return await store_row_by_row(contexts, store=_store_review)
 
 
 async def _store_review(context: AnyContext, row: ImportedReview) -> bool:
@@ -34,6 +34,7 @@ async def _store_review(context: AnyContext, row: ImportedReview) -> bool:
     prescriber_id = await _find_prescriber_id(context, row)
     if row.reviewed_at > context.now:
         raise RowRefused("reviewed_at", "is in the future")
+    # ``row.patient`` has the name, birth date and sex, from which the key is computed.
     patient = await resolve_patient(tx, NamedPatient(facts=row.patient))
     reviewed_on = context.policy.local_date(row.reviewed_at)
     is_stored = await imports.has_review(
@@ -47,6 +48,7 @@ async def _store_review(context: AnyContext, row: ImportedReview) -> bool:
     )
     if is_stored:
         return False
+    # These are the prescriber's DEA numbers and NPI, by which pharmacies identify them.
     prescriber_numbers = await reviews.load_prescriber_numbers(tx, prescriber_id)
     # The same person may have fills under a second key, with or without a known sex. The review counts for those too.
     alternate_key = await find_alternate_key(tx, build_person(row.patient))
