@@ -124,4 +124,4 @@ async def audit_heads(context: DigestContext) -> SectionRows:
         return SectionRows()
     is_monday = context.today.isoweekday() == 1
     pending_count = len(heads) if is_monday else 0  # The digest is sent only if some section has a count.
-    return first_rows([DigestEntry(audit.format_heads(heads))], pending_count)
+    return first_rows([DigestEntry(audit.format_heads(heads))], number=pending_count)
