@@ -62,7 +62,7 @@ class Action:
         states: the states of a row in which the action is possible.
         only_if_named: the states that ``--all-matching`` includes only if the operator names them.
         read: return one row.
-        write: act on one row; return False if its state does not allow it.
+        write: change one row, given its number (``no``) and the reason (``why``). Return False if its state does not allow it.
     """
 
     name: str
@@ -103,19 +103,44 @@ class Action:
                 yield result
 
 
+def as_action_writer(change_row: Callable[..., Awaitable[bool]]) -> Callable[..., Awaitable[bool]]:
+    """Adapt a store function to the keywords with which an ``Action`` calls its ``write``."""
+
+    async def write(tx: Transaction, *, no: int, why: str, **arguments: object) -> bool:
+        return await change_row(tx, row_number=no, reason=why, **arguments)
+
+    return write
+
+
 REPLAY = Action(
-    "replay", states=frozenset({"open"}), only_if_named=frozenset(), read=dead_letters.get, write=dead_letters.replay
+    "replay",
+    states=frozenset({"open"}),
+    only_if_named=frozenset(),
+    read=dead_letters.get,
+    write=as_action_writer(dead_letters.replay),
 )
 DISCARD = Action(
-    "discard", states=frozenset({"open"}), only_if_named=frozenset(), read=dead_letters.get, write=dead_letters.discard
+    "discard",
+    states=frozenset({"open"}),
+    only_if_named=frozenset(),
+    read=dead_letters.get,
+    write=as_action_writer(dead_letters.discard),
 )
 # A held email may have arrived, and a second one could do harm.
 SEND_AGAIN = Action(
-    "release", states=outbox.RELEASABLE, only_if_named=frozenset({"held"}), read=outbox.get, write=outbox.release
+    "release",
+    states=outbox.RELEASABLE,
+    only_if_named=frozenset({"held"}),
+    read=outbox.get,
+    write=as_action_writer(outbox.release),
 )
 # A due message only waits for its turn.
 NEVER_SEND = Action(
-    "discard", states=outbox.DISCARDABLE, only_if_named=frozenset({"due"}), read=outbox.get, write=outbox.discard
+    "discard",
+    states=outbox.DISCARDABLE,
+    only_if_named=frozenset({"due"}),
+    read=outbox.get,
+    write=as_action_writer(outbox.discard),
 )
 
 

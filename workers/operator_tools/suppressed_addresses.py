@@ -19,14 +19,14 @@ from store.messaging import bounces
 from store.messaging.bounces import SuppressedAddress
 from store.messaging.message_search import Search, WrongFilter
 from workers.operator_tools.message_filters import parse_filters
-from workers.operator_tools.operator_actions import Action
+from workers.operator_tools.operator_actions import Action, as_action_writer
 
 RESTORE: Final = Action(
     "restore",
     states=frozenset({"bounced"}),
     only_if_named=frozenset(),
     read=bounces.get,
-    write=bounces.restore_for_operator,
+    write=as_action_writer(bounces.restore_for_operator),
 )
 _DOUBTFUL: Final = "doubtful"
 _STATUS = re.compile(rf"[245](\.[0-9]{{1,3}}){{0,2}}|{_DOUBTFUL}")
