@@ -46,6 +46,7 @@ def _describe_upper_bound(assessment: Assessment, report: HistoryReport, thresho
         )
     if assessment.rule == "opioid_with_benzodiazepine":
         return "No days with both an opioid and a benzodiazepine."
+    # The remaining indicator is the daily dose. A fill is a dispensed prescription.
     opioids = [fill for fill in report.fills if fill.drug_class == "opioid"]
     if not opioids and not assessment.highest:
         return "No opioid fills."

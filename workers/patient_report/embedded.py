@@ -33,6 +33,7 @@ def report_article(answer: HistoryAnswer, *, add_form: str = "", zone: tzinfo | 
     assert report is not None, "the caller shows other answers itself"
     if zone is not None:
         report = with_time_zone(report, zone)
+    # In the templates, ``v`` is the view model and ``r`` the report. ``answer.persons`` are the similar patients.
     variables = {"v": build_view(report, answer.persons), "r": report, "animal": answer.animal, "add_form": add_form}
     return _ARTICLE.format(_render("heading.html", **variables), _render("content.html", **variables))
 

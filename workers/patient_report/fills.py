@@ -70,6 +70,7 @@ def has_known_end(fill: Fill) -> bool:
 
 def latest_possible_end(fill: Fill) -> date:
     """Return the last day on which the patient may still use a fill."""
+    # ``UNKNOWN_DAYS_MAX`` is the longest supply that is assumed if none was reported.
     days = fill.days_supply if has_days(fill) else UNKNOWN_DAYS_MAX
     return fill.ends_on if has_known_end(fill) else fill.starts_on + timedelta(days=days - 1)
 
@@ -113,6 +114,7 @@ def describe_product_type(fill: Fill) -> str:
 
 def describe_daily_dose(fills: Sequence[Fill], *, per: str = "/day") -> str:
     """Return the total dose, such as "4 mg/day", of concurrent fills of one product. A mixture names its ingredients."""
+    # U+00A0, below, is a no-break space. ``readable`` converts a name in capitals to title case.
     totals = _sum_daily_doses(fills)
     if not totals:  # Reports of earlier releases have only ``mg_per_day``, for buprenorphine.
         milligrams = [fill.mg_per_day for fill in fills if fill.mg_per_day is not None]
@@ -143,12 +145,12 @@ def describe_early_refill(fill: Fill) -> str:
 
     The second number is the surplus from all early refills so far. It is omitted if it adds nothing.
     """
-    early = fill.days_early or 0
-    saved = fill.days_saved or 0
-    surplus = f"{saved}-day cumulative surplus"
-    if not early:
-        return surplus if saved else ""
-    return f"{count(early, 'day')} early" + (f", {surplus}" if saved > early else "")
+    days_early = fill.days_early or 0
+    surplus_days = fill.days_saved or 0
+    surplus = f"{surplus_days}-day cumulative surplus"
+    if not days_early:
+        return surplus if surplus_days else ""
+    return f"{count(days_early, 'day')} early" + (f", {surplus}" if surplus_days > days_early else "")
 
 
 def describe_duplicate(fill: Fill) -> str:

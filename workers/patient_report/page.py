@@ -119,11 +119,13 @@ def describe_differences(person: ListedPerson, criteria: Criteria) -> str:
     labels = {"first_name": "first name", "last_name": "last name", "date_of_birth": "date of birth"}
     differing = []
     for name, label in labels.items():
+        # ``letters_of`` ignores case, accents, punctuation and spaces.
         if letters_of(str(getattr(person, name))) != letters_of(str(getattr(criteria, name))):
             differing.append(label)
     if differing:
         return join_with_and(differing)
-    # With a ``likeness``, ``differs`` compares the candidate with another candidate instead of with the search.
+    # ``differs`` names the attributes that differ from the search. If ``likeness`` (the strength of a match with another
+    # candidate) is set, it refers to that candidate instead.
     if person.differs and not person.likeness:
         return join_with_and([wording.attribute_label(name) for name in person.differs])
     return join_with_and(["middle name, sex or ZIP code" if person.animal_name is None else "animal or owner"])

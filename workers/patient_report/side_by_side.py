@@ -48,6 +48,7 @@ def compare_persons(proposal: Proposal) -> list[ComparisonRow]:
         values = [list(filter(None, read_values(person))) for person in persons]
         texts = [", ".join(person_values) for person_values in values]
         rows.append(ComparisonRow(attribute_label(name), texts, _compare_values(name, values, proposal.evidence)))
+    # An identity number is the number of an ID, such as a driver's license.
     if verdict := _compare_identity_numbers(proposal.evidence):
         rows.append(ComparisonRow(attribute_label("identity number"), ["not shown"] * len(persons), verdict))
     other_names = [_list_other_names(person) for person in persons]

@@ -3,6 +3,8 @@
 A *fill* is a dispensed prescription. It is drawn as a bar from ``starts_on`` to ``ends_on``, labeled with its number in
 the report (``no``). Opioid doses are in morphine milligram equivalents (MME). Horizontal positions are percentages of
 the chart's width, and vertical ones are pixels.
+
+A ``Label`` is a text at ``share`` percent of the width. Its ``anchor`` is the point of the text that lies there.
 """
 
 from __future__ import annotations
@@ -91,14 +93,18 @@ class Scale:
         """Return "today", the years, and below them the months."""
         top_line = []
         if today <= self.last:
-            top_line.append(Label("today", self.at(today + DAY), "end", _YEAR_LABEL_Y).inside())
+            top_line.append(Label("today", share=self.at(today + DAY), anchor="end", y=_YEAR_LABEL_Y).inside())
         # Earlier labels win if space is short, so the partial first year and month come last.
         first_day, *new_years_days = self.years(self.last)
         for day in (*new_years_days, first_day):
-            top_line.append(Label(str(day.year), self.at(day), "start", _YEAR_LABEL_Y))
-        months = [Label(month_abbr[day.month], self.at(day), "start", _MONTH_LABEL_Y) for day in self.months()]
+            top_line.append(Label(str(day.year), share=self.at(day), anchor="start", y=_YEAR_LABEL_Y))
+        months = [
+            Label(month_abbr[day.month], share=self.at(day), anchor="start", y=_MONTH_LABEL_Y) for day in self.months()
+        ]
         if self.first.day != 1:
-            months.append(Label(format_date(self.first, short=True, year=False), 0, "start", _MONTH_LABEL_Y))
+            months.append(
+                Label(format_date(self.first, short=True, year=False), share=0, anchor="start", y=_MONTH_LABEL_Y)
+            )
         return place_labels(top_line) + place_labels(months)
 
 
@@ -201,9 +207,11 @@ def build_mme_steps(fills: Sequence[Fill], scale: Scale) -> list[MmeStep]:
     """Return the daily amount of opioids as stretches of equal height."""
     fills_by_day: dict[date, list[Fill]] = {day: [] for day in _list_days(scale.first, scale.last)}
     for fill in fills:
+        # A drug that could not be identified may be an opioid.
         if fill.drug_class == "opioid" or fill.is_unknown:
             for day in _list_days(max(fill.starts_on, scale.first), min(latest_possible_end(fill), scale.last)):
                 fills_by_day[day].append(fill)
+    # A repeat is the second record of a fill that may have been reported twice. It must not double the dose.
     repeats = find_repeat_numbers(fills)
     levels = {day: _sum_daily_mme(select_counted_fills(day_fills, repeats)) for day, day_fills in fills_by_day.items()}
     steps = []
@@ -256,6 +264,7 @@ def _place_bar_label(row_fills: Sequence[Fill], index: int, scale: Scale, y: int
     fill = row_fills[index]
     is_last = index == len(row_fills) - 1
     is_next_to_last = index == len(row_fills) - 2
+    # A question mark shows that the days' supply is unknown or questionable, so the fill may last longer.
     text = str(fill.no) if has_known_end(fill) else f"{fill.no}?"
     left = scale.at(fill.starts_on)
     right = scale.at(fill.ends_on + DAY)
@@ -264,12 +273,12 @@ def _place_bar_label(row_fills: Sequence[Fill], index: int, scale: Scale, y: int
     if is_next_to_last:
         right_limit = (right + right_limit) / 2
     candidates = [
-        Label(text, (left + right) / 2, "middle", y).between(left, right),
-        Label(text, right, "start", y).between(right, right_limit),
+        Label(text, share=(left + right) / 2, anchor="middle", y=y).between(left, right),
+        Label(text, share=right, anchor="start", y=y).between(right, right_limit),
     ]
     if is_last:
         left_limit = (scale.at(row_fills[index - 1].ends_on + DAY) + left) / 2 if index else 0
-        candidates.append(Label(text, left, "end", y).between(left_limit, left))
+        candidates.append(Label(text, share=left, anchor="end", y=y).between(left_limit, left))
     return min(filter(None, candidates), key=lambda label: label.needs, default=None)
 
 

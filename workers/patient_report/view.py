@@ -218,6 +218,7 @@ class View:
         rows_by_product: dict[tuple[object, ...], list[tuple[Row, date]]] = defaultdict(list)
         refills_by_product: dict[tuple[object, ...], list[Row]] = defaultdict(list)
         for row in ordered_rows:
+            # Without a reported days' supply, it is unknown whether a fill is active.
             if has_days(row.fill) and row.fill.starts_on <= self.today <= row.fill.ends_on:
                 refills = _take_consecutive_refills(row.fill, future_rows)
                 last_row = refills[-1] if refills else row
@@ -226,6 +227,7 @@ class View:
                 refills_by_product[product] += refills
 
         current_fills = [row.fill for rows in rows_by_product.values() for row, _ in rows]
+        # A fill that may have been reported twice (a repeat) counts toward the dose only once.
         counted_fills = select_counted_fills(current_fills, find_repeat_numbers(self.report.fills))
         uncounted = {fill.no for fill in current_fills} - {fill.no for fill in counted_fills}
         drugs = [ActiveDrug(rows, refills_by_product[product], uncounted) for product, rows in rows_by_product.items()]
@@ -373,6 +375,7 @@ class View:
         has_opioid = any(drug.fill.drug_class == "opioid" for drug in active)
         is_mixed = has_opioid and any(drug.fill.is_sedative for drug in active)
         is_doubled = any(len(drug.rows) > 1 for drug in active)
+        # The report's ``facts`` are observations that no indicator covers, such as several sedatives at once.
         is_doubtful = self.cautions or self.late or self.may_be_active or self.report.facts
         return self.is_current and not (is_doubtful or self.findings or is_mixed or is_doubled)
 
@@ -407,6 +410,7 @@ def build_view(report: HistoryReport, listed: Sequence[ListedPerson] = ()) -> Vi
     period = report.period
     has_overlap = any(indicator.rule == "opioid_with_benzodiazepine" for indicator in report.indicators or ())
     overlaps = find_overlaps(report.fills, today) if has_overlap else []
+    # ``fill.prescriber`` and ``fill.pharmacy`` are keys of these two mappings.
     prescribers = {prescriber.no: prescriber for prescriber in report.prescribers}
     pharmacies = {pharmacy.no: pharmacy for pharmacy in report.pharmacies}
     rows = [
@@ -416,7 +420,7 @@ def build_view(report: HistoryReport, listed: Sequence[ListedPerson] = ()) -> Vi
     drugs = [fill for fill in report.fills if not fill.is_device]  # A device is a diabetes supply.
     active_until = [fill.ends_on for fill in drugs if fill.ends_on >= today and period.to_on >= today]
     last_supply_day = max([period.to_on, *active_until])
-    scale = Scale(period.from_on, min(last_supply_day, period.to_on + _FUTURE_DAYS_MAX * DAY))
+    scale = Scale(first=period.from_on, last=min(last_supply_day, period.to_on + _FUTURE_DAYS_MAX * DAY))
     return View(
         report=report,
         today=today,
@@ -434,7 +438,7 @@ def build_view(report: HistoryReport, listed: Sequence[ListedPerson] = ()) -> Vi
 
 
 def _product_key(fill: Fill) -> tuple[object, ...]:
-    """Return a key that is equal for fills of one product. Unknown drugs and compounds differ only by their NDC."""
+    """Return a key that is equal for fills of one product. Unknown drugs and compounds differ only by drug code (NDC)."""
     ndc = fill.ndc if fill.is_unknown or fill.is_compound else ""
     return fill.drug, fill.strength, fill.form, fill.route, ndc, is_treatment_methadone(fill)
 

@@ -79,8 +79,9 @@ def with_time_zone(report: HistoryReport, zone: tzinfo) -> HistoryReport:
     made_at = report.made_at.astimezone(zone)
     if made_at.utcoffset() != report.made_at.utcoffset():
         return report  # It was generated in another zone, and converting it could change the day that it calls "today".
+    # ``made_at`` is when the report was generated, and it includes the records received until ``complete_to``.
     updates: dict[str, object] = {"made_at": made_at, "complete_to": report.complete_to.astimezone(zone)}
-    if report.access:
+    if report.access:  # The log of who has viewed the records.
         updates["access"] = tuple(entry.model_copy(update={"at": entry.at.astimezone(zone)}) for entry in report.access)
     return report.model_copy(update=updates)
 
@@ -95,7 +96,7 @@ def format_period(first: date, last: date, today: date) -> str:
 
 
 def count(number: int, singular: str, plural: str = "") -> str:
-    """Return "1 day" or "2 days", with a no-break space. ``singular`` is the singular, and ``plural`` an irregular plural."""
+    """Return "1 day" or "2 days", with a no-break space. ``plural`` is needed only if it is irregular."""
     return format_count(number, singular, plural).replace(" ", "\u00a0", 1)
 
 

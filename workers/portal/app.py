@@ -8,6 +8,10 @@ A posted form is *stale* if the user signed in or out after it was shown. A stal
 saved as an *unsent form* and is shown again when its author returns to the page. The result of every POST is cached and
 reached by a redirect (Post/Redirect/Get). Inputs that begin with an underscore, such as ``_form`` (the form's name),
 belong to the portal.
+
+``site`` holds what all requests share: the settings, the RabbitMQ connection and the clock. ``context.visitor`` is the
+signed-in user or None, ``context.secret`` is the secret in the session cookie, and ``context.posted.texts`` are the
+posted text inputs.
 """
 
 from __future__ import annotations
@@ -74,7 +78,7 @@ _FORM_SAVED: Final = (
 def portal_app(site: Site) -> Starlette:
     """Return the application of the portal."""
     per_minute = site.settings.forms_per_minute
-    rate_limit = RateLimit(per_minute / 60, per_minute)
+    rate_limit = RateLimit(per_second=per_minute / 60, burst=per_minute)
     routes = [
         Route(page.path, partial(_handle_request, site, rate_limit, page), methods=["GET", "POST"])
         for page in all_pages()
@@ -85,12 +89,14 @@ def portal_app(site: Site) -> Starlette:
 
     routes.append(Route("/report.css", lambda _: Response(embedded.stylesheet(), media_type="text/css")))
     routes.append(stylesheet_route("workers.portal", "static/portal.css"))
+    # These are the electronic health record systems (EHRs) that may open the portal from a chart.
     if site.settings.ehrs:
         from workers.portal.launch.routes import launch_routes  # noqa: PLC0415 - it needs the extra `oidc`
 
         routes += launch_routes(site)
     return Starlette(
         routes=[*routes, Mount("/static", StaticFiles(packages=[("workers.portal", "static")]))],
+        # ``Guard`` checks the host name and adds the security headers. ``what`` is the name of this server.
         middleware=[Middleware(Guard, url=site.settings.url, what="portal", health_path="/health")],
         exception_handlers={HTTPException: no_such_page},
     )
@@ -112,13 +118,13 @@ async def _handle_request(site: Site, rate_limit: RateLimit, page: Page, request
     except Invalid:  # A value from the URL is invalid. Forms catch the errors of their own values.
         response = _render_error(context, 404)
     except Refused as refused:  # The workers rejected a message, or could not process it.
-        status = 403 if refused.answer.status == "refused" else 503
+        status = 403 if refused.answer.status == "refused" else 503  # Otherwise it failed or was deferred.
         response = _render_error(
             context, status, ("We could not complete your request", wording.describe_refusal(refused.answer))
         )
     except Malformed:  # The message is larger than the workers or RabbitMQ accept.
         response = _render_error(context, 413)
-    except (Transient, Misconfigured, NotAuthorised) as error:
+    except (Transient, Misconfigured, NotAuthorised) as error:  # RabbitMQ or the workers cannot be used.
         log.warning("workers_not_reached", error=type(error).__name__, reason=str(error))
         title_and_text = ("Your form was not submitted", wording.UNAVAILABLE_MESSAGE) if context.posted.texts else None
         response = _render_error(context, 503, title_and_text)
@@ -252,7 +258,7 @@ def _find_prerequisite(context: RequestContext, page: Page) -> str | None:
     user = context.visitor
     if user is None:
         return None if page.admits(None) else "/sign-in"
-    if page.is_gated and user.factor == "needed":
+    if page.is_gated and user.factor == "needed":  # MFA is required, but is not set up yet.
         return "/account/factor"
     if page.is_gated and user.terms_to_accept:
         return f"/terms/{quote(user.terms_to_accept, safe='')}"

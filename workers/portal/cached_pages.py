@@ -4,6 +4,9 @@ The response to a form is stored in the session cache, which is encrypted with t
 browser is redirected to a URL with the cached page's ID, so Back and reload never post the form again. Each form has a
 random ID in its hidden input ``_id``, from which the IDs of its messages are derived, so that a double click takes
 effect once.
+
+``context.visitor`` is the signed-in user or None, and ``context.site`` holds the settings and the clock that all
+requests share.
 """
 
 from __future__ import annotations
@@ -91,9 +94,10 @@ async def cache_and_redirect(context: RequestContext, response: Response) -> Res
         kept_at=context.site.clock().timestamp(),
     )
     # A sign-in or sign-out changes the secret, so use the one that the browser will send next.
-    cache = SessionCache(context.site, context.next_secret, "pages")
+    cache = SessionCache(context.site, context.next_secret, topic="pages")
     page_id = secrets.token_hex(12)
     is_signed_in = context.visitor is not None
+    # ``is_of_user`` selects the disk quota: signed-in users have a larger one than anonymous visitors.
     if not await cache.put(f"page {page_id}", page.model_dump_json().encode(), is_of_user=is_signed_in):
         return response
     separator = "&" if "?" in page.address else "?"
@@ -126,7 +130,7 @@ async def delete_pages(context: RequestContext) -> None:
 
 
 def _open_page_cache(context: RequestContext) -> SessionCache:
-    return SessionCache(context.site, context.secret, "pages")
+    return SessionCache(context.site, context.secret, topic="pages")
 
 
 def _standing(user: SignedIn | None) -> frozenset[str]:

@@ -69,6 +69,7 @@ def check_folder(folder: Path) -> FolderHealth:
         if not is_full(folder):
             folder.mkdir(mode=0o700, parents=True, exist_ok=True)
             if shutil.disk_usage(folder).free >= BYTES_MAX:
+                # The description is None unless the disk is nearly full.
                 return FolderHealth(can_keep=True, disk_fault=describe_nearly_full(folder, description))
     except OSError as error:
         message = f"The folder {folder} (PMP_PORTAL_DOCUMENTS) cannot be used: {error.strerror}."

@@ -221,7 +221,7 @@ class Date(Field):
         else:
             raise Mistake("Enter a month, a day and a four-digit year, such as 4 28 1986.")
         year, month, day = parsed
-        if year < FIRST_YEAR:
+        if year < FIRST_YEAR:  # The earliest year that a message accepts.
             raise Mistake("Enter a valid date. Check the year.")
         try:
             return date(year, month, day)

@@ -62,23 +62,33 @@ def build_records(reported: Values, fill: Values) -> list[Values]:
 def write_file(dispenser: str, records: Sequence[Values], *, number: str, made_at: datetime) -> bytes:
     """Return a file with the records of one dispenser. ``number`` is the file's transaction control number."""
     if npi_is_valid(dispenser):
-        id_field = "PHA01"
+        id_field = "PHA01"  # The National Provider Identifier (NPI).
     elif ncpdp_is_valid(dispenser):
-        id_field = "PHA02"
+        id_field = "PHA02"  # The pharmacy's ID from the National Council for Prescription Drug Programs (NCPDP).
     else:
-        id_field = "PHA03"  # The DEA number.
+        id_field = "PHA03"  # The Drug Enforcement Administration (DEA) number.
     # PHA has no name, because it would replace the phone number and address from the pharmacy's own files.
     pharmacy_block = [_format_segment("PHA", {id_field: dispenser})]
     pharmacy_block += [_format_segment(name, record) for record in records for name in ("PAT", "DSP", "PRE")]
     made_on, made_time = f"{made_at.astimezone(UTC):%Y%m%d %H%M%SZ}".split()
+    header_fields = (
+        VERSION,  # The version of ASAP.
+        number,
+        _SEND_TRANSACTION,
+        "",  # The optional response ID.
+        made_on,
+        made_time,
+        _PRODUCTION_FILE,
+        "",  # The optional routing number.
+        _TERMINATOR,  # The last field declares the terminator, so the header ends with two of them.
+    )
     segments = [
-        _SEPARATOR.join(
-            ("TH", VERSION, number, _SEND_TRANSACTION, "", made_on, made_time, _PRODUCTION_FILE, "", _TERMINATOR)
-        ),
-        _format_segment("IS", {"IS01": dispenser, "IS02": "Web form"}),
+        _SEPARATOR.join(("TH", *header_fields)),
+        _format_segment("IS", {"IS01": dispenser, "IS02": "Web form"}),  # The sender's ID and name.
         *pharmacy_block,
         _format_segment("TP", {"TP01": str(len(pharmacy_block) + 1)}),
     ]
+    # Each trailer's count includes the trailer itself.
     segments.append(_format_segment("TT", {"TT01": number, "TT02": str(len(segments) + 1)}))
     return "".join(f"{segment}{_TERMINATOR}\n" for segment in segments).encode()
 
@@ -90,7 +100,7 @@ def _normalize_key(values: Values) -> list[str]:
 
 
 def parse_typed_ndc(text: str) -> str:
-    """Return a label's NDC as 11 digits. Other text, such as ten digits without hyphens, is left for check R09 to reject."""
+    """Return a label's NDC as 11 digits. Other text, such as ten digits without hyphens, is left for the back end to reject."""
     return normalize_ndc(_NDC_GAP.sub("-", text.upper().removeprefix("NDC").lstrip(" :#"))) or text
 
 

@@ -51,6 +51,7 @@ class Form:
         self.name = name
         self.is_dangerous = is_dangerous
         self.fields = {field.name: field for field in _flatten_groups(parts)}
+        # ``visit.posted`` is this request's form data. ``visit.unsent`` is input that an earlier request saved.
         self.is_posted = visit.posted.get("_form") == name
         self.values: dict[str, Any] = {}
         """The value of each field by its name. None if it is empty."""
@@ -123,12 +124,12 @@ class Form:
             return None
         try:
             return await self._context.send(model, **self.message_fields() | more)
-        except Invalid as error:
+        except Invalid as error:  # Local validation failed, so nothing was sent.
             for fault in error.faults:
                 self._assign_error(fault.field, fault.code, fault.text)
         except Refused as refused:
             self.show_refusal(refused.answer)
-        except Transient as error:
+        except Transient as error:  # RabbitMQ is unavailable, or the reply did not arrive in time.
             self.is_unanswered = isinstance(error, Unanswered)
             self.id = self._context.posted.get("_id")  # The message may have arrived, so a retry must reuse its ID.
             self._context.status = 503

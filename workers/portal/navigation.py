@@ -56,6 +56,7 @@ def list_menu_links(user: SignedIn | None) -> list[tuple[str, str]]:
     is_applicant = user.holder == "applicant"  # The user has no account yet, so the ID is that of a registration.
     if is_applicant and "registration" in user.rights:
         links.insert(0, ("My registration", f"/registrations/{user.id}"))
+    # Users with the permission "reviews" have the link "Clinical alerts" instead.
     if "search" in user.rights and "reviews" not in user.rights:
         links.append(("Patient alerts", "/alerts/posted"))
     if {"search", "supervise", "cases"} & set(user.rights):

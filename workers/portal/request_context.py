@@ -4,6 +4,8 @@ The portal has no database. It sends messages through RabbitMQ to the back end (
 ``Answer``. A *list* is a named, paginated query of the back end. A *notice* is a flash message for the next page. All
 tokens and keys are derived from two cookie secrets: one for the session, and one that identifies the browser across
 sessions.
+
+A secret's ``lock`` and ``unlock`` encrypt and decrypt a text, and ``derive`` computes a key for one purpose.
 """
 
 from __future__ import annotations
@@ -67,6 +69,7 @@ class RequestContext:
     """The context of one request. Every page function receives it."""
 
     site: Site
+    """What all requests share: the settings, the RabbitMQ connection and the clock."""
     request: Request
     is_staff: bool = False
     """Whether this is a page for administrators or support."""
@@ -238,7 +241,7 @@ class RequestContext:
                 them.
         """
         fields = add_acting_user(model, fields, self.visitor, is_staff=self.is_staff, acting=acting)
-        return await self._sender.send(model, fields, fields.get("file_name", ""))
+        return await self._sender.send(model, fields, file_name=fields.get("file_name", ""))
 
     async def read(self, model: type[Message], returns: type[Parsed], /, *, acting: str = "", **fields: Any) -> Parsed:
         """Send a read-only query and return its result. Unlike with ``send``, each call is a new message."""
@@ -269,6 +272,7 @@ class RequestContext:
 
     def render(self, template: str, /, title: str, **variables: Any) -> Response:
         """Render a template. ``title`` ends up in the browser's history, so it must never name a patient."""
+        # Forms with errors turn the status 200 into 422. The templates call this context ``visit``.
         failed_forms = [form for form in self.forms if form.errors]
         page_template = templates().get_template(template)
         html = page_template.render(
@@ -302,7 +306,7 @@ class RequestContext:
 
     @cached_property
     def _sender(self) -> Sender:
-        return Sender(self.site, self.secret, self.posted.get("_id"))
+        return Sender(self.site, self.secret, form_id=self.posted.get("_id"))
 
     def _cookie(self, name: str) -> str:
         return self.request.cookies.get(cookie_name(name, self.site.settings), "")

@@ -87,6 +87,7 @@ def all_pages() -> list[Page]:
 
 def sent_kinds(*, has_ehr: bool = False) -> tuple[str, ...]:
     """Return the message types whose classes the pages import. The portal's RabbitMQ user needs exactly these."""
+    # Besides the pages, the request context sends messages, and ``reports`` sends the server's own status.
     modules = (request_context, reports, *_import_page_modules())
     imported = {value for module in modules for value in vars(module).values() if isinstance(value, type)}
     if has_ehr:  # This message signs in without a password, so only a portal with an EHR integration may send it.

@@ -6,6 +6,9 @@ not drawn at random.
 
 To *seal* is to encrypt with a public key. Passwords are sealed for the workers. A query for patient data includes a
 public ``answer_key``, to which the workers seal their result.
+
+``site.publisher`` is the RabbitMQ connection, whose ``ask`` publishes a message and waits for the reply. A message
+class's ``kind`` is its type, and ``sealed_fields`` names its fields that hold secrets.
 """
 
 from __future__ import annotations
@@ -104,7 +107,7 @@ class Sender:
             reply_key = self._derive_reply_key(message_id)
             body["answer_key"] = public_part(reply_key)
         if model.content_type == JSON:  # Validate the message exactly as the workers will.
-            message = decode(Envelope(message_id, model.kind, "", to_json(body)), Limits())
+            message = decode(Envelope(message_id, kind=model.kind, sender="", body=to_json(body)), Limits())
         else:
             message = model.model_validate(body)
 

@@ -2,6 +2,8 @@
 
 The entries are files in a folder that all portal processes share. Their names and their encryption key are derived from
 the secret in the browser's cookie, so only that browser's requests can find and read them.
+
+``site`` holds the settings and the clock. The cache lies inside the folder for uploads, ``settings.documents``.
 """
 
 from __future__ import annotations
@@ -44,8 +46,8 @@ class _Share(NamedTuple):
     total_bytes_max: int
 
 
-_USERS: Final = _Share(".user", 4 * 2**20, 256 * 2**20)
-_VISITORS: Final = _Share(".visitor", 64 * 2**10, 32 * 2**20)
+_USERS: Final = _Share(".user", file_bytes_max=4 * 2**20, total_bytes_max=256 * 2**20)
+_VISITORS: Final = _Share(".visitor", file_bytes_max=64 * 2**10, total_bytes_max=32 * 2**20)
 
 
 class _File(NamedTuple):

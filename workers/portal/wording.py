@@ -60,7 +60,7 @@ def describe_refusal(answer: Answer) -> str:
     """Return the sentence that explains why a message did not take effect."""
     if answer.code in _REJECTION_BY_CODE:
         return _REJECTION_BY_CODE[answer.code]
-    if answer.status == "waiting":
+    if answer.status == "waiting":  # The message is deferred until something that it depends on arrives.
         return (
             "Your request has been received but cannot be processed yet. You do not need to resubmit it. "
             f"{strip_rule_numbers(answer.text or '')}"

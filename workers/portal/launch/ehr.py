@@ -3,6 +3,9 @@
 The client uses OAuth 2 with PKCE, verifies the ID token, and reads two FHIR resources: the Patient whose chart is open
 and the Practitioner who opened it. Nothing is stored between requests. ``LaunchKeys`` derives a launch's state, nonce
 and PKCE verifier from the browser's cookie.
+
+FHIR is HL7's standard for health data APIs, and SMART adds OAuth to it. PKCE (Proof Key for Code Exchange) ties an
+authorization code to the client that requested it.
 """
 
 from __future__ import annotations
@@ -120,7 +123,7 @@ class EhrClient:
         url: str = prepare_grant_uri(
             endpoint,
             self.ehr.client_id,
-            "code",
+            response_type="code",
             redirect_uri=self._redirect_uri,
             scope=" ".join(oauth.SCOPES),
             state=keys.state,
@@ -176,12 +179,14 @@ class EhrClient:
     ) -> _Tokens:
         """Exchange the code for tokens. If the server rejects the client, try the next way to send its secret."""
         url = endpoints.token_endpoint
-        request = prepare_token_request("authorization_code", "", self._redirect_uri, code=code, code_verifier=verifier)
+        request = prepare_token_request(
+            "authorization_code", body="", redirect_uri=self._redirect_uri, code=code, code_verifier=verifier
+        )
         methods = endpoints.token_endpoint_auth_methods_supported
         rejections: list[_ClientRejected] = []
         for authentication in oauth.list_client_authentications(self.ehr, methods):
             content_type = {"Content-Type": "application/x-www-form-urlencoded"}
-            _, headers, form = authentication.prepare("POST", url, content_type, request)
+            _url, headers, form = authentication.prepare("POST", url, content_type, request)
             try:
                 return await self._fetch_document(http, url, _Tokens, "The token response", headers, form)
             except _ClientRejected as rejection:
@@ -197,9 +202,8 @@ class EhrClient:
         url = endpoints.jwks_uri
         if url is None:  # SMART 1 names the keys only at the issuer
             discovery_url = f"{self.ehr.issuer.rstrip('/')}/.well-known/openid-configuration"
-            url = (
-                await self._fetch_document(http, discovery_url, _OpenIdEndpoints, "The OpenID configuration")
-            ).jwks_uri
+            discovery = await self._fetch_document(http, discovery_url, _OpenIdEndpoints, "The OpenID configuration")
+            url = discovery.jwks_uri
         return await self._fetch_document(http, url, _KeySet, "The key set")
 
     def _check_issuer(self, id_token: jwt.Token, endpoints: _Endpoints) -> None:
@@ -256,9 +260,8 @@ class EhrClient:
         except TimeoutError:
             raise EhrFailed(f"{description} did not arrive within {_SECONDS_MAX:g} seconds.") from None
         except (httpx2.HTTPError, httpx2.InvalidURL) as error:
-            reason = (
-                explain_certificate_error(error) or type(error).__name__
-            )  # A certificate problem gets an explanation.
+            # Only a certificate problem has an explanation.
+            reason = explain_certificate_error(error) or type(error).__name__
             raise EhrFailed(f"{description} could not be read: {reason}.") from None
         except ValidationError as error:
             field = next(iter(error.errors()[0]["loc"]), "JSON object")

@@ -103,6 +103,7 @@ def convert_failures(title: str) -> Iterator[None]:
         yield
     except Exception as error:  # noqa: BLE001 - the user gets a page, and the log gets no values
         failure = _convert_to_failure(error)
+        # The back end replies "disallowed" if it rejected the search without running it.
         is_refused_search = isinstance(error, Refused) and error.answer.result == {"outcome": "disallowed"}
         failure.title = NOT_SEARCHED if is_refused_search else title
         raise failure from None
@@ -116,7 +117,7 @@ def _convert_to_failure(error: Exception) -> Failure:  # noqa: PLR0911 - one for
         case EhrFailed():
             return Failure("ehr_failed", str(error))
         case Invalid():  # A FHIR resource from the EHR failed validation.
-            field = error.field or ""
+            field = error.field or ""  # The path of the first invalid value, such as "patient.birthDate".
             code = next(
                 (code for prefix, code in _CODE_BY_FHIR_FIELD.items() if field.startswith(prefix)), "unreadable"
             )

@@ -2,6 +2,8 @@
 
 A launch opens the portal from a patient's chart in an electronic health record system (EHR), using OAuth 2. Its ID has
 the form ``<EHR name>.<Unix time>.<cookie tag><random part>``. The tag is a short hash of the cookie's secret.
+
+``site`` holds the settings and the clock that all requests share.
 """
 
 from __future__ import annotations
@@ -75,7 +77,7 @@ class LaunchKeys:
 
     @property
     def verifier(self) -> str:
-        """Return the verifier of PKCE."""
+        """Return the PKCE (Proof Key for Code Exchange) verifier, which ties the authorization code to this launch."""
         return self._derive("verifier")
 
     @property

@@ -3,6 +3,9 @@
 First, ``/launch`` redirects the browser to the EHR for an OAuth code. Second, ``/launch/back`` exchanges the code,
 reads the patient and the user from the EHR, starts a session and searches. Third, ``/launch/{id}/report`` shows the
 result. The session is limited to that one search, which the back end calls a history request.
+
+``site`` holds the settings, the RabbitMQ connection and the clock. ``context.visitor`` is the signed-in user. A
+``Failure`` carries a code that selects the error page's text, and ``convert_failures`` turns any exception into one.
 """
 
 from __future__ import annotations
@@ -57,7 +60,7 @@ def launch_routes(site: Site) -> list[Route]:
     clients_by_name = {ehr.name: EhrClient(ehr, site.settings.url) for ehr in site.settings.ehrs}
     clients_by_url = {client.ehr.fhir_url: client for client in clients_by_name.values()}
     per_minute = site.settings.forms_per_minute * _RATE_LIMIT_FACTOR
-    rate_limit = RateLimit(per_minute / 60, per_minute)
+    rate_limit = RateLimit(per_second=per_minute / 60, burst=per_minute)
 
     async def run_rate_limited(step: _Step, client: EhrClient, request: Request) -> Response:
         """Run a step with which anybody can make us call the EHR. A launch that ends in a session does not count."""
@@ -74,6 +77,7 @@ def launch_routes(site: Site) -> list[Route]:
     async def handle(step: _Step, request: Request) -> Response:
         """Find the request's EHR, run the step, and turn a failure into an error page."""
         if step is _redirect_to_ehr:
+            # SMART passes the base URL of the EHR's FHIR (health data) API in ``iss``.
             client = clients_by_url.get(request.query_params.get("iss", "").removesuffix("/"))
         else:  # The path has the EHR's name, or a launch ID that begins with it.
             client = clients_by_name.get(request.path_params["id"].partition(".")[0])

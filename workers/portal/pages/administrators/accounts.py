@@ -2,6 +2,10 @@
 
 Each action has a confirmation page that explains its effect, and sends one message to the back end. A *ground* is the
 coded reason for suspending or closing an account.
+
+``form.send`` returns the back end's reply if the form was posted and took effect, and otherwise None. Users are
+identified by their Drug Enforcement Administration (DEA) number, National Provider Identifier (NPI), state controlled
+substance registration (CSP) or license.
 """
 
 from __future__ import annotations
@@ -208,6 +212,7 @@ def _list_available_actions(account: ListedAccount) -> dict[str, str]:
     applies = {
         "keep": is_eligibility_in_doubt,
         "confirm-numbers": is_open and shares_number_with_closed_account,
+        # ``registered_as`` is the name on the approved registration, which the user may have changed since.
         "confirm-name": account.registered_as != format_full_name(account.first_name, account.last_name),
         "name": True,
         "address": is_open,
@@ -278,6 +283,7 @@ async def act_on_account(context: RequestContext) -> Response:
     )
     account_id_field = action.model.about  # Message types differ in what they call this field.
     ids = {account_id_field: account.account_id}
+    # Such a message creates a change request, which needs an ID of its own.
     if "change_id" in action.model.model_fields:
         ids["change_id"] = context.new_id()
     if not form.is_posted and context.path["act"] not in _list_available_actions(account):

@@ -1,4 +1,8 @@
-"""Let administrators record the lists on which law enforcement agencies name the people who may get an account."""
+"""Let administrators record the lists on which law enforcement agencies name the people who may get an account.
+
+``form.send`` returns the back end's reply if the form was posted and took effect, and otherwise None. A field with
+``is_sent=False`` stays out of the message. ``agency.agency`` is an agency's name.
+"""
 
 from __future__ import annotations
 
@@ -21,7 +25,7 @@ from workers.portal.routing import page
 
 _SEPARATORS: Final = " \t,;<>"
 _LAYOUTS: Final = [
-    Layout("a list of people", (*name, address))
+    Layout("a list of people", required=(*name, address))
     for name in (("first name", "last name"), ("name",), ("full name",))
     for address in ("e-mail", "e-mail address")
 ]

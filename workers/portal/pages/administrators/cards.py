@@ -3,6 +3,9 @@
 To *end* a card is to make it invalid. The back end rejects a list that would end many valid cards (``ends_many_cards``)
 until the administrator confirms it. Ending the cards that are absent from the list is a separate step. ``as_of``, the
 time of the upload, identifies a list.
+
+``form.send`` returns the back end's reply if the form was posted and took effect, and otherwise None. After a
+rejection, ``form.refusal`` holds the reply. A field with ``is_sent=False`` stays out of the message.
 """
 
 from __future__ import annotations
@@ -53,6 +56,7 @@ async def card_list(context: RequestContext) -> Response:
     if not (is_warned or load_form.values.get("is_confirmed")):
         load_form.parts = (_FILE,)  # Hide the checkbox, so that nobody confirms before being warned.
     loaded_lists = await context.read_list("card_list")
+    # This list has a row about the latest upload, if there has been one.
     newest = next((row for row in loaded_lists.items if isinstance(row, ListedCards)), None)
     confirmation_error = "Confirm that the list is complete. Otherwise, valid cards could be deactivated."
     end_form = Form(

@@ -3,6 +3,9 @@
 A change is a new role, an additional DEA number, a new email address or a correction of numbers. *Numbers* are
 professional identifiers such as the license, DEA, NPI and CSP (state controlled substance) numbers. A correction needs
 a second administrator's approval. An account has the same ID as the registration from which it was created.
+
+``form.send`` returns the back end's reply if the form was posted and took effect, and otherwise None. ``parts`` has the
+registration's questions and documents, which the applicants' pages share. A change's ``what`` is its type.
 """
 
 from __future__ import annotations
@@ -68,7 +71,7 @@ async def decide_changes(context: RequestContext) -> Response:
     # Each action is a form, its message class, additional message fields, and the confirmation to show.
     actions = [action for request in requests for action in _build_decision_actions(context, request)]
     for form, message_class, fields, notice in build_document_actions(
-        context, parts.current_documents(registration), "user"
+        context, parts.current_documents(registration), owner_noun="user"
     ):
         actions.append((form, message_class, fields | {"registration_id": registration.registration_id}, notice))
     for form, message_class, fields, notice in actions:

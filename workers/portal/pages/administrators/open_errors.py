@@ -3,6 +3,9 @@
 An *open error* is a problem with a pharmacy's submission that awaits a correction: rejected records, a failed file, or
 skipped days (a *gap*). An ``UncorrectedFile`` groups the open errors of one pharmacy in one file. Its ``file`` is the
 file's ID, and its ``number`` is the pharmacy's DEA, NPI or NCPDP number.
+
+``form.send`` returns the back end's reply if the form was posted and took effect, and otherwise None. NCPDP is the
+National Council for Prescription Drug Programs, which issues pharmacy IDs.
 """
 
 from __future__ import annotations
@@ -93,6 +96,7 @@ async def _close_errors(context: RequestContext, **filters: str) -> Response:
         rows = await context.read_list("uncorrected_files", **filters)
     except Invalid:
         raise HTTPException(404) from None
+    # ``rows`` is one page of the list, and ``rows.next`` is the cursor of the following page.
     files = {_make_key(item): item for item in rows.items if isinstance(item, UncorrectedFile)}
     form = Form(
         context,
@@ -167,6 +171,7 @@ def _format_label(file: UncorrectedFile) -> str:
 def _format_hint(file: UncorrectedFile) -> str:
     if file.problem == "missing_days":
         return f"Open since {wording.format_date(file.reported_on)}."
+    # ``transaction`` is the sender's control number for the file.
     name = file.file_name or file.transaction or "(unnamed)"
     origin = f"File {name} from {file.sender}, open since {wording.format_date(file.reported_on)}."
     return " ".join([origin, *(_CAUSES[check] for check in file.checks if check in _CAUSES)])

@@ -1,4 +1,8 @@
-"""Let administrators produce the *patient's copy*: the report that a patient may request, with its access log (rule 104)."""
+"""Let administrators produce the *patient's copy*: the report that a patient may request, with its access log (rule 104).
+
+``form.send`` returns the back end's reply if the form was posted and took effect, and otherwise None. A field with
+``is_sent=False`` stays out of the message.
+"""
 
 from __future__ import annotations
 
@@ -64,6 +68,7 @@ async def make_copy(context: RequestContext) -> Response:
         initial=get_search_values(await read_request(context, earlier_request_id)) if earlier_request_id else None,
         errors={"too_old": "The search timed out. Please try again."},
     )
+    # This is the report's date range, or None for the default. An invalid range adds an error to the form.
     period = read_period(context, form)
     if form.is_valid:
         identity_document = {"kind": form.values["kind"], "sha256": sha256(form.values["document"].content).hexdigest()}

@@ -4,6 +4,9 @@ A *proposal* has one of two kinds. A possible match (kind "merge") suggests that
 mix-up suggests that one patient's records belong to several people; to *tell apart* is to separate those records.
 ``proposal.no`` is its number, ``persons`` are the people that it compares, and ``merges`` are earlier merges of their
 records.
+
+``form.send`` returns the back end's reply if the form was posted and took effect, and otherwise None. Each form posts
+its name in the hidden input ``_form``.
 """
 
 from __future__ import annotations
@@ -167,6 +170,7 @@ async def compare_records(context: RequestContext) -> Response:
         "patients/compare.html",
         "Possible patient match" if proposal.kind == "merge" else "Possible patient mix-up",
         proposal=proposal,
+        # These are the rows of the comparison table.
         facts=compare_persons(proposal),
         evidence=_describe_evidence,
         reported=await _load_reporting_requests(context, proposal),

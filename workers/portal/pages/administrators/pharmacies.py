@@ -3,6 +3,10 @@
 A *dispenser* is a pharmacy or practice that must report what it dispenses. It is identified by a DEA, NPI or NCPDP
 number. Its *contacts* are email addresses that may report through the portal. A *sender* or *submitter* is the login of
 a system that may submit files for it; the portal's own login is one of them.
+
+``form.send`` returns the back end's reply if the form was posted and took effect, and otherwise None. A DEA number is a
+Drug Enforcement Administration registration, and an NPI is a National Provider Identifier. NCPDP is the National
+Council for Prescription Drug Programs, which issues pharmacy IDs.
 """
 
 from __future__ import annotations
@@ -158,11 +162,12 @@ async def add_pharmacy(context: RequestContext) -> Response:
     """Register a dispenser. The form is prefilled from a help desk ticket, or from rejected records with its number."""
     number = context.request.query_params.get("number", "")
     files = await _load_uncorrected_files(context, number)
+    # A file has no ``dispenser`` if the number in its rejected records is not registered.
     unregistered_files = [file for file in files if file.dispenser is None]
     rejected_senders = [file.sender for file in unregistered_files]
     sender_rows = await context.read_list("senders")
     existing_senders = [row.sender for row in sender_rows.items if isinstance(row, ListedSender)]
-    portal_login = context.site.publisher.user
+    portal_login = context.site.publisher.user  # The portal's own RabbitMQ user.
     options = {name: name for name in (*rejected_senders, *existing_senders) if name != portal_login}
     senders_field = Choice(
         "submitters",
@@ -177,10 +182,12 @@ async def add_pharmacy(context: RequestContext) -> Response:
     initial: dict[str, Any] = {"facility": "none", "submitters": rejected_senders, number_field: number}
     ticket = None
     if ticket_number := context.request.query_params.get("ticket"):
+        # As support staff, the user may read any ticket.
         ticket = await context.read_one("open_tickets", ListedTicket, ticket_number, acting="staff")
         initial |= read_registration_request(ticket)
     form = Form(context, *_DETAIL_FIELDS, *([senders_field] if options else []), button="Add pharmacy", initial=initial)
     submitters = [portal_login, *(form.values.get("submitters") or ())]
+    # With ``is_new``, a number that is already registered is rejected instead of having its data replaced.
     if answer := await form.send(DispenserRegistered, **_validate_details(form), submitters=submitters, is_new=True):
         notice = "The dispenser has been registered. Each contact will receive reporting instructions by email."
         return context.redirect(f"/admin/pharmacies/{(answer.result or {})['dispenser']}", notice)
@@ -340,6 +347,7 @@ async def close_pharmacy(context: RequestContext) -> Response:
         is_optional=True,
     )
     last_day_field = Date("closed_on", "Last day of dispensing", hint="", errors=errors)
+    # ``missing_from`` is the first day for which a submission is overdue.
     has_missing_reports = pharmacy.missing_from is not None or pharmacy.stops_reminders
     form = Form(
         context,

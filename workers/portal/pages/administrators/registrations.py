@@ -1,4 +1,9 @@
-"""Let administrators find a registration (an application for an account), review its documents and decide it."""
+"""Let administrators find a registration (an application for an account), review its documents and decide it.
+
+``form.send`` returns the back end's reply if the form was posted and took effect, and otherwise None. ``parts`` has the
+registration's questions and documents, which the applicants' pages share. A field with ``is_sent=False`` stays out of
+the message.
+"""
 
 from __future__ import annotations
 
@@ -68,7 +73,7 @@ async def find_registrations(context: RequestContext) -> Response:
 async def decide_registration(context: RequestContext) -> Response:
     """Show a registration with all that can be done about it."""
     registration = await context.read_one("registrations", ListedRegistration, context.path["reference"])
-    upload = parts.build_upload_form(context, registration, "Add document")
+    upload = parts.build_upload_form(context, registration, button="Add document")
     if await parts.process_upload(context, upload, registration):
         return context.redirect(
             context.request.url.path, "The document has been added. Please accept it or request a replacement."
@@ -78,7 +83,7 @@ async def decide_registration(context: RequestContext) -> Response:
     }
     actions = [
         *_build_decision_actions(context, registration),
-        *build_document_actions(context, registration.documents, "applicant"),
+        *build_document_actions(context, registration.documents, owner_noun="applicant"),
     ]
     for form, message_class, fields, notice in actions:
         if await form.send(message_class, registration_id=registration.registration_id, **fields):
@@ -124,9 +129,10 @@ def _build_decision_actions(context: RequestContext, registration: ListedRegistr
         initial={"form_version": registration.form_version},
         errors={"form_changed": _CHANGED},
     )
+    # ``form_version`` changes whenever the applicant edits the registration.
     if approve.is_posted and approve.values["form_version"] != registration.form_version:
-        # The page shows the new details now, so it asks for the confirmations again.
-        approve.errors = {"": _CHANGED}
+        # The page shows the new details now, so it asks for the confirmations again. ``typed`` is what the inputs display.
+        approve.errors = {"": _CHANGED}  # The empty name stands for the whole form.
         approve.typed = ImmutableMultiDict(form_version=registration.form_version)
     email_hint = "This will be emailed to the applicant."
     ask = Form(context, Text("question", "Your question", hint=email_hint, rows=3), name="ask", button="Send question")
@@ -148,6 +154,7 @@ def _build_decision_actions(context: RequestContext, registration: ListedRegistr
             "The registration has been rejected. Your reason will be emailed to the applicant.",
         ),
         (
+            # Some roles need the program manager's authorization before they can be approved.
             Form(context, name="authorize"),
             ApprovalAdminAuthorised,
             {},

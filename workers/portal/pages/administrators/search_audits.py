@@ -2,6 +2,9 @@
 
 An audit may start from a complaint about misuse, whose reference is then in ``?case=``. A *delegate* searches on behalf
 of a supervising prescriber.
+
+``form.send`` returns the back end's reply if the form was posted and took effect, and otherwise None. Inputs that begin
+with an underscore belong to the portal; ``_after`` is the cursor of the next page.
 """
 
 from __future__ import annotations
@@ -126,7 +129,7 @@ async def patient_searches(context: RequestContext) -> Response:
     elif person:
         patient_ids = [person]
     if answer := await form.send(HistoryPatientAudited, patient_ids=patient_ids, before=_get_page_cursor(context)):
-        # The result page posts these inputs again to choose a patient or to get the next page.
+        # The result page posts all inputs but the named ones again, to choose a patient or to get the next page.
         typed = dict(context.posted.without_secrets("_token", "_form", "_id", "_list", "_after", "person"))
         return _render_audit(
             context, "Patient search audit", answer, asked=form.message_fields()["patient"], typed=typed

@@ -115,10 +115,11 @@ async def queue(context: RequestContext) -> Response:
     search_form = Form(
         context, Text("search", "Ticket number or requester's email address"), button="Find", name="search"
     )
+    # The only message field of this form is ``search``.
     filters = search_form.message_fields() if search_form.is_valid else {"state": state}
     try:
         tickets = await context.read_list("open_tickets", acting="staff", **filters)
-    except Invalid:
+    except Invalid:  # The search text failed validation, so show the first page of the queue instead.
         search_form.fail("Enter one ticket number or one email address.", "search")
         tickets = await context.read_list("open_tickets", acting="staff", state=state, after=None)
     return context.render(

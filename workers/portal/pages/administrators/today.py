@@ -3,6 +3,9 @@
 The page has the same sections as their daily email. Most rows link to a page on which the task is resolved. A section
 with a ``follow_up`` name has tasks that are marked as done by hand instead. Such a task has a ``key`` that identifies
 it, and ``newest``, which identifies its latest event.
+
+``form.send`` returns the back end's reply if the form was posted and took effect, and otherwise None. A field with
+``is_sent=False`` stays out of the message.
 """
 
 from __future__ import annotations
@@ -90,6 +93,7 @@ async def follow_up(context: RequestContext) -> Response:
     tasks = [rows[value].task for value in form.values.get("done") or ()]
     if await form.send(ApprovalFollowedUp, section=section.follow_up, tasks=tasks):
         return context.redirect("/admin/today", f"You marked {format_count(len(tasks), 'task')} as done.")
+    # ``to_do`` is the section's instruction for administrators.
     lead = f"{_OPERATOR_SECTION_TEXTS.get(context.path['section'], '')} {section.to_do}".lstrip()
     return context.render("form.html", section.title, form=form, lead=lead, back=("Dashboard", "/admin/today"))
 
@@ -103,6 +107,7 @@ def _format_row(section: TodaySection, row: TodayRow) -> str:
 
 def _build_row_link(section: TodaySection, row: TodayRow) -> str:
     """Return the page about a row. A row that has none leads to where it is marked as done."""
+    # ``reference`` is the ID of what the row is about, and ``section.page`` names the page that shows it.
     if row.reference and row.about == "alert":
         return f"/alerts/posted/{quote(row.reference, safe='')}"
     build_link = make_link_builder("", {})  # Without a base URL or overrides, it returns the portal's own paths.

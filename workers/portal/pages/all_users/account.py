@@ -1,4 +1,8 @@
-"""Let users manage their own account: profile, employment and email address."""
+"""Let users manage their own account: profile, employment and email address.
+
+``form.send`` returns the back end's reply if the form was posted and took effect, and otherwise None. A field with
+``is_sent=False`` stays out of the message.
+"""
 
 from __future__ import annotations
 
@@ -28,6 +32,7 @@ async def change_details(context: RequestContext) -> Response:
     """Report a new name, phone number, workplace, job or specialty."""
     own_account = await context.read_one("account", ListedAccount)
     profile = own_account.model_dump()
+    # Only prescribers can add a Drug Enforcement Administration (DEA) number.
     is_prescriber = profile["can_add_dea_number"] or profile["specialty"]
     form = Form(
         context,
@@ -42,6 +47,7 @@ async def change_details(context: RequestContext) -> Response:
         ),
         Text("facility", "Workplace", autocomplete="organization", is_optional=not profile["facility"]),
         Text("job", "Job title", autocomplete="organization-title", is_optional=not profile["job"]),
+        # ``SPECIALTY`` is the registration form's field for the medical specialty.
         *([replace(SPECIALTY, is_optional=not profile["specialty"])] if is_prescriber else ()),
         button="Save changes",
         initial=profile,

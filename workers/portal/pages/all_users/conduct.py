@@ -2,6 +2,9 @@
 
 A complaint opens a *conduct case*. A ``Step`` is one action on a case, with its message class and form, and a case's
 ``next_acts`` names the steps that its state allows.
+
+``form.send`` returns the back end's reply if the form was posted and took effect, and otherwise None. PMP is the
+prescription monitoring program.
 """
 
 from __future__ import annotations

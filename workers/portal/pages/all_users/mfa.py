@@ -3,6 +3,9 @@
 The TOTP seed and the recovery codes are derived from the secret in the browser's cookie, so a reload shows the same QR
 code and no process stores a draft. A *setup ID* in a hidden field selects the seed: it is fixed for the first setup,
 and random for each replacement.
+
+``form.send`` returns the back end's reply if the form was posted and took effect, and otherwise None. A field with
+``is_sent=False`` stays out of the message. TOTP is the time-based one-time password that the app shows.
 """
 
 from __future__ import annotations
@@ -44,9 +47,8 @@ _CODE = Text(
 async def second_factor(context: RequestContext) -> Response:
     """Show whether MFA is set up, or add the authenticator app. With ``?new``, replace it."""
     has_factor = context.user.factor == "enrolled"
-    setup_id = context.posted.get("setup") or context.unsent.get(
-        "setup"
-    )  # Continue the setup of a posted or saved form.
+    # Continue the setup of the posted form, or of one that was saved when the session ended.
+    setup_id = context.posted.get("setup") or context.unsent.get("setup")
     if not setup_id:
         setup_id = secrets.token_hex(16) if has_factor else _FIRST_SETUP
     password_fields = () if setup_id == _FIRST_SETUP else (CURRENT_PASSWORD,)
@@ -59,18 +61,18 @@ async def second_factor(context: RequestContext) -> Response:
         initial={"setup": setup_id},
     )
     seed = base64.b32encode(context.secret.derive("seed", setup_id)[:20]).decode()  # 160 bits, as RFC 4226 recommends.
+    # ``RECOVERY_CODES`` is the number of codes that an account gets.
     codes = [_derive_recovery_code(context, index) for index in range(RECOVERY_CODES)]
     if await form.send(AccountFactorAdded, seed=seed, recovery_codes=" ".join(codes), session=context.session):
-        await cached_pages.delete_pages(
-            context
-        )  # A cached page with a form error would show the seed, which is now in use.
+        # A cached page with a form error would show the seed, which is now in use.
+        await cached_pages.delete_pages(context)
         return context.render("sessions/recovery_codes.html", "Save your recovery codes", codes=codes)
     if has_factor and (setup_id == _FIRST_SETUP or "new" not in context.request.query_params):
         context.forms = []  # This page has no form, so it must not list the form's errors.
         return context.render(
             "sessions/factor.html", "Multi-factor authentication (MFA)", back=("My account", "/account")
         )
-    explain_lockout(context, form)
+    explain_lockout(context, form)  # After too many failed attempts, the error says how long to wait.
     otpauth_uri = build_provisioning_uri(
         seed, account=context.user.address, issuer=context.site.settings.programme_name
     )

@@ -1,4 +1,8 @@
-"""Let users reset a forgotten password, or change their current one."""
+"""Let users reset a forgotten password, or change their current one.
+
+``form.send`` returns the back end's reply if the form was posted and took effect, and otherwise None. After a
+rejection, ``form.refusal`` holds the reply. A field with ``is_sent=False`` stays out of the message.
+"""
 
 from __future__ import annotations
 
@@ -61,6 +65,7 @@ async def change_password(context: RequestContext) -> Response:
 
 async def _build_password_form(context: RequestContext, *leading_fields: Field, button: str) -> Form:
     """Return a form with these fields, then the new password and its confirmation."""
+    # The program's public settings list the password rules (``needs``) as phrases.
     programme = await context.read_one("programme", ListedProgramme)
     *requirements, last_requirement = programme.password.needs
     errors = {"password_unchanged": "Your new password must be different from your current password."}

@@ -43,10 +43,8 @@ class Task(NamedTuple):
 @page("/to-do", "signed_in")
 async def to_do(context: RequestContext) -> Response:
     """List the user's tasks. A source that could not be read is named, so that its tasks do not look done."""
-    audiences = {
-        context.user.holder,
-        *context.user.rights,
-    }  # The type of user, such as "applicant", and the permissions.
+    # These are the type of user, such as "applicant", and the permissions.
+    audiences = {context.user.holder, *context.user.rights}
     tasks: list[Task] = []
     unavailable_sources = []
     for audience, source_name, find_tasks in _SOURCES:
@@ -54,7 +52,7 @@ async def to_do(context: RequestContext) -> Response:
             continue
         try:
             tasks += [task async for task in find_tasks(context)]
-        except Refused:
+        except Refused:  # The back end rejected the query, or failed to process it.
             unavailable_sources.append(source_name)
     return context.render("to_do.html", "Tasks", tasks=tasks, unread=unavailable_sources)
 
@@ -68,6 +66,7 @@ async def _find_patient_tasks(context: RequestContext) -> AsyncIterator[Task]:
     for supervisor_id in supervisor_names if is_delegate else [None]:
         for_whom = f" for {supervisor_names[supervisor_id]}" if supervisor_id else ""
         query = f"?for={supervisor_id}" if supervisor_id else ""
+        # ``read_list`` returns the first page of a named query of the back end.
         due = await context.read_list("reviews_due", on_behalf_of=supervisor_id, state="open")
         if due.items:
             yield Task(
@@ -94,13 +93,13 @@ async def _find_delegate_tasks(context: RequestContext) -> AsyncIterator[Task]:
 
 async def _find_account_tasks(context: RequestContext) -> AsyncIterator[Task]:
     user = context.user
-    if user.remind and user.password_expires_on:
+    if user.remind and user.password_expires_on:  # The password expires soon.
         yield Task(
             "Change your password",
             "/account/password",
             f"Your password expires on {format_date(user.password_expires_on)}.",
         )
-    if user.is_limited:
+    if user.is_limited:  # The required training has not been recorded yet.
         yield Task("Schedule your training", "/help", "Training is required before you can request a patient report.")
     if user.recovery_codes_left == 0:
         yield Task("Set up new recovery codes", "/account/factor", "You have used all of your recovery codes.")

@@ -1,4 +1,8 @@
-"""Let anyone open a help desk ticket, even without an account, and let users follow their own tickets."""
+"""Let anyone open a help desk ticket, even without an account, and let users follow their own tickets.
+
+``form.send`` returns the back end's reply if the form was posted and took effect, and otherwise None.
+``context.visitor`` is the signed-in user or None, and a user's ``rights`` are permissions.
+"""
 
 from __future__ import annotations
 

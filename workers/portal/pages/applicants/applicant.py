@@ -2,6 +2,9 @@
 
 A *registration* is an application for an account. The applicant can sign in while it is pending. Its ``needs`` are the
 requirements that are still unmet. The *programme* holds the monitoring program's public settings, such as its roles.
+
+``form.send`` returns the back end's reply if the form was posted and took effect, and otherwise None. ``parts`` has the
+registration's questions and documents, which the administrators' pages share.
 """
 
 from __future__ import annotations
@@ -61,7 +64,7 @@ async def show_status(context: RequestContext) -> Response:
 async def upload(context: RequestContext) -> Response:
     """Offer the blank form, and take the documents."""
     registration = await _load_own_registration(context)
-    form = parts.build_upload_form(context, registration, "Upload")
+    form = parts.build_upload_form(context, registration, button="Upload")
     if await parts.process_upload(context, form, registration):
         updated_registration = await _load_own_registration(context)
         if any(
@@ -81,7 +84,7 @@ async def upload(context: RequestContext) -> Response:
         "Upload your documents",
         registration,
         form=form,
-        office=programme.office,
+        office=programme.office,  # The program office's contact details.
         role=role,
     )
 
@@ -128,7 +131,7 @@ async def correct_details(context: RequestContext) -> Response:
     if await form.send(RegistrationInformationSupplied):
         return context.redirect(_build_status_path(registration), "Your changes have been saved.")
     lead = "To change your role or email address, withdraw this registration and register again."
-    if registration.state == "information":
+    if registration.state == "information":  # An administrator has asked the applicant a question.
         lead = "Saving your changes will also mark our question as answered."
     return _render_step(context, "form.html", "Edit your information", registration, form=form, lead=lead)
 

@@ -3,6 +3,10 @@
 The *programme* holds the monitoring program's public settings: roles, password rules and terms of use. A role's
 ``steps`` are its additional requirements, such as a supervisor's approval or being on an agency's list.
 ``hides_accounts`` asks the back end not to reveal whether an email address already has an account.
+
+``form.send`` returns the back end's reply if the form was posted and took effect, and otherwise None. After a
+rejection, ``form.refusal`` holds the reply. ``form.check`` only validates, and returns whether there are no errors.
+Each form posts its name in the hidden input ``_form``.
 """
 
 from __future__ import annotations
@@ -119,9 +123,10 @@ async def _handle_review_step(
             details.show_refusal(form.refusal)
             return None
     summary = [("Role", role.name), ("Email address", detail_fields["email"])]
+    # ``answers`` returns the label and the text of each filled field.
     summary += answers(Applicant.model_construct(**detail_fields["applicant"]))
     summary += [("Supervisor", address) for address in detail_fields.get("supervisors", ())]
-    # The page carries the previous step's inputs in hidden fields.
+    # The page carries the previous step's inputs in hidden fields. Passwords and the inputs named here are left out.
     carried_inputs = dict(context.posted.without_secrets("_token", "_form", "_id", "terms", "agreed"))
     return context.render(
         "registration/review.html",
@@ -183,6 +188,7 @@ async def verify(context: RequestContext) -> Response:
     form = Form(context, LinkSecret("token", errors=link_errors), button="Confirm email address")
     resend_form = Form(context, name="again", errors=NEW_LINK_ERRORS)
     status_page = f"/registrations/{quote(reference, safe='')}"
+    # With ``must_exist``, an unknown registration is rejected at once instead of being waited for.
     if await form.send(RegistrationEmailVerified, registration_id=reference, must_exist=True):
         next_step = "" if context.visitor else " Please sign in to see the next steps."
         return context.redirect(status_page, f"Your email address has been confirmed.{next_step}")

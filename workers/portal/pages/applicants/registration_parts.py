@@ -2,6 +2,10 @@
 
 A *registration* is an application for an account. The pages of applicants and of administrators share this module. The
 *programme* holds the monitoring program's public settings. Each of its roles lists the ``fields`` that it requires.
+
+A DEA number is a Drug Enforcement Administration registration, and an NPI is a National Provider Identifier. NCPDP is
+the National Council for Prescription Drug Programs, which issues pharmacy IDs. A document's ``document`` attribute is
+its type, such as "photo_id".
 """
 
 from __future__ import annotations
@@ -161,11 +165,12 @@ def current_documents(registration: ListedRegistration) -> list[ListedDocument]:
 
 def build_upload_form(context: RequestContext, registration: ListedRegistration, button: str) -> Form | None:
     """Return the form for a document. None if the registration takes no more."""
+    # Uploads are possible from the confirmation of the email address (``verified_at``) until the decision.
     is_full = len(registration.documents) >= documents.PER_REGISTRATION_MAX
     if registration.verified_at is None or registration.state in DECIDED or is_full:
         return None
     hint = f"PDF, JPEG or PNG, up to {wording.format_size(documents.BYTES_MAX)}."
-    # Preselect the first document that is still required. One that only awaits review need not be sent again.
+    # Preselect the first document among the unmet requirements (``needs``). One that only awaits review is skipped.
     missing_documents = [
         requirement.field.removeprefix("documents.")
         for requirement in registration.needs

@@ -4,6 +4,9 @@ A *delegate* looks up patients on behalf of a *supervisor*, who is a prescriber.
 "asked" until the supervisor approves it. Each side's ``standing`` is the state of that person's account. Supervisors
 must periodically confirm their *roster*, the list of their delegates. ``acting`` tells the back end on which side the
 user acts.
+
+``form.send`` returns the back end's reply if the form was posted and took effect, and otherwise None. A user's
+``rights`` are permissions.
 """
 
 from __future__ import annotations

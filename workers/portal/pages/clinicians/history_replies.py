@@ -28,7 +28,7 @@ SEARCH_RIGHTS: Final[tuple[Audience, ...]] = ("search", "cases", "administer")
 def show_answer(context: RequestContext, answer: Answer, *, is_reopened: bool = False) -> Response:
     """Return the report, or go to the page of the request."""
     result = answer.result or {}
-    if result.get("outcome") == "deferred":
+    if result.get("outcome") == "deferred":  # An administrator must approve the request first.
         return context.redirect(f"/requests/{result['request_id']}", "Your request has been submitted.")
     opened = parse_result(answer, HistoryAnswer)
     if opened.report is None:
@@ -49,6 +49,7 @@ def show_report(
     response = context.render(
         template,
         "Patient report",
+        # ``add_form`` is the ID of the HTML form that adds a similar patient's records to the report.
         article=embedded.report_article(result, add_form="" if is_reopened else "add", zone=context.site.settings.zone),
         running_head=embedded.running_head(report),
         nonce=nonce,

@@ -3,6 +3,8 @@
 If several patients match, the user chooses among the request's ``persons``, each of whom has a number (``no``). An
 investigator *collects* a report after an administrator has approved the request. A stored report can be *reopened* with
 a reason. ``user.history`` is the user's type of access, such as "treating" or "investigator".
+
+``form.send`` returns the back end's reply if the form was posted and took effect, and otherwise None.
 """
 
 from __future__ import annotations
@@ -82,6 +84,7 @@ async def earlier_requests(context: RequestContext) -> Response:
     """List the user's requests and those of the user's delegates, the newest first."""
     cursor = context.posted.get("_after")
     before = int(cursor) if cursor.isdecimal() and len(cursor) < 19 else None  # It must fit into 64 bits.
+    # With ``hides_others``, an administrator does not see the patients of other users' requests.
     answer = await context.read(HistoryRequestsListed, HistoryAnswer, before=before, hides_others=True)
     return context.render(
         "history/requests.html",
@@ -108,6 +111,7 @@ async def show_request(context: RequestContext) -> Response:
     for form, message_class in actions:
         if answer := await form.send(message_class, request_id=request.request_id):
             return show_answer(context, answer, is_reopened=form is reopen_form)
+    # In the state "choose", several patients match and the user has not selected one yet.
     is_choosing = request.state == "choose" and bool(request.persons)
     is_own = request.requester == context.user.id
     can_collect = is_own and context.user.history == "investigator" and not is_choosing

@@ -3,6 +3,9 @@
 A *review* is a prescriber's periodic check of a patient's prescription history. A *clinical alert* is raised
 automatically when a patient reaches a risk threshold. A *posted alert* is a user's own report of suspected misuse or
 diversion. A delegate sees the patients of a supervisor. ``acting`` names the role in which the user sends a message.
+
+``form.send`` returns the back end's reply if the form was posted and took effect, and otherwise None. ``readable``
+converts a name in capitals to title case. MME stands for morphine milligram equivalents.
 """
 
 from __future__ import annotations
@@ -75,6 +78,7 @@ async def post_alert(context: RequestContext) -> Response:
         Text("text", "What did you observe?", rows=6),
         button="Post alert",
         errors={
+            # An administrator has since separated these records, because they belong to different people.
             "told_apart": "This patient's records have changed. Please search again and post the alert from the new report."
         },
     )

@@ -3,6 +3,10 @@
 A new role reuses the questions and the document upload of the registration with which the account was created. The
 *programme* holds the monitoring program's public settings, including the roles. A role's ``steps`` are its additional
 requirements, such as a supervisor's approval. A request's ``needs`` are the requirements that are still unmet.
+
+``form.send`` returns the back end's reply if the form was posted and took effect, and otherwise None. ``parts`` has the
+registration's questions and documents. A DEA number is a Drug Enforcement Administration registration, and an NPI is a
+National Provider Identifier. A CSP number is a state controlled substance registration.
 """
 
 from __future__ import annotations
@@ -40,6 +44,7 @@ _UNIQUE_NUMBER_FIELDS: Final = frozenset({"dea_number", "institution_dea_suffix"
 
 def _list_requestable_roles(context: RequestContext, programme: ListedProgramme) -> list[OfferedRole]:
     """Return the roles that this user can ask for. Nobody becomes an administrator this way, and none leaves that role."""
+    # The step "authorisation" is the program manager's authorization, which privileged roles need.
     roles = [role for role in programme.roles if role.group != "System Admin" and "authorisation" not in role.steps]
     others = [role for role in roles if role.name != context.user.role]
     if len(others) == len(roles):  # The user's own role is not among them, so it is an administrator's.
@@ -195,7 +200,7 @@ def build_role_upload_form(
     needs = tuple(requirement for request in requests for requirement in request.needs)
     # The upload form exists only for a pending registration, so it gets a copy that looks like one.
     reopened = registration.model_copy(update={"state": "documents", "needs": needs, "verified_at": registration.since})
-    return parts.build_upload_form(context, reopened, "Add document")
+    return parts.build_upload_form(context, reopened, button="Add document")
 
 
 async def _load_registration(context: RequestContext) -> ListedRegistration:

@@ -2,6 +2,10 @@
 
 The form depends on ``user.history``, the role's type of access: "treating" (clinicians), "animals" (veterinarians),
 "investigator", "examiner" (medical examiners) or "administrator". A *delegate* searches on behalf of a supervisor.
+
+``form.send`` returns the back end's reply if the form was posted and took effect, and otherwise None. A field named
+``patient.last_name`` is nested in the message, and a folded group is collapsed at first. A DEA number is a Drug
+Enforcement Administration registration, and an NPI is a National Provider Identifier.
 """
 
 from __future__ import annotations

@@ -1,4 +1,8 @@
-"""Let a pharmacy or practice (a *dispenser*) ask the program office to register it. The request is a help desk ticket."""
+"""Let a pharmacy or practice (a *dispenser*) ask the program office to register it. The request is a help desk ticket.
+
+``form.send`` returns the back end's reply if the form was posted and took effect, and otherwise None. A field with
+``is_sent=False`` stays out of the message. A DEA number is a Drug Enforcement Administration registration.
+"""
 
 from __future__ import annotations
 
@@ -32,7 +36,7 @@ _DESCRIPTION: Final = re.compile(
 @page("/reports/register", "anyone")
 async def ask_to_be_registered(context: RequestContext) -> Response:
     """Open a ticket with what an administrator needs to register a dispenser."""
-    user = context.visitor
+    user = context.visitor  # This is None unless somebody is signed in.
     form = Form(
         context,
         Text("subject", "Pharmacy or practice name", autocomplete="organization"),

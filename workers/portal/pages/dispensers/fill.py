@@ -111,7 +111,7 @@ async def submit_fill_form(context: RequestContext) -> Response:
         _show_faults(form, report, state)
     if form.is_unanswered:  # The message is queued, but the back end has not replied in time.
         context.status = 202
-        context.forms.clear()
+        context.forms.clear()  # Otherwise the page would list the form's errors.
         return context.render("pharmacy/fill_waits.html", "Submission received, validation pending", back=_BACK)
     return context.render(
         "pharmacy/fill.html",
@@ -119,7 +119,7 @@ async def submit_fill_form(context: RequestContext) -> Response:
         form=form,
         state=state,
         pharmacies=pharmacies,
-        checks={fault.check for fault in faults},
+        checks={fault.check for fault in faults},  # The codes of the validation checks that failed.
         answers=_collect_inputs(context, form),
         back=_BACK,
     )
@@ -211,7 +211,7 @@ def _exclude_from_message(part: Field | Group) -> Field | Group:
 async def _submit_fill(context: RequestContext, form: Form, mode: _Mode) -> SubmissionReport | None:
     """Return the workers' report, if there is one. The same form always gives the same file, so it takes effect once."""
     values = dict(form.values)
-    if values.get("PAT15") == ABROAD:
+    if values.get("PAT15") == ABROAD:  # PAT15 is the state.
         values["PAT15"] = None
     dispenser = values.pop("dispenser")
     reported = {name: values.pop(REPORTED + name) for name in KEY_FIELDS if REPORTED + name in values}
@@ -265,7 +265,7 @@ async def _render_confirmation(
         state=state,
         values={name: form.values.get(name, form.values.get(REPORTED + name)) for name in KEY_FIELDS},
         patient=patient_name,
-        drug=await _look_up_drug_name(context, form.values.get("DSP08")),
+        drug=await _look_up_drug_name(context, ndc=form.values.get("DSP08")),
         warnings=list(dict.fromkeys(map(format_form_error, warnings))),
         answers=answers,
         next_answers={name: text for name, text in answers.items() if name in reused_names},
@@ -274,7 +274,7 @@ async def _render_confirmation(
 
 
 async def _look_up_drug_name(context: RequestContext, ndc: str | None) -> str:
-    """Return the name for a typed NDC, if the workers can tell. The fill is stored either way."""
+    """Return the name for a typed National Drug Code (NDC), if the workers can tell. The fill is stored either way."""
     if ndc:
         with suppress(Invalid, Transient):
             drugs = await context.read_list("drugs", only=parse_typed_ndc(ndc))

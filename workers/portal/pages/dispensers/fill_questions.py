@@ -101,6 +101,7 @@ def build_reported_key_group(legend: str) -> Group:
     fields: list[Field] = []
     for field in _KEY_FIELDS:
         label = f"Reported {field.label.lower()}"
+        # The hint of the prescription number (DSP02) applies only to a new fill.
         hint = "" if field.name == "DSP02" else field.hint
         fields.append(replace(field, name=REPORTED + field.name, label=label, hint=hint))
     return Group(legend, *fields)
@@ -111,8 +112,10 @@ def build_fill_groups(typed: Mapping[str, str], *, is_correction: bool) -> tuple
 
     In the browser, ``static/fill.js`` follows these answers as they change.
     """
+    species = typed.get("PAT20")
+    state = typed.get("PAT15")
     return (
-        _build_patient_group(is_animal=typed.get("PAT20") == ANIMAL, is_abroad=typed.get("PAT15") == ABROAD),
+        _build_patient_group(is_animal=species == ANIMAL, is_abroad=state == ABROAD),
         *_fold_fields(
             _build_prescription_group(is_correction=is_correction),
             _RARE_PRESCRIPTION_FIELDS,

@@ -3,6 +3,11 @@
 A *zero report* states that nothing was dispensed. The back end replies to each submission with a status report, whose
 ``faults`` are validation errors and warnings. An *open error* is a rejected record or file that awaits a correction. A
 pharmacy's ``dispenser`` is its DEA, NPI or NCPDP number.
+
+``form.send`` returns the back end's reply if the form was posted and took effect, and otherwise None. After a
+rejection, ``form.refusal`` holds the reply. ``form.is_unanswered`` means that the message is queued, but the reply did
+not arrive in time. ASAP is the pharmacy reporting standard, and NCPDP is the National Council for Prescription Drug
+Programs, which issues pharmacy IDs.
 """
 
 from __future__ import annotations
@@ -197,6 +202,7 @@ def _describe_submission(submission: Submission) -> Outcome:
 
 
 def _describe_report(report: SubmissionReport) -> Outcome:
+    # ``verdict`` equals ``status`` if there are records. Otherwise it is the type of submission, which hides a failure.
     is_partial = report.status != "accepted" and report.verdict in ("zero_report", "void")
     tag, tone, title = _OUTCOMES[report.status if is_partial else report.verdict]
     errors = _group_corrections(fault for fault in report.faults if fault.severity != "warning")
@@ -232,6 +238,7 @@ def _describe_open_error(error: OpenError, names: dict[str, str]) -> Correction:
     if faults := [ReportedFault.model_validate(fault) for fault in error.faults]:
         correction = _build_correction(error.prescription_number, error.filled_on, faults, pharmacy)
         return replace(correction, answers=answers)
+    # ``problems()`` is the catalog of error codes with their explanations.
     advice = [problems()[check].cause for check in error.checks if check in problems()]
     advice.append("To see which field caused the error, resubmit this prescription in a smaller file.")
     return Correction(

@@ -2,6 +2,9 @@
 
 An investigator can request a patient's prescription history only for an open case, and an administrator must approve
 each request.
+
+``form.send`` returns the back end's reply if the form was posted and took effect, and otherwise None. A field named
+``period.from_on`` is nested in the message.
 """
 
 from __future__ import annotations
