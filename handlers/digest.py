@@ -90,7 +90,7 @@ class DigestContext(Context):
         until_on = self.today + timedelta(days=1) if self.includes_today else self.today
         return self.policy.day_begins(last_on), self.policy.day_begins(until_on)
 
-    def days_since(self, moment: datetime) -> str:
+    def format_days_since(self, moment: datetime) -> str:
         """Format the number of calendar days since a time: ``today``, ``1 day``, ``12 days``."""
         days = (self.today - self.policy.local_date(moment)).days
         if days <= 0:
@@ -99,7 +99,7 @@ class DigestContext(Context):
 
     def ago(self, moment: datetime) -> str:
         """Format how long ago a time was: ``today``, ``1 day ago``."""
-        days = self.days_since(moment)
+        days = self.format_days_since(moment)
         return days if days == "today" else f"{days} ago"
 
 
@@ -195,7 +195,7 @@ def follow_up_section(
 
         @wraps(load_tasks)
         async def find(context: DigestContext) -> SectionRows:
-            return await open_tasks(context, name, await load_tasks(context))
+            return await filter_open_tasks(context, name, await load_tasks(context))
 
         return digest_section(
             place,
@@ -211,7 +211,7 @@ def follow_up_section(
     return register
 
 
-async def open_tasks(context: Context, follow_up: str, tasks: Iterable[DigestEntry]) -> SectionRows:
+async def filter_open_tasks(context: Context, follow_up: str, tasks: Iterable[DigestEntry]) -> SectionRows:
     """Return the tasks that nobody has marked as done, or that have had a newer event since then."""
     done_through = await follow_ups.list_done(context.tx, follow_up, since=context.now - _DONE_FLAG_LIFETIME)
     pending = [entry for entry in tasks if entry.task not in done_through or done_through[entry.task] < entry.newest]

@@ -263,7 +263,7 @@ def flatten_to_line(text: str) -> str:
     return _CONTROL_OR_BREAK.sub(" ", text).strip()
 
 
-def person_name(value: str) -> str:
+def validate_person_name(value: str) -> str:
     """Return the name, or refuse a web or email address. Emails keep a name such as St.Clair from becoming a link."""
     if _WEB_OR_EMAIL_ADDRESS.search(value):
         raise ValueError("is not a person's name: it contains a web or email address")
@@ -300,7 +300,7 @@ Line = Annotated[str, StringConstraints(min_length=1, max_length=200), AfterVali
 ShortLine = Annotated[str, StringConstraints(min_length=1, max_length=60), AfterValidator(_validate_line)]
 """A short line of text, such as a name or a code."""
 
-PersonName = Annotated[ShortLine, AfterValidator(person_name)]
+PersonName = Annotated[ShortLine, AfterValidator(validate_person_name)]
 """The name of a person, or a part of it; never a web or email address."""
 
 Phone = Annotated[
@@ -401,7 +401,7 @@ def kinds() -> Mapping[str, type[Message]]:
 
 
 @cache
-def is_private(kind: str) -> bool:
+def has_encrypted_reply(kind: str) -> bool:
     """Return whether this kind requests an encrypted reply. Its body may name a patient, so it is never stored (rule 111)."""
     model = kinds().get(kind)
     return kind.startswith("history.") if model is None else "answer_key" in model.model_fields

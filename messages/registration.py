@@ -30,8 +30,8 @@ from messages.message import (
     ShortLine,
     codes,
     person,
-    person_name,
     publishes,
+    validate_person_name,
 )
 from messages.rights import allow
 from messages.values.formats import Format
@@ -97,7 +97,7 @@ def _validate_names(form: Applicant) -> Applicant:
     for field in ("first_name", "middle_name", "last_name"):
         try:
             # This raises ValueError if the name contains a web or email address.
-            person_name(getattr(form, field) or "")
+            validate_person_name(getattr(form, field) or "")
         except ValueError as error:
             raise ValueError(f"{field} {error}") from None
     return form

@@ -43,7 +43,7 @@ def collect_parameters(statement: str, *objects: object, **more: object) -> dict
     return parameters
 
 
-async def run_from_fields(tx: Transaction, statement: str, /, *objects: object, **more: object) -> int:
+async def run_with_attribute_parameters(tx: Transaction, statement: str, /, *objects: object, **more: object) -> int:
     """Run a change with parameters from the objects' attributes and the keywords. Return the number of changed rows."""
     return await tx.run(statement, **collect_parameters(statement, *objects, **more))
 
@@ -57,7 +57,7 @@ async def read_count(tx: Transaction, statement: str, /, **more: object) -> int:
 async def read_one(tx: Transaction, kind: type[T], statement: str, /, **values: Value) -> T | None:
     """Return the first row of a query as an instance of the dataclass ``kind``, or None if there is no row."""
     row = await tx.row(statement, **values)
-    return None if row is None else read(kind, row)
+    return None if row is None else build_from_row(kind, row)
 
 
 def _find_attribute(name: str, objects: tuple[object, ...]) -> object:
@@ -73,7 +73,7 @@ def _to_column_value(value: Any) -> Value:
     return value.isoformat() if isinstance(value, date) else value
 
 
-def read(kind: type[T] | None = None, row: Row | None = None, /, **more: Any) -> T:
+def build_from_row(kind: type[T] | None = None, row: Row | None = None, /, **more: Any) -> T:
     """Return an object of the dataclass ``kind``. Fields that are not in ``more`` are columns of the row.
 
     ``kind`` and ``row`` may also be passed by keyword. They are declared as positional so that ``more`` can set a

@@ -20,8 +20,8 @@ from notifier.render import Renderer
 from store.messaging.recipients import RecipientRules
 from workers.broker.connection import refuse_wrong_login
 from workers.broker.doctor import Examination, examine, refuse_to_start
-from workers.broker.topology import plan
-from workers.broker.wake import WakeListener, call_relays
+from workers.broker.topology import plan_topology
+from workers.broker.wake import WakeListener, publish_wake_signals
 from workers.consumer.deferred import DeferredProcessor
 from workers.consumer.processor import Processor
 from workers.consumer.queue_consumer import Consumer, until_consuming
@@ -97,7 +97,7 @@ async def run(
             await _start_relay(process, renderer)
         elif url := settings.amqp_url.get_secret_value():
             # The relay runs in another process, so wake it through RabbitMQ.
-            process.start_until_exit(call_relays(url, process.new_work.subscribe()))
+            process.start_until_exit(publish_wake_signals(url, process.new_work.subscribe()))
         for service in await process.stack.enter_async_context(services):
             process.start(service)
         bulk.start()
@@ -127,7 +127,7 @@ async def _check_site_configuration(settings: Settings, processor: Processor, ro
 async def refuse_bad_topology(settings: Settings) -> None:
     """Refuse to start on a broker that would lose messages."""
     findings = await examine(
-        plan(),  # These are the queues, exchanges and policies that must exist.
+        plan_topology(),  # These are the queues, exchanges and policies that must exist.
         settings.amqp_url.get_secret_value(),
         build_management_client(settings),
         Examination(

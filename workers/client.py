@@ -31,9 +31,9 @@ from messages.answer import Answer
 from messages.codec import encode
 from messages.envelope import MESSAGE_ID_BYTES_MAX
 from messages.errors import BrokerAway, Invalid, Malformed, Misconfigured, NotAuthorised, Unanswered
-from messages.message import Message, is_private
+from messages.message import Message, has_encrypted_reply
 from workers.broker.channel import PublishingChannel
-from workers.broker.connection import translate_cancellation
+from workers.broker.connection import cancellation_as_broker_away
 from workers.broker.topology import INBOUND
 from workers.infrastructure.retry import retrying
 
@@ -228,7 +228,7 @@ class Publisher:
             text = f"A message_id cannot exceed {MESSAGE_ID_BYTES_MAX} bytes in UTF-8; this one has {size}."
             raise Invalid(text, field="message_id")
         headers: HeadersType = {"file_name": _sanitize_file_name(file_name)} if file_name else {}
-        if self._sealing_key is not None and is_private(kind):  # Queries about patients are encrypted.
+        if self._sealing_key is not None and has_encrypted_reply(kind):  # Queries about patients are encrypted.
             headers["sealed_with"] = self._sealing_key.key_id
             body = self._sealing_key.seal_bytes(body)
         message = aio_pika.Message(
@@ -248,7 +248,7 @@ class Publisher:
         async def publish() -> None:
             channel = await self._channel.open()
             # If the connection is lost, the AMQP library cancels this task. That is raised as BrokerAway instead.
-            with translate_cancellation(), _translate_size_refusal(len(body)):
+            with cancellation_as_broker_away(), _translate_size_refusal(len(body)):
                 exchange = await channel.get_exchange(INBOUND, ensure=False)
                 await exchange.publish(message, kind, mandatory=True, timeout=_CONFIRM_SECONDS)
 

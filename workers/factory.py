@@ -24,7 +24,7 @@ from store.patients import patients
 from store.recovery import identity
 from workers.broker.findings import Finding, finding, worst_first
 from workers.broker.management import Management, parse_vhost
-from workers.broker.topology import plan
+from workers.broker.topology import plan_topology
 from workers.settings import Settings
 from workers.settings.verified_tls import postgres_tls
 
@@ -69,7 +69,7 @@ async def examine_broker(settings: Settings) -> list[Finding]:
 
     requirements = Examination(handler_budget_seconds=settings.handler_seconds, body_bytes_max=settings.file_bytes_max)
     findings = await examine(
-        plan(), settings.amqp_url.get_secret_value(), build_management_client(settings), requirements
+        plan_topology(), settings.amqp_url.get_secret_value(), build_management_client(settings), requirements
     )
     return worst_first([*findings, *await _examine_ownership(settings)])
 

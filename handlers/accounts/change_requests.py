@@ -30,7 +30,7 @@ def describe_request(request: ChangeRequest) -> str:
     return f"Email address: {request.value}"
 
 
-async def open_request(context: Context, account: Account, request: ChangeRequest) -> None:
+async def store_pending_request(context: Context, account: Account, request: ChangeRequest) -> None:
     """Store a request. It replaces any open one about the same matter, so that nobody approves text they have not read."""
     tx = context.tx
     change_id = request.change_id

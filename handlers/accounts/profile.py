@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from datetime import datetime, timedelta
 
-from handlers.accounts.change_requests import describe_request, end_request, open_request
+from handlers.accounts.change_requests import describe_request, end_request, store_pending_request
 from handlers.accounts.current_password import check_current_password, compare_current_password, read_password_state
 from handlers.accounts.passwords import CheckedPassword, decrypt_secret
 from handlers.accounts.suspensions import record_account_change
@@ -182,7 +182,7 @@ async def start_new_address(context: HandlerContext[AccountEmailChangeStarted, L
         expires_at=_compute_link_expiry(context),
     )
     # This stores the request as pending. The address changes only after the link is opened and the request is approved.
-    await open_request(context, account, request)
+    await store_pending_request(context, account, request)
     _send_link(context, link, message.new_email)
     text = f"{describe_request(request)}\n{message.reason}"
     await record_account_change(

@@ -13,7 +13,7 @@ from collections.abc import Collection, Mapping
 
 from handlers.context import AnyContext, HandlerContext, PrepareContext
 from handlers.dispensing.form_files import refuse_unless_all_apply
-from handlers.dispensing.parsing import ParsedSubmission, check_rules, read_file
+from handlers.dispensing.parsing import ParsedSubmission, build_check_rules, read_file
 from handlers.dispensing.reports import get_pharmacy_number
 from handlers.dispensing.submissions import defer_until_registered, store_submission
 from handlers.outcomes import Done, Refuse
@@ -162,7 +162,7 @@ def _build_zero_submission(
         created_at=format_db_timestamp(context.received_at),
         content_digest=control_number,
         # These are the validation settings that apply on the day of receipt.
-        rules=check_rules(context.policy, context.received_on),
+        rules=build_check_rules(context.policy, context.received_on),
         pharmacies=(pharmacy,),
         zero_reports=(
             ZeroReport(pharmacy=0, begins_on=first.isoformat(), ends_on=last.isoformat(), line=0, is_valid=True),

@@ -102,7 +102,7 @@ class Overdue:
         return self.dea or self.npi or self.ncpdp
 
 
-async def overdue(
+async def iter_overdue_dispensers(
     tx: Transaction, today: date, policy: Policy, *, checks_backlog: bool = True
 ) -> AsyncIterator[Sequence[Overdue]]:
     """Yield all overdue dispensers, page by page.
@@ -123,7 +123,7 @@ async def find_unprocessed_day(tx: Transaction, today: date, policy: Policy) -> 
     return today if waits_since is None else min(today, policy.local_date(waits_since))
 
 
-def next_report(dispenser: OverdueDispenser, today: date, policy: Policy) -> tuple[date, date] | None:
+def find_next_due_submission(dispenser: OverdueDispenser, today: date, policy: Policy) -> tuple[date, date] | None:
     """Return the first day without a report, and its deadline. None if no report is owed.
 
     During an exemption there are no reminders (rule 43). They continue after it if earlier days are missing. A closed dispenser
@@ -151,7 +151,7 @@ def check_overdue(
     The dispenser need not be overdue: an ``OverdueDispenser`` is a candidate, loaded with its zero reports and exemptions.
     Its field ``dispenser`` is its permanent key, and ``ncpdp`` is its National Council for Prescription Drug Programs number.
     """
-    owed = next_report(dispenser, today, policy)
+    owed = find_next_due_submission(dispenser, today, policy)
     if owed is None:
         return None
     missing_from, deadline = owed
@@ -174,5 +174,5 @@ def check_overdue(
 async def list_escalated_dispensers(tx: Transaction, today: date, policy: Policy) -> AsyncIterator[Sequence[Overdue]]:
     """Yield the dispensers that are still overdue after the last email, for the administrators' daily email (rule 42)."""
     last_reminder_day = max(policy.overdue_notice_days)
-    async for page in overdue(tx, today, policy):
+    async for page in iter_overdue_dispensers(tx, today, policy):
         yield [dispenser for dispenser in page if dispenser.business_days > last_reminder_day]

@@ -18,8 +18,8 @@ from typing import Any, Final, TypeVar
 from handlers.dispensing.parsing import (
     Detail,
     ParsedSubmission,
+    build_check_rules,
     build_open_error,
-    check_rules,
     collect_patients,
     group_into_runs,
 )
@@ -360,7 +360,7 @@ class _ListReader:
 
 def parse_record_list(message: DispensationRecordsSubmitted, now: datetime, policy: Policy) -> ParsedSubmission:
     """Check a list of records like a file. Records with errors are reported, and left out of those to store."""
-    rules = check_rules(policy, policy.local_date(now))
+    rules = build_check_rules(policy, policy.local_date(now))
     created_at = format_db_timestamp(min(message.created_at or now, now))
     reader = _ListReader(rules, created_at)
     for line, record in enumerate(message.records, start=1):

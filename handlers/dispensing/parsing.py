@@ -90,7 +90,7 @@ class ParsedSubmission:
 _SUBMITTER_SEVERITIES: Mapping[str, Setting] = MappingProxyType({"accept": "off", "warn": "warning", "refuse": "error"})
 
 
-def check_rules(policy: Policy, today: date) -> CheckRules:
+def build_check_rules(policy: Policy, today: date) -> CheckRules:
     """Return the programme's checks for a day. The setting for rule 61 is separate."""
     submitter: dict[str, Setting] = {"R21.submitter": _SUBMITTER_SEVERITIES[policy.unregistered_submitter]}
     return CheckRules(
@@ -105,10 +105,10 @@ def check_rules(policy: Policy, today: date) -> CheckRules:
     )
 
 
-def file_rules(policy: Policy, now: datetime) -> CheckRules:
+def build_file_rules(policy: Policy, now: datetime) -> CheckRules:
     """Return the checks for a file received at a moment. Check F12 compares its creation time with that moment."""
     local_now = now.astimezone(policy.zone)
-    return replace(check_rules(policy, local_now.date()), now=local_now)
+    return replace(build_check_rules(policy, local_now.date()), now=local_now)
 
 
 def read_file(body: bytes, now: datetime, policy: Policy, *, is_made_now: bool = False) -> ParsedSubmission:
@@ -116,7 +116,7 @@ def read_file(body: bytes, now: datetime, policy: Policy, *, is_made_now: bool =
 
     With ``is_made_now``, the time in its header does not count.
     """
-    rules = file_rules(policy, now)
+    rules = build_file_rules(policy, now)
     reader = FileReader(body, rules)
     # ``made_at`` is the creation time that the file states. A file never counts as created after it was received.
     made_at = reader.header.made_at(policy.zone, now) if reader.header and not is_made_now else None

@@ -28,7 +28,7 @@ from handlers.dispensing.json_records import (
     get_registrant,
     normalize_record,
 )
-from handlers.dispensing.parsing import Detail, check_rules
+from handlers.dispensing.parsing import Detail, build_check_rules
 from handlers.dispensing.register_checks import (
     OUTDATED,
     REPORTED_TWICE,
@@ -162,7 +162,7 @@ class _Batch:
     @classmethod
     async def open(cls, first: RecordContext, records: Sequence[DispensationRecordSubmitted]) -> _Batch:
         """Load the register and the drug table once for all records."""
-        rules = check_rules(first.policy, first.received_on)
+        rules = build_check_rules(first.policy, first.received_on)
         checks = RecordChecks(rules)
         numbers = {number for record in records for number in get_dispenser_numbers(record.dispenser) if number}
         products = {product for record in records for product in checks.products(record)}

@@ -136,7 +136,7 @@ class RegisterChecks:
         may_be_exempt = bool(facility or dispenser.exemptions)
         return PharmacyRegistration(dispenser, facility, finding, dispenser.kind, may_be_exempt)
 
-    def foreign(self, dispenser: str, sender: str) -> Finding | None:
+    def check_submitter(self, dispenser: str, sender: str) -> Finding | None:
         """Return a finding if this sender may not report for the dispenser (rule 61)."""
         registered = None if self._register is None else self._register.get(dispenser)
         if registered is None or sender in registered.submitters:

@@ -365,7 +365,7 @@ async def _find_unauthorized_dispensers(context: AnyContext, seqs: Sequence[int]
     )
     findings = {}
     for dispenser in dispensers:
-        finding = register_checks.foreign(dispenser, context.envelope.sender)
+        finding = register_checks.check_submitter(dispenser, context.envelope.sender)
         if finding is not None:
             findings[dispenser] = finding
     return findings

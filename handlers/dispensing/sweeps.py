@@ -12,9 +12,9 @@ from datetime import timedelta
 from pydantic import JsonValue
 
 from handlers.context import Context, Programme
-from handlers.dispensing.deadlines import Overdue, overdue
+from handlers.dispensing.deadlines import Overdue, iter_overdue_dispensers
 from handlers.dispensing.failed_files import merge_failed_files, name_file
-from handlers.dispensing.parsing import check_rules
+from handlers.dispensing.parsing import build_check_rules
 from handlers.dispensing.reports import format_pharmacy_numbers
 from handlers.program.dates import describe_periods, is_business_day
 from handlers.sweeps import daily
@@ -53,7 +53,7 @@ async def _load_due_errors(context: Context) -> AsyncIterator[Sequence[Uncorrect
     """Yield the open errors that get a reminder today, page by page."""
     first_day = context.today - timedelta(days=context.policy.error_reminder_days)
     yesterday = context.today - timedelta(days=1)
-    foreign_may_send = check_rules(context.policy, context.today).severity("R21.submitter") != "error"
+    foreign_may_send = build_check_rules(context.policy, context.today).severity("R21.submitter") != "error"
     pages = submissions.page_uncorrected(
         context.tx, reported_from=first_day, reported_to=yesterday, also_foreign=foreign_may_send
     )
@@ -151,7 +151,7 @@ async def overdue_dispensers(context: Context) -> AsyncIterator[None]:
         return
     steps = sorted(policy.overdue_notice_days)  # The numbers of business days after which a reminder is due.
     # The scheduler has waited for the backlog already, and `pmp sweep` is meant not to wait.
-    async for page in overdue(context.tx, context.today, policy, checks_backlog=False):
+    async for page in iter_overdue_dispensers(context.tx, context.today, policy, checks_backlog=False):
         register = await dispensers.load_by_number(context.tx, {dispenser.number for dispenser in page}) or {}
         for dispenser in page:
             if dispenser.business_days < steps[0] or dispenser.number not in register:

@@ -13,11 +13,11 @@ from datetime import date, datetime
 from typing import Final, NamedTuple
 
 from handlers.context import HandlerContext
-from handlers.history.answers import answer, sealed_answer, validate_reply_key
+from handlers.history.answers import sealed_answer, store_reply, validate_reply_key
 from handlers.history.permission import Asker, match_prescriber_names, validate_request
 from handlers.history.release import build_report_request, release_again, send_report
 from handlers.history.report import list_fills
-from handlers.history.requests import find_existing_request, new_request, store
+from handlers.history.requests import find_existing_request, new_request, store_new_request
 from handlers.history.supplies import FILLS_MAX, Dispensed, build_fills_from_rows, filter_visible_fills
 from handlers.outcomes import Done, Refuse
 from handlers.patients.search import resolve_patient_ids
@@ -70,13 +70,13 @@ async def activity_requested(context: HandlerContext[HistoryActivityRequested]) 
     except Refuse as refusal:
         raise await record_refused_query(context, refusal, message.requester, on_behalf_of=None) from None
 
-    request = await store(context, draft)  # The stored request has its number.
+    request = await store_new_request(context, draft)  # The stored request has its number.
     if newest.first_day is None:
         too_many = f"There are more than {FILLS_MAX:,} fills on a single day, which exceeds the limit for one report."
         # This stores the outcome of the request.
         await requests.settle(context.tx, request.request_id, "error", now=context.now)
         # ``answer`` stores the reply, which is encrypted and sent after the commit.
-        return await answer(context, request.request_id, "error", text=too_many)
+        return await store_reply(context, request.request_id, "error", text=too_many)
     advice = None
     if newest.first_day > asker.period.from_on:
         last_omitted_day = newest.first_day - DAY

@@ -39,7 +39,7 @@ def validate_reply_key(answer_key: AnswerKey) -> ECKey:
         raise Refuse("not_valid", error.text, field="answer_key") from None
 
 
-async def answer(
+async def store_reply(
     context: HandlerContext[Any], request_id: str, outcome: AnswerOutcome, *, record: str = "", **content: Any
 ) -> Done:
     """Store the reply. It is sent after the commit, and only the client that asked can decrypt it.
@@ -51,7 +51,7 @@ async def answer(
     return await _store_copy(context, request_id, reply.model_dump_json(exclude_none=True), record)
 
 
-async def answer_again(
+async def store_repeated_reply(
     context: HandlerContext[Any], request: Request, *, is_unchanged: bool = False, report_id: str | None = None
 ) -> Done:
     """Answer as before, for a message that repeats a request. Only the ``message_id`` is new, unless ``is_unchanged``.

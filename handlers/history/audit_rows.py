@@ -12,7 +12,7 @@ from collections.abc import Mapping, Sequence
 from datetime import date, datetime
 from itertools import chain
 
-from handlers.history.completeness import completeness
+from handlers.history.completeness import assess_completeness
 from handlers.history.treating import numbers_in_fills
 from handlers.patients.keys import KEY_DIGITS
 from handlers.patients.names import repair_encoding
@@ -41,7 +41,7 @@ async def audited_searches(
     # This is checked first, because the file may be stored while we read.
     has_backlog = await unprocessed.oldest_at(tx) is not None
     if not has_backlog:  # Submissions may also be waiting in RabbitMQ.
-        has_backlog = (await completeness(tx, unsearched_from=None, now=now)).is_doubtful
+        has_backlog = (await assess_completeness(tx, unsearched_from=None, now=now)).is_doubtful
     unprojected = UnprojectedRecords(tx)  # The newest records, which are not yet indexed by patient.
     # A patient ID begins with the patient key, under which the records are stored.
     patient_keys = {patient_id[:KEY_DIGITS] for patient_id in chain(queried_ids, *patients_by_search.values())}

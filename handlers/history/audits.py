@@ -11,7 +11,7 @@ from datetime import UTC, datetime, timedelta
 from typing import Any, Final
 
 from handlers.context import HandlerContext
-from handlers.history.answers import answer, sealed_answer, validate_reply_key
+from handlers.history.answers import sealed_answer, store_reply, validate_reply_key
 from handlers.history.audit_rows import audited_searches
 from handlers.history.oversight import find_patient_searches
 from handlers.history.permission import check_may_audit
@@ -58,7 +58,7 @@ async def user_audited(context: HandlerContext[HistoryUserAudited]) -> Done:
         now=context.now,
         seq=context.seq,
     )
-    return await answer(context, request_id="", outcome="complete", record=message.account_id, audit=audit)
+    return await store_reply(context, request_id="", outcome="complete", record=message.account_id, audit=audit)
 
 
 @handles(HistoryPatientAudited, reply=ReplyPolicy.private(sealed_answer))
@@ -92,7 +92,7 @@ async def patient_audited(context: HandlerContext[HistoryPatientAudited]) -> Don
         now=context.now,
         seq=context.seq,
     )
-    return await answer(
+    return await store_reply(
         context,
         request_id="",  # An audit is not a stored request.
         outcome="choose" if must_choose else "complete",

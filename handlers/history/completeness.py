@@ -27,7 +27,7 @@ class Completeness(NamedTuple):
         return self.complete_to if self.is_doubtful else None
 
 
-async def completeness(tx: Transaction, unsearched_from: datetime | None, now: datetime) -> Completeness:
+async def assess_completeness(tx: Transaction, unsearched_from: datetime | None, now: datetime) -> Completeness:
     """Check what is waiting in the backlog and in RabbitMQ. ``unsearched_from`` is set if a search skipped accepted records."""
     waiting_since, is_paused = await unprocessed.find_unprocessed_start(tx)
     complete_to = min(timestamp for timestamp in (now, unsearched_from, waiting_since) if timestamp is not None)

@@ -23,7 +23,7 @@ from handlers.digest import (
     follow_up_section,
     format_times,
 )
-from handlers.history.treating import Treating, has_many_looks, untreated_patients
+from handlers.history.treating import TreatmentChecker, find_users_with_many_untreated_looks, has_many_looks
 from handlers.patients.names import name_words
 from handlers.program.dates import format_count
 from messages.history import Criteria
@@ -120,7 +120,7 @@ async def duplicates_found(context: DigestContext) -> SectionRows:
 async def unusual_use(context: DigestContext) -> list[DigestEntry]:
     """Return each user with an unusual pattern since the last email, and how often (rule 115)."""
     # This object checks whether a user treats a patient, and caches each user's identifiers.
-    treating = Treating(context)
+    treating = TreatmentChecker(context)
     usage = await _scan_requests(context, treating)
     for (user_id, hour), miss_count in usage.misses.items():
         if miss_count >= _GUESSES_MAX:
@@ -135,7 +135,7 @@ async def unusual_use(context: DigestContext) -> list[DigestEntry]:
         key: (len(timestamps), format_db_timestamp(max(timestamps))) for key, timestamps in usage.pattern_times.items()
     }
     if usage.accounts:
-        for user_id, count in await untreated_patients(context, treating):
+        for user_id, count in await find_users_with_many_untreated_looks(context, treating):
             if user_id in usage.accounts:
                 # This pattern covers a whole period, so it has no time of its own.
                 findings[user_id, "no treatment"] = count, ""
@@ -146,7 +146,7 @@ async def unusual_use(context: DigestContext) -> list[DigestEntry]:
     ]
 
 
-async def _scan_requests(context: DigestContext, treating: Treating) -> _Usage:
+async def _scan_requests(context: DigestContext, treating: TreatmentChecker) -> _Usage:
     """Read the requests since the last digest, and collect the signs of unusual use."""
     usage = _Usage()
     async for page in requests.page_requests(context.tx, *context.since_last):

@@ -7,7 +7,7 @@ from datetime import timedelta
 from handlers.context import HandlerContext
 from handlers.history.answers import sealed_answer, validate_reply_key
 from handlers.history.permission import Asker
-from handlers.history.requests import own_request, respond
+from handlers.history.requests import require_own_request, search_and_reply
 from handlers.outcomes import DONE, Done, Refuse
 from handlers.program.dates import format_local_datetime
 from handlers.registry import ReplyPolicy, handles
@@ -56,7 +56,7 @@ async def collected(context: HandlerContext[HistoryReportCollected]) -> Done:
     """Search for the person only now, and return the report of the approved period."""
     message = context.message
     validate_reply_key(message.answer_key)  # Refuses a key to which the reply cannot be encrypted.
-    request = await own_request(context)  # Refuses a request that another user made.
+    request = await require_own_request(context)  # Refuses a request that another user made.
     actor, access_level = await load_report_reader(context, message.requester, on_behalf_of=None)
     if request.state not in _COLLECTED_FROM or request.collect_until is None or context.today > request.collect_until:
         raise Refuse(
@@ -65,4 +65,4 @@ async def collected(context: HandlerContext[HistoryReportCollected]) -> Done:
             field="request_id",
         )
     approved_period = Period(from_on=request.from_on, to_on=request.to_on)
-    return await respond(context, Asker(actor, sees=access_level, period=approved_period), request)
+    return await search_and_reply(context, Asker(actor, sees=access_level, period=approved_period), request)

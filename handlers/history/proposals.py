@@ -14,7 +14,7 @@ from datetime import date, datetime, timedelta
 from typing import Final
 
 from handlers.context import HandlerContext
-from handlers.history.answers import answer, sealed_answer, validate_reply_key
+from handlers.history.answers import sealed_answer, store_reply, validate_reply_key
 from handlers.history.people import build_identities, build_prescribers, load_pharmacies, reported_patient
 from handlers.history.supplies import Dispensed, load_patient_fills
 from handlers.outcomes import DONE, Done, Refuse
@@ -22,7 +22,7 @@ from handlers.patients.keys import hash_id_suffix, split_patient_id
 from handlers.patients.model import ValueFrequencies, compare_patients
 from handlers.patients.namesakes import collect_name_variants, group_by_traits, parse_records
 from handlers.patients.search import Search
-from handlers.patients.value_frequencies import read_counts
+from handlers.patients.value_frequencies import load_value_frequencies
 from handlers.program.policy import Policy
 from handlers.registry import ReplyPolicy, handles
 from messages.history_report import Proposal, ProposedPerson
@@ -64,7 +64,9 @@ async def proposals_listed(context: HandlerContext[PatientProposalsListed]) -> D
     described = [await describe(context.tx, proposal, context.policy, now=context.now) for proposal in page]
     # Decisions are audited under these proposal numbers too.
     audit_reference = " ".join(str(proposal.no) for proposal in described)
-    return await answer(context, request_id="", outcome="complete", record=audit_reference, proposals=tuple(described))
+    return await store_reply(
+        context, request_id="", outcome="complete", record=audit_reference, proposals=tuple(described)
+    )
 
 
 async def _select_proposals(tx: Transaction, message: PatientProposalsListed) -> Sequence[proposals.Proposal]:
@@ -175,7 +177,7 @@ async def _compare_persons(
     first_variants = collect_name_variants(parse_records(fill.row for fill in first_fills))
     second_variants = collect_name_variants(parse_records(fill.row for fill in second_fills))
     value_frequencies = ValueFrequencies()
-    await read_counts(tx, first_variants | second_variants, value_frequencies)
+    await load_value_frequencies(tx, first_variants | second_variants, value_frequencies)
     # The result describes the closest pair of name variants, and names the fields that agree and those that differ.
     comparison = compare_patients(first_variants, second_variants, value_frequencies)
     evidence = ["same phone"] if "phone" in comparison.agrees else []

@@ -12,7 +12,13 @@ from typing import Final
 
 from handlers.accounts.launches import check_launch
 from handlers.context import AnyContext, HandlerContext
-from handlers.history.answers import answer, answer_again, sealed_answer, stored_answers, validate_reply_key
+from handlers.history.answers import (
+    sealed_answer,
+    store_repeated_reply,
+    store_reply,
+    stored_answers,
+    validate_reply_key,
+)
 from handlers.history.release import record_release
 from handlers.history.requests import extract_warning, persons_to_choose, record_foreign_request
 from handlers.outcomes import Done, Refuse
@@ -61,7 +67,7 @@ async def requests_listed(context: HandlerContext[HistoryRequestsListed]) -> Don
         if len(page) > _PAGE:
             del page[_PAGE:]
             next_cursor = page[-1].no
-    return await answer(
+    return await store_reply(
         context, request_id="", outcome="complete", requests=await _describe_requests(context, page), next=next_cursor
     )
 
@@ -71,12 +77,12 @@ async def _answer_with_one_request(context: HandlerContext[HistoryRequestsListed
     account_id = context.message.requester
     request = await requests.get(context.tx, request_id)
     if request is None or not _may_see_request(account_id, role, request):
-        return await answer(context, request_id="", outcome="complete", requests=())
+        return await store_reply(context, request_id="", outcome="complete", requests=())
     (description,) = await _describe_requests(context, [request])
     try:
         await check_earlier_request(context, account_id, request_id)
     except Refuse:  # The user's access has ended. What the user typed stays readable, but the search results do not.
-        return await answer(context, request_id="", outcome="complete", requests=(description,))
+        return await store_reply(context, request_id="", outcome="complete", requests=(description,))
     replies = await stored_answers(context, request)
     report_ids = [reply["report"]["report_id"] for reply in replies if "report" in reply]
     results = {
@@ -88,7 +94,7 @@ async def _answer_with_one_request(context: HandlerContext[HistoryRequestsListed
         "patient_ids": request.patient_ids if request.audience == "treating" and description.patient else (),
     }
     description = description.model_copy(update=results)
-    return await answer(context, request_id="", outcome="complete", record=request.record, requests=(description,))
+    return await store_reply(context, request_id="", outcome="complete", record=request.record, requests=(description,))
 
 
 def _may_see_request(account_id: str, role: Role, request: Request) -> bool:
@@ -131,7 +137,7 @@ async def reopened(context: HandlerContext[HistoryReportReopened]) -> Done:
             context, "This request does not exist, or you do not have permission to view it."
         )
     # This comes first, because it may refuse, and then nothing is released.
-    outcome = await answer_again(context, request, is_unchanged=True, report_id=message.report_id)
+    outcome = await store_repeated_reply(context, request, is_unchanged=True, report_id=message.report_id)
     # These are the patients whose fills this request has released before.
     patient_ids = await releases.patients(context.tx, request.request_id)
     await record_release(context, request, patient_ids, message.requester, role.name, message.reason)

@@ -11,7 +11,7 @@ from dataclasses import replace
 from typing import Any
 
 from handlers.context import HandlerContext
-from handlers.history.answers import answer, answer_again
+from handlers.history.answers import store_repeated_reply, store_reply
 from handlers.history.permission import Asker
 from handlers.history.report import ReportRequest, build_report
 from handlers.outcomes import Done, Refuse
@@ -64,7 +64,7 @@ async def release(
     except Refuse as too_many:
         if not extends_earlier_report:  # Store the failure as the request's outcome.
             await requests.settle(context.tx, request.request_id, "error", now=context.now)
-        return await answer(context, request.request_id, "error", text=too_many.text)
+        return await store_reply(context, request.request_id, "error", text=too_many.text)
     # The review also counts for records that lack the patient's sex, unless those could be a similar person's.
     # A person's ``likeness`` says how sure the match is: "weak", "probable" or "same".
     has_close_match = any(person.likeness != "weak" for person in similar)
@@ -128,7 +128,7 @@ async def send_report(
     )
     await record_release(context, request, patient_ids, asker.actor.account_id, asker.actor.role.name, request.reason)
     audit_reference = request.subject or " ".join(patient_ids)
-    return await answer(
+    return await store_reply(
         context,
         request.request_id,
         "complete",
@@ -157,7 +157,7 @@ async def record_release(
 
 async def release_again(context: HandlerContext[Any], asker: Asker, request: Request) -> Done:
     """Answer a new message that repeats a request. The user gets the fills once more, so that is stored (rule 112)."""
-    outcome = await answer_again(context, request)  # This comes first, because it may refuse.
+    outcome = await store_repeated_reply(context, request)  # This comes first, because it may refuse.
     reason = "The same request was sent again."
     stated_reason = getattr(context.message, "reason", None)
     if stated_reason:

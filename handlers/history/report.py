@@ -13,7 +13,7 @@ from datetime import date, datetime
 from typing import Final, TypeVar
 
 from handlers.history import cautions, facts
-from handlers.history.completeness import Completeness, completeness
+from handlers.history.completeness import Completeness, assess_completeness
 from handlers.history.fills import build_fill_line, is_for_animal
 from handlers.history.indicators import build_indicators, build_thresholds, describe_assessment, report_policy
 from handlers.history.missing_days import find_missing_days
@@ -126,7 +126,7 @@ async def build_report(tx: Transaction, request: ReportRequest, policy: Policy, 
     history = await _load_visible_fills(tx, request, policy, today)
     # The coverage says how up to date the data is. Its ``missing_from`` is None unless the reader must be warned that the newest
     # records may be missing.
-    coverage = await completeness(tx, history.complete_to, now)
+    coverage = await assess_completeness(tx, history.complete_to, now)
     history = replace(history, complete_to=coverage.missing_from)
     risk = _assess_risk(request, history, policy, today)
 
@@ -276,7 +276,7 @@ async def list_fills(
     complete_to: datetime | None = None,
 ) -> HistoryReport:
     """Return a report that lists the fills in ``found``, in that order. They may belong to many patients."""
-    coverage = await completeness(tx, complete_to, now)
+    coverage = await assess_completeness(tx, complete_to, now)
     return await _build_base_report(tx, request, found, policy, now=now, coverage=coverage)
 
 

@@ -15,8 +15,8 @@ from typing import Any, Final
 
 from handlers.accounts.launches import check_launch
 from handlers.context import HandlerContext
-from handlers.history.answers import answer, sealed_answer, validate_reply_key
-from handlers.history.completeness import completeness
+from handlers.history.answers import sealed_answer, store_reply, validate_reply_key
+from handlers.history.completeness import assess_completeness
 from handlers.history.permission import Asker, check_may_ask, check_may_copy
 from handlers.history.release import release, release_again
 from handlers.history.searched_names import count_searched_names, find_names_without_fills
@@ -80,12 +80,12 @@ async def requested(context: HandlerContext[HistoryRequested]) -> Done:
         existing = await find_existing_request(context, draft)
     except Refuse as refusal:
         raise await record_refused_query(context, refusal, message.requester, message.on_behalf_of) from None
-    request = existing or await store(context, draft)
+    request = existing or await store_new_request(context, draft)
     if asker.sees == "investigator":  # No search runs before the approval, so this reply reveals nothing (rule 96).
         return Done({"request_id": request.request_id, "outcome": "deferred"})
     if existing:
         return await release_again(context, asker, existing)
-    return await respond(context, asker, request)
+    return await search_and_reply(context, asker, request)
 
 
 @handles(HistoryCopyRequested, reply=ReplyPolicy.private(sealed_answer))
@@ -106,11 +106,11 @@ async def copy_requested(context: HandlerContext[HistoryCopyRequested]) -> Done:
         raise await record_refused_query(context, refusal, message.requester, on_behalf_of=None) from None
     if existing:
         return await release_again(context, asker, existing)
-    request = await store(context, draft)
-    return await respond(context, asker, request)
+    request = await store_new_request(context, draft)
+    return await search_and_reply(context, asker, request)
 
 
-async def respond(context: HandlerContext[Any], asker: Asker, request: Request) -> Done:
+async def search_and_reply(context: HandlerContext[Any], asker: Asker, request: Request) -> Done:
     """Search for the patient of a request, and reply with a report, a list of candidates, or no data (rules 82, 83, 87)."""
     names = _read_searched_names(request)
     animal = _read_requested_animal(request, asker)
@@ -176,7 +176,7 @@ async def _answer_without_report(
     )
     await searches.log_offers(context.tx, request.request_id, listed)
     # This is None unless records that were received since some time may be missing from the search.
-    missing_from = (await completeness(context.tx, search.complete_to, context.now)).missing_from
+    missing_from = (await assess_completeness(context.tx, search.complete_to, context.now)).missing_from
     complete_to = missing_from.astimezone(context.policy.zone) if missing_from else None
     if outcome == "no-data":
         return await _answer_no_data(context, asker, request, search, complete_to)
@@ -187,7 +187,7 @@ async def _answer_without_report(
     else:
         text = _ADVICE[outcome]
     persons = tuple(listed.values())
-    return await answer(context, request.request_id, outcome, text=text, persons=persons, complete_to=complete_to)
+    return await store_reply(context, request.request_id, outcome, text=text, persons=persons, complete_to=complete_to)
 
 
 async def _answer_no_data(
@@ -203,7 +203,7 @@ async def _answer_no_data(
         text = _ADVICE["no-animal"]
     if animal is None and asker.sees == "treating" and await _has_presumed_animal(search, criteria):
         text = f"{text} {_ADVICE['presumed-animal']}"
-    return await answer(
+    return await store_reply(
         context, request.request_id, "no-data", text=text, criteria=criteria, animal=animal, complete_to=complete_to
     )
 
@@ -312,7 +312,7 @@ async def person_chosen(context: HandlerContext[HistoryPersonChosen]) -> Done:
     message = context.message
     validate_reply_key(message.answer_key)
     await check_launch(context)
-    request = await own_request(context)
+    request = await require_own_request(context)
     actor, access_level = await load_report_reader(context, message.requester, request.on_behalf_of or None)
     candidates = _read_candidates(request)
     chosen_ids = _validate_choice(context, request, candidates)
@@ -393,7 +393,7 @@ def _read_typed_birth_dates(request: Request) -> set[str]:
     return {criteria.get("date_of_birth", "") for criteria in searched} - {""}
 
 
-async def own_request(context: HandlerContext[Any]) -> Request:
+async def require_own_request(context: HandlerContext[Any]) -> Request:
     """Return the request that a message names, if the same user made it."""
     request = await requests.get(context.tx, context.message.request_id)
     if request is None or request.requester_id != context.message.requester:
@@ -422,7 +422,7 @@ async def find_existing_request(context: HandlerContext[Any], new: Request) -> R
     return existing
 
 
-async def store(context: HandlerContext[Any], new: Request) -> Request:
+async def store_new_request(context: HandlerContext[Any], new: Request) -> Request:
     """Store a new request, and return it with its number."""
     stored = await requests.insert(context.tx, new, seq=context.seq)
     assert stored is not None, "the id was looked up in this transaction"

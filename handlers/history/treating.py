@@ -38,7 +38,7 @@ _QUICK_MAX: Final = 1000
 
 
 @dataclass(slots=True)
-class Treating:
+class TreatmentChecker:
     """Compares looks with recent fills, and caches the numbers that identify each user in a fill."""
 
     context: DigestContext
@@ -94,7 +94,9 @@ async def has_many_looks(context: DigestContext) -> bool:
     return await requests.count_since(context.tx, since, limit=_QUICK_MAX + 1) > _QUICK_MAX
 
 
-async def untreated_patients(context: DigestContext, treating: Treating) -> Sequence[tuple[str, int]]:
+async def find_users_with_many_untreated_looks(
+    context: DigestContext, treating: TreatmentChecker
+) -> Sequence[tuple[str, int]]:
     """Return the users who look at untreated patients far more often than others in their role, each with the count."""
     look_counts: Counter[str] = Counter()
     untreated_counts: Counter[str] = Counter()

@@ -16,7 +16,12 @@ from datetime import timedelta
 from typing import Any
 
 from handlers.context import AnyContext
-from handlers.dispensing.deadlines import check_overdue, compute_next_deadline, find_unprocessed_day, next_report
+from handlers.dispensing.deadlines import (
+    check_overdue,
+    compute_next_deadline,
+    find_next_due_submission,
+    find_unprocessed_day,
+)
 from handlers.dispensing.reports import list_record_errors, restrict_result
 from handlers.lists import owners
 from handlers.lists.reading import computed_list, newest_first, oldest_first, row_to_model
@@ -180,7 +185,7 @@ async def pharmacies(context: AnyContext, _: Sequence[Row]) -> Sequence[OwnPharm
     items = []
     for pharmacy, row, reporting_status in zip(own_pharmacies, rows, reporting_statuses, strict=True):
         due_on = None
-        if next_submission := next_report(reporting_status, context.today, policy):
+        if next_submission := find_next_due_submission(reporting_status, context.today, policy):
             _first_unreported_day, due_on = next_submission
         items.append(
             OwnPharmacy(

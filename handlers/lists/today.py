@@ -19,9 +19,9 @@ from handlers.digest import (
     DigestEntry,
     Section,
     SectionRows,
+    filter_open_tasks,
     first_rows,
     load_section_rows,
-    open_tasks,
     sections,
 )
 from handlers.lists import owners
@@ -90,7 +90,7 @@ async def _load_section(digest: DigestContext, section: Section) -> tuple[Sectio
     current = stored
     if section.follow_up:
         # Drop the tasks that were done since then. Rows that did not fit into the email are assumed to be still open.
-        still_open = await open_tasks(digest, section.follow_up, stored.entries)
+        still_open = await filter_open_tasks(digest, section.follow_up, stored.entries)
         current = replace(still_open, number=still_open.number + stored.left_out, left_out=stored.left_out)
     checked_text = f"This check runs once a day. It last ran on {format_long_date(checked_on)}."
     if current.rows:

@@ -65,7 +65,7 @@ async def build_read_window(tx: Transaction, quarter: Quarter) -> Window:
     first_complete_month = to_month_number(quarter.previous.first_on.isoformat())
     earliest_month = to_month_number(compute_earliest_fill_date(quarter).isoformat())
     min_days_supply_by_month = {}
-    for month in await treatments.months(tx):
+    for month in await treatments.load_record_months(tx):
         if month >= first_complete_month:
             min_days_supply_by_month[month] = 0
         elif month >= earliest_month:
@@ -85,7 +85,7 @@ async def read_page(tx: Transaction, window: Window, first: str, policy: Policy)
     records = await _read_records(tx, window, {first: end_key})
     keys = {stored.record.patient_key for stored in records}
     merged_or_split_keys = await patients.select_merged_or_split(tx, keys)
-    simple_lookup = PatientLookup.each_alone(keys - merged_or_split_keys)  # each of these keys is one patient
+    simple_lookup = PatientLookup.for_undecided_keys(keys - merged_or_split_keys)  # each of these keys is one patient
     groups = [(simple_lookup, _group_by_patient(simple_lookup, records))]
     if merged_or_split_keys:
         groups.append(await _read_merged_or_split_patients(tx, window, merged_or_split_keys))

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from datetime import datetime
 
-from handlers.history.completeness import completeness
+from handlers.history.completeness import assess_completeness
 from handlers.measures.pages import compute_earliest_fill_date
 from handlers.measures.quarters import Quarter
 from handlers.measures.results import NotMeasurable
@@ -28,7 +28,7 @@ async def check_ready(tx: Transaction, quarter: Quarter, policy: Policy, now: da
     if is_drug_table_empty:
         raise NotMeasurable("The drug table is empty. Load it with `pmp drugs update`.", code="no_drugs")
     # Submissions are processed up to ``processed_until``. ``has_backlog`` means that some are held or unusually late.
-    processed_until, has_backlog = await completeness(tx, None, now)
+    processed_until, has_backlog = await assess_completeness(tx, None, now)
     if has_backlog and (policy.local_date(processed_until) <= quarter.last_on or await unprocessed.oldest_at(tx)):
         raise _build_not_ready_error("Submissions that may belong to this quarter have not been processed yet.")
     await check_no_rebuild(tx)

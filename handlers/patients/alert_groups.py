@@ -17,7 +17,7 @@ from itertools import combinations, product
 from handlers.patients.keys import KEY_DIGITS
 from handlers.patients.model import ComparisonResult, ValueFrequencies, compare_patients
 from handlers.patients.persons import LoadedPatient, load_patients
-from handlers.patients.value_frequencies import read_counts
+from handlers.patients.value_frequencies import load_value_frequencies
 from store.contract import Transaction
 from store.patients import proposals
 
@@ -93,7 +93,7 @@ async def _link_people(
     name_variants = {index: people[index].forms for index in set().union(*pairs)}
     counts = ValueFrequencies()
     # This loads into ``counts`` how common these names and addresses are, because rare ones weigh more in a comparison.
-    await read_counts(tx, (variant for variants in name_variants.values() for variant in variants), counts)
+    await load_value_frequencies(tx, (variant for variants in name_variants.values() for variant in variants), counts)
     verdicts = {
         frozenset((index, other)): compare_patients(name_variants[index], name_variants[other], counts)
         for index, other in pairs

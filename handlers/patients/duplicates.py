@@ -25,7 +25,7 @@ from handlers.patients.name_variants import build_index_variant
 from handlers.patients.names import encode_name_sounds, encode_sound
 from handlers.patients.namesakes import parse_distinct_records
 from handlers.patients.search import resolve_patient_ids
-from handlers.patients.value_frequencies import read_counts
+from handlers.patients.value_frequencies import load_value_frequencies
 from store.contract import Transaction
 from store.history import fills
 from store.patients import blocking_keys, identities, proposals, value_counts
@@ -109,7 +109,7 @@ async def _pair_new_identities(
 ) -> tuple[dict[Identity, str], set[Pair]]:
     """Return the index entries that were compared, with the phonetic codes of their last names, and the similar pairs."""
     sounds = {identity: encode_sound(identity.last_name) or _UNKNOWN_SOUND for identity in new_identities}
-    await read_counts(tx, map(build_index_variant, new_identities), counts)
+    await load_value_frequencies(tx, map(build_index_variant, new_identities), counts)
     compared = {}
     pairs: set[Pair] = set()
     for identity in new_identities:
@@ -219,7 +219,9 @@ async def _select_probable_pairs(
             if entry.traits.animal is None:
                 # A record's ``form`` is its name variant, which has the details that the model compares.
                 variants_by_person[entry.key, entry.zip].add(entry.form)
-    await read_counts(tx, (variant for variants in variants_by_person.values() for variant in variants), counts)
+    await load_value_frequencies(
+        tx, (variant for variants in variants_by_person.values() for variant in variants), counts
+    )
 
     probable = {}
     for person, other in sorted(pairs):

@@ -24,7 +24,7 @@ from handlers.patients.name_variants import build_index_variant
 from handlers.patients.namesakes import ParsedRecord, collect_name_variants, parse_records, select_distinct_records
 from handlers.patients.normalization import read_identity
 from handlers.patients.persons import LoadedPatient, select_patient_records
-from handlers.patients.value_frequencies import read_counts
+from handlers.patients.value_frequencies import load_value_frequencies
 from store.patients import blocking_keys, proposals
 from store.patients.identities import Identity
 from store.reviews.treatments import RecordKey
@@ -70,7 +70,9 @@ class Hints:
         if others:
             other_entries = [entry for _, entries in others for entry in entries]
             # This loads how common these names and addresses are, because rare ones weigh more in a comparison.
-            await read_counts(candidates.tx, collect_name_variants([*own_entries, *other_entries]), candidates.counts)
+            await load_value_frequencies(
+                candidates.tx, collect_name_variants([*own_entries, *other_entries]), candidates.counts
+            )
 
         matches = []
         for patient, entries in others:
@@ -107,7 +109,7 @@ class Hints:
         if len(variants_by_id) < 2:
             return [*listed]
         all_variants = (variant for variants in variants_by_id.values() for variant in variants)
-        await read_counts(candidates.tx, all_variants, candidates.counts)
+        await load_value_frequencies(candidates.tx, all_variants, candidates.counts)
         return [await self._compare_with_nearest(match, variants_by_id) for match in listed]
 
     async def _compare_with_nearest(self, match: Match, variants_by_id: Mapping[str, set[NameVariant]]) -> Match:
@@ -199,7 +201,7 @@ class Hints:
         # The index has no identity numbers, streets or phones to compare with.
         reduced_variants = {variant._replace(numbers=(), street="", phone="") for variant in own_variants}
         identities = await candidates.find_unloaded_candidates(collect_identities(own_entries), animals=False)
-        await read_counts(candidates.tx, reduced_variants if identities else (), candidates.counts)
+        await load_value_frequencies(candidates.tx, reduced_variants if identities else (), candidates.counts)
         scored = []
         for identity in identities:
             other_variant = build_index_variant(identity)
@@ -229,7 +231,7 @@ def _are_clearly_separated(verdict: ComparisonResult, person: LoadedPatient, oth
     It does not if either one's records fit several people, or if they look like one person who moved to another ZIP code.
     """
     # A second fact is an identity number, address or phone that confirms the names and birth date.
-    has_moved = verdict.has_second_fact and "ZIP code" in verdict.differs
+    has_moved = verdict.has_confirming_detail and "ZIP code" in verdict.differs
     return not (person.is_unclear or other.is_unclear or has_moved)
 
 

@@ -94,7 +94,7 @@ class PatientLookup:
         return {unmerged_id[:KEY_DIGITS] for unmerged_id in self._by_id}
 
     @classmethod
-    def each_alone(cls, keys: Collection[str]) -> PatientLookup:
+    def for_undecided_keys(cls, keys: Collection[str]) -> PatientLookup:
         """Return the lookup for keys that were never merged or separated."""
         return cls(keys, {key: key for key in keys}, {})
 

@@ -215,7 +215,7 @@ class ComparisonResult(NamedTuple):
         return min(self.stranger, self.relative)
 
     @property
-    def has_second_fact(self) -> bool:
+    def has_confirming_detail(self) -> bool:
         """Return whether an identity number, the address or the phone confirms the names and birth date."""
         _last, _first, _birth, _sex, _middle, _suffix, number = self.levels
         return number in ("equal", "child") or self.home_bits >= _SECOND_FACT_BITS
@@ -239,7 +239,7 @@ class ComparisonResult(NamedTuple):
         if has_other_name and number != "equal":
             return True
         needs_confirmation = last != "equal" or birth != "equal"
-        return needs_confirmation and not self.has_second_fact
+        return needs_confirmation and not self.has_confirming_detail
 
     @property
     def _has_same_key(self) -> bool:
@@ -264,7 +264,7 @@ class ComparisonResult(NamedTuple):
     def counts_together(self) -> bool:
         """Return whether emailed alerts add up the records. Unless they are "same", the alert says that it is uncertain."""
         is_undisputed = not self.has_veto or (self._has_same_key and not self.is_contradicted)
-        return self.is_probable and (self.has_second_fact or is_undisputed)
+        return self.is_probable and (self.has_confirming_detail or is_undisputed)
 
     @property
     def rank(self) -> tuple[int, bool, float]:

@@ -35,7 +35,7 @@ from handlers.patients.namesakes import (
     select_distinct_records,
 )
 from handlers.patients.unprojected_records import UnprojectedRecords
-from handlers.patients.value_frequencies import read_counts
+from handlers.patients.value_frequencies import load_value_frequencies
 from store.contract import Row, Transaction
 from store.history import fills
 from store.patients import patients, proposals
@@ -106,7 +106,7 @@ async def _load_patients(tx: Transaction, keys: Collection[str], unprojected: Se
         lookup = await load_patient_lookup(tx, merged_or_separated, unprojected)
     else:
         # No decision affects these keys, so the lookup is empty.
-        lookup = PatientLookup.each_alone(())
+        lookup = PatientLookup.for_undecided_keys(())
     decided_keys = lookup.keys
     all_keys = {*keys, *decided_keys}
     entries = parse_records((*await fills.load_all_by_patient_keys(tx, all_keys), *unprojected)) if all_keys else ()
@@ -152,7 +152,7 @@ async def _separate_patients(
     ]
     human_entries = entries_by_animal.get(None, ())
     # This loads into ``counts`` how common these names and addresses are, which the matching model needs.
-    await read_counts(tx, collect_name_variants(human_entries), counts)
+    await load_value_frequencies(tx, collect_name_variants(human_entries), counts)
     # Addresses separate people only until an administrator has decided. The lookup covers only patients with such a decision.
     by_home = decided_id not in lookup.patients
     evidence = _collect_namesake_evidence(human_entries, lookup, counts, by_home=by_home)

@@ -40,7 +40,7 @@ from handlers.patients.namesakes import ParsedRecord, middle_words, select_disti
 from handlers.patients.normalization import read_identity
 from handlers.patients.persons import LoadedPatient, select_patient_records
 from handlers.patients.unprojected_records import UnprojectedRecords
-from handlers.patients.value_frequencies import read_counts
+from handlers.patients.value_frequencies import load_value_frequencies
 from messages.history import Animal, Criteria
 from store.contract import Row, Transaction
 from store.fill_rows import read_fill_patient
@@ -112,7 +112,7 @@ class Search:
         counts = self._candidates.counts
         identities = await self._candidates.around(criteria.last_name, criteria.first_name, query.born_on, query.zip)
         if not all(is_exact_match(query, identity) for identity in identities):
-            await read_counts(self.tx, [query_variant], counts)
+            await load_value_frequencies(self.tx, [query_variant], counts)
         scored = []
         for identity in identities:
             verdict = compare(query_variant, build_index_variant(identity), counts)
@@ -133,7 +133,7 @@ class Search:
         other_spellings = (
             variant for _, variants in people for variant in variants if (variant.last, variant.first) != query_names
         )
-        await read_counts(self.tx, other_spellings, self._candidates.counts)
+        await load_value_frequencies(self.tx, other_spellings, self._candidates.counts)
 
         matches = []
         for patient, variants in people:

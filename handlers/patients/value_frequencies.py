@@ -22,7 +22,7 @@ _HASH_DIGITS: Final = 16
 """Two values with one hash would only share their count."""
 
 
-async def read_counts(tx: Transaction, forms: Iterable[NameVariant], counts: ValueFrequencies) -> None:
+async def load_value_frequencies(tx: Transaction, forms: Iterable[NameVariant], counts: ValueFrequencies) -> None:
     """Load into ``counts`` the frequencies that it lacks for these variants."""
     if missing := {value for form in forms for value in form.values} - counts.keys_with.keys():
         hashes = {value: _hash(value) for value in missing}

@@ -11,7 +11,7 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Final
 
-from handlers.accounts.change_requests import describe_request, end_request, open_request
+from handlers.accounts.change_requests import describe_request, end_request, store_pending_request
 from handlers.accounts.delegates import load_supervisors
 from handlers.accounts.suspensions import record_account_change
 from handlers.context import AnyContext, Context, HandlerContext
@@ -142,7 +142,7 @@ async def request_dea_number(context: HandlerContext[AccountDeaNumberRequested])
 
 
 async def _store_request(context: Context, account: Account, request: ChangeRequest) -> None:
-    await open_request(context, account, request)
+    await store_pending_request(context, account, request)
     await record_account_change(
         context,
         account.account_id,

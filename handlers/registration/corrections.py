@@ -15,7 +15,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Final
 
-from handlers.accounts.change_requests import open_request
+from handlers.accounts.change_requests import store_pending_request
 from handlers.accounts.numbers import flag_patients_for_recount
 from handlers.accounts.suspensions import record_account_change
 from handlers.context import Context, HandlerContext
@@ -109,7 +109,7 @@ async def correct_account(context: HandlerContext[AccountCorrected]) -> Done:
         started_by=message.administrator,
         reason=message.reason,
     )
-    await open_request(context, account, request)
+    await store_pending_request(context, account, request)
     await record_account_change(
         context,
         account.account_id,

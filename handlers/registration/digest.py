@@ -34,7 +34,7 @@ async def _list_waiting_registrations(how_late: Lateness, context: DigestContext
     """Return the registrations that wait for a decision, longest first (rule 11)."""
 
     def build_entry(registration: WaitingRegistration) -> DigestEntry:
-        duration_text = context.days_since(registration.since)  # "today", "1 day" or "12 days"
+        duration_text = context.format_days_since(registration.since)  # "today", "1 day" or "12 days"
         waiting = "pending since today" if duration_text == "today" else f"pending for {duration_text}"
         return DigestEntry(
             f"{role_title(registration.role)}, {waiting}{_WAITING_SUFFIXES[registration.state]}",

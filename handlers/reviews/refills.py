@@ -84,8 +84,8 @@ def _estimate_questionable_days(supplies: Iterable[Supply]) -> Iterator[Supply]:
         if not supply.is_doubted:  # The days' supply is plausible.
             yield supply
             continue
-        previous_on = last_questionable_on.get(supply.same_medicine, date.min)
-        last_questionable_on[supply.same_medicine] = supply.received_on
+        previous_on = last_questionable_on.get(supply.medicine_key, date.min)
+        last_questionable_on[supply.medicine_key] = supply.received_on
         interval_days = (supply.received_on - previous_on).days
         # The estimate lies between the days that are believed and the days that the pharmacy stated.
         estimated_days = min(max(interval_days, supply.days), supply.days_supply)
@@ -171,7 +171,7 @@ class _Timeline:
     def _place_fill(self, link: _Link, position: int) -> None:
         """Place the next fill as an ordinary refill, a continuation or an overlap. Otherwise it keeps its own days."""
         fill = link.supply
-        medicine = fill.same_medicine
+        medicine = fill.medicine_key
         self._upcoming_days[link.refill_key].popleft()
         self._upcoming_days[link.strength_key].popleft()
         if self._last_prescriber.get(medicine) == fill.prescriber:
@@ -236,7 +236,7 @@ class _Timeline:
         gained_days = earlier.gained_days
         days_early = _days_early(previous, fill)
         routine_days = _routine_early_days(previous)
-        usual_prescriber = self._usual_prescriber.get(fill.same_medicine)
+        usual_prescriber = self._usual_prescriber.get(fill.medicine_key)
         if fill.prescriber in (previous.prescriber, usual_prescriber):
             if link.daily_mg < earlier.daily_mg:  # This is a taper. A new lowest dose resets the total.
                 return 0 if link.daily_mg < earlier.lowest_mg else gained_days

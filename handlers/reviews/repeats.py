@@ -75,7 +75,7 @@ def _group_alike(
         _, prescription_number, _, fill_number, _, partial_fill = newest.key
         if not partial_fill:
             # ``same_medicine`` is the ingredient, form and release.
-            groups[prescription_number, fill_number, newest.prescriber, newest.same_medicine].append(index)
+            groups[prescription_number, fill_number, newest.prescriber, newest.medicine_key].append(index)
         elif supply.key in newest_by_key:
             groups[newest.key].append(index)
     return [indexes for indexes in groups.values() if len(indexes) > 1]
@@ -122,7 +122,7 @@ def assign_uncovered_days(repeats: Sequence[Supply], placed: Sequence[Supply]) -
     last_on = max(repeat.ends_on for repeat in repeats)
     day_count = (last_on - first_on).days + 1
     # Each medicine (ingredient, form and release) has a calendar with one byte per day, starting at ``first_on``.
-    calendars = {repeat.same_medicine: bytearray(day_count) for repeat in repeats}
+    calendars = {repeat.medicine_key: bytearray(day_count) for repeat in repeats}
 
     def find_offsets(supply: Supply) -> tuple[int, int]:
         start = max((supply.starts_on - first_on).days, 0)
@@ -132,11 +132,11 @@ def assign_uncovered_days(repeats: Sequence[Supply], placed: Sequence[Supply]) -
     for supply in placed:
         start, stop = find_offsets(supply)
         if start < stop:
-            calendar = calendars.get(supply.same_medicine)
+            calendar = calendars.get(supply.medicine_key)
             if calendar is not None:
                 calendar[start:stop] = _COVERED * (stop - start)
     for repeat in repeats:
-        calendar = calendars[repeat.same_medicine]
+        calendar = calendars[repeat.medicine_key]
         start, stop = find_offsets(repeat)
         gap_start = calendar.find(_UNCOVERED, start, stop)
         if repeat.is_superseded or gap_start < 0:

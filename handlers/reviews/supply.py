@@ -217,13 +217,13 @@ class Supply:
     def same_drug(self) -> tuple[object, ...]:
         """The values that an ordinary refill shares with this supply: prescriber, ingredient, strength, form and release."""
         if not self.has_strength:
-            return self.prescriber, *self.same_medicine
+            return self.prescriber, *self.medicine_key
         drug = self.drugs[0]
         ingredient, strength, form = drug.composition
         return self.prescriber, ingredient, drug.amounts or strength, form, drug.release, self.is_from_program
 
     @property
-    def same_medicine(self) -> tuple[object, ...]:
+    def medicine_key(self) -> tuple[object, ...]:
         """The values that any fill must share with this supply to continue it: ingredient, form and release.
 
         A treatment program's supplies are kept separate. Otherwise the shifted days of other fills would reveal them to

@@ -14,7 +14,7 @@ from functools import cache
 from handlers.secrets import SealBroken, Vault
 from messages.envelope import Envelope, OriginalBody
 from messages.errors import Permanent
-from messages.message import is_private, kinds
+from messages.message import has_encrypted_reply, kinds
 
 REFUSED_BYTES_MAX = 64 * 1024
 """The part of a refused body that is stored. It is enough to help the sender, and does not fill the disk."""
@@ -36,7 +36,7 @@ def seal_body(envelope: Envelope, vault: Vault) -> Envelope:
     """
     original = OriginalBody(size=envelope.size, digest=envelope.digest())
     # A private message type requests an encrypted reply, and its body may name a patient.
-    if is_private(envelope.kind):
+    if has_encrypted_reply(envelope.kind):
         return replace(envelope, body=b"", whole=original, sealed_with="")
     if envelope.sealed_with:
         return envelope

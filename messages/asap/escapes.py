@@ -42,6 +42,6 @@ class Escapes:
         """Replace each placeholder in a value with the delimiter that it stands for."""
         return text.replace(_SEPARATOR, self.separator).replace(_TERMINATOR, self.terminator)
 
-    def as_sent(self, text: str) -> str:
+    def restore_escape_sequences(self, text: str) -> str:
         """Replace each placeholder with its original escape sequence (rule 50)."""
         return text.replace(_SEPARATOR, ESCAPE + self.separator).replace(_TERMINATOR, ESCAPE + self.terminator)

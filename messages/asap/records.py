@@ -212,7 +212,7 @@ class RecordReader:
         if air_text:
             text += self._terminator + air_text
         if PLACEHOLDER_PREFIX in text:  # The stored original keeps the sender's escape sequences.
-            text = self._escapes.as_sent(text)
+            text = self._escapes.restore_escape_sequences(text)
         return self._assemble(pharmacy, pat, dsp, (pre, cdi, air, text, line, is_valid, faults))
 
     def _read_ingredients(self, texts: Sequence[str], first_line: int) -> dict[int, Sequence[str]]:

@@ -140,7 +140,9 @@ class _RecordSplitter:
     def _build_record(self) -> RawRecord:
         assert self.transaction is not None
         text = self._terminator.join(self._record)
-        text = self._escapes.as_sent(text) if PLACEHOLDER_PREFIX in text else text  # Restore escaped delimiters.
+        text = (
+            self._escapes.restore_escape_sequences(text) if PLACEHOLDER_PREFIX in text else text
+        )  # Restore escaped delimiters.
         return RawRecord(self.transaction, self._record_line, text, self._fault)
 
     def _describe_unknown_segment(self) -> str:

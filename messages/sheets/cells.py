@@ -103,7 +103,7 @@ class DateParser:
         """Parse a date of birth. A two-digit year is never read as a future date."""
         return self._read_date(text, self.today)
 
-    def birth_day(self, text: str) -> str:
+    def parse_iso_birth_date(self, text: str) -> str:
         """Return a date of birth in ISO 8601."""
         return self.parse_birth_date(text).isoformat()
 

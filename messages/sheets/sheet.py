@@ -185,7 +185,7 @@ class RowReader:
 
 def _choose_reader(column: Column, calendar: DateParser) -> Reader:
     if column.name.endswith("date_of_birth"):
-        return calendar.birth_day
+        return calendar.parse_iso_birth_date
     column_type = column.type
     if get_origin(column_type) is Literal and all(isinstance(word, str) for word in get_args(column_type)):
         words = {word.casefold(): word for word in get_args(column_type)}

@@ -1,8 +1,8 @@
 """Store user accounts and their passwords.
 
 An account is created when a registration is approved, and has the same ID. It is open while it is active or suspended,
-and closed once it is revoked or deactivated. ``run_from_fields`` fills a statement's parameters from its keywords, and the
-rest from the attributes of the objects that it is given.
+and closed once it is revoked or deactivated. ``run_with_attribute_parameters`` fills a statement's parameters from its keywords,
+and the rest from the attributes of the objects that it is given.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from messages.message import normalize_address
 from messages.values.sentences import format_full_name
 from store.accounts import credentials, prescriber_numbers, terms
 from store.contract import Conflict, Transaction
-from store.fields import full_name, read, read_one, run_from_fields
+from store.fields import build_from_row, full_name, read_one, run_with_attribute_parameters
 from store.paging import SortColumn, paged
 from store.registration.registrations import Registration
 
@@ -63,7 +63,7 @@ async def open_account(
     accepted (rules 21 and 26). Prescriptions that were already reported under those numbers are linked to it.
     """
     form = registration.applicant
-    await run_from_fields(
+    await run_with_attribute_parameters(
         tx,
         "accounts.insert",
         registration,
@@ -175,6 +175,8 @@ async def passwords_expiring(
     )
     async for rows in pages:
         yield [
-            read(ExpiringPassword, row, name=full_name(row), expires_on=date.fromisoformat(row["password_expires_on"]))
+            build_from_row(
+                ExpiringPassword, row, name=full_name(row), expires_on=date.fromisoformat(row["password_expires_on"])
+            )
             for row in rows
         ]

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from messages.message import normalize_address
 from store.accounts.accounts import State
 from store.contract import Transaction
-from store.fields import read
+from store.fields import build_from_row
 
 
 @dataclass(frozen=True, slots=True)
@@ -28,7 +28,7 @@ async def list_accounts(tx: Transaction, address: str) -> Sequence[KnownAccount]
     accounts = []
     for row in await tx.rows("addresses.accounts", email_key=email_key):
         is_open = row["state"] in ("active", "suspended")
-        accounts.append(read(KnownAccount, row, is_present=is_open and row["email_key"] == email_key))
+        accounts.append(build_from_row(KnownAccount, row, is_present=is_open and row["email_key"] == email_key))
     return accounts
 
 

@@ -14,7 +14,7 @@ from messages.account import AccountCorrected
 from messages.registration import Applicant
 from store.accounts.suspensions import AccountChange
 from store.contract import Row, Transaction, format_db_timestamp
-from store.fields import read, run_from_fields
+from store.fields import build_from_row, run_with_attribute_parameters
 from store.paging import SortColumn, paged
 
 Ended = Literal["approved", "rejected", "withdrawn", "replaced"]
@@ -59,14 +59,14 @@ def from_row(row: Row) -> ChangeRequest:
     """Build a request from a row of any query on this table."""
     form = row["form"] and Applicant.model_validate_json(row["form"])
     correction = row["correction"] and AccountCorrected.model_validate_json(row["correction"])
-    return read(ChangeRequest, row, form=form, correction=correction)
+    return build_from_row(ChangeRequest, row, form=form, correction=correction)
 
 
 async def insert(tx: Transaction, request: ChangeRequest) -> None:
     """Store a new request."""
     form = request.form and request.form.model_dump_json(exclude_none=True)
     correction = request.correction and request.correction.model_dump_json(exclude_none=True)
-    await run_from_fields(tx, "change_requests.insert", request, form=form, correction=correction)
+    await run_with_attribute_parameters(tx, "change_requests.insert", request, form=form, correction=correction)
 
 
 async def get(tx: Transaction, change_id: str) -> ChangeRequest | None:
@@ -93,14 +93,14 @@ async def load_history_since(tx: Transaction, request: ChangeRequest) -> list[Ac
     """Return the entries in the account's history from the time of a request on, newest first."""
     asked_at = format_db_timestamp(request.asked_at)
     rows = await tx.rows("change_requests.history_since", account_id=request.account_id, asked_at=asked_at)
-    return [read(AccountChange, row) for row in rows]
+    return [build_from_row(AccountChange, row) for row in rows]
 
 
 async def confirm(tx: Transaction, request: ChangeRequest, *, now: datetime) -> None:
     """Store that the link to the new address was opened."""
-    await run_from_fields(tx, "change_requests.confirm", request, confirmed_at=now)
+    await run_with_attribute_parameters(tx, "change_requests.confirm", request, confirmed_at=now)
 
 
 async def end(tx: Transaction, request: ChangeRequest, state: Ended, *, now: datetime) -> None:
     """Store how a request ended."""
-    await run_from_fields(tx, "change_requests.end", request, state=state, ended_at=now)
+    await run_with_attribute_parameters(tx, "change_requests.end", request, state=state, ended_at=now)

@@ -19,7 +19,7 @@ from messages.registration import Applicant
 from messages.values.typed import normalize_identifier
 from store.accounts.suspensions import Suspension
 from store.contract import Row, Transaction, Value, format_db_timestamp
-from store.fields import full_name, read
+from store.fields import build_from_row, full_name
 from store.paging import PageKey, SortColumn, paged
 
 Kind = Literal["csp", "dea", "license"]
@@ -172,7 +172,7 @@ async def iter_holders_lapsing(
 ) -> AsyncIterator[Sequence[CredentialHolder]]:
     """Yield the holders of credentials that end on a day."""
     async for rows in paged(tx, "credentials.lapsing_on", page=page, after=_BY_CREDENTIAL, lapses_on=day.isoformat()):
-        yield [read(CredentialHolder, row, kind=row["credential"], name=full_name(row)) for row in rows]
+        yield [build_from_row(CredentialHolder, row, kind=row["credential"], name=full_name(row)) for row in rows]
 
 
 async def unregistered_holders(
@@ -182,7 +182,9 @@ async def unregistered_holders(
     after = {"after_number": SortColumn("number_key", starts_after="")}
     async for rows in paged(tx, "credentials.unregistered", page=page, after=after, today=today.isoformat()):
         yield [
-            read(UnregisteredHolder, row, number=row["number_key"], name=row["holder_name"], email=row["holder_email"])
+            build_from_row(
+                UnregisteredHolder, row, number=row["number_key"], name=row["holder_name"], email=row["holder_email"]
+            )
             for row in rows
         ]
 
@@ -201,7 +203,7 @@ async def iter_recent_suspensions(
     async for rows in paged(
         tx, "credentials.suspended_since", page=page, after=after, moment=format_db_timestamp(since)
     ):
-        yield [read(Suspension, row) for row in rows]
+        yield [build_from_row(Suspension, row) for row in rows]
 
 
 def _read_held_credential(account_id: str, row: Row) -> HeldCredential:

@@ -13,7 +13,7 @@ from datetime import datetime
 from typing import Literal
 
 from store.contract import Transaction, format_db_timestamp, parse_timestamp
-from store.fields import full_name, read
+from store.fields import build_from_row, full_name
 from store.paging import SortColumn, paged
 
 
@@ -100,14 +100,14 @@ async def get_approval_time(tx: Transaction, delegate_id: str, supervisor_id: st
 async def list_supervisors(tx: Transaction, delegate_id: str) -> Sequence[SupervisorLink]:
     """Return each supervisor whom a delegate has named, with the state of the link."""
     return [
-        read(SupervisorLink, row, is_supervisor_active=row["account_state"] == "active", name=full_name(row))
+        build_from_row(SupervisorLink, row, is_supervisor_active=row["account_state"] == "active", name=full_name(row))
         for row in await tx.rows("delegates.links", delegate_id=delegate_id)
     ]
 
 
 async def list_open_links(tx: Transaction, account_id: str) -> Sequence[OpenLink]:
     """Return the open links of an account, as delegate or as supervisor."""
-    return [read(OpenLink, row) for row in await tx.rows("delegates.of_account", account_id=account_id)]
+    return [build_from_row(OpenLink, row) for row in await tx.rows("delegates.of_account", account_id=account_id)]
 
 
 async def get_roster_period_start(tx: Transaction, supervisor_id: str) -> datetime | None:
@@ -147,4 +147,4 @@ async def rosters_unconfirmed(tx: Transaction, *, before: datetime, page: int = 
     async for rows in paged(
         tx, "delegates.rosters_unconfirmed", page=page, after=after, before=format_db_timestamp(before)
     ):
-        yield [read(Roster, row, supervisor_id=row["account_id"], name=full_name(row)) for row in rows]
+        yield [build_from_row(Roster, row, supervisor_id=row["account_id"], name=full_name(row)) for row in rows]

@@ -10,7 +10,7 @@ from datetime import datetime
 
 from messages.message import normalize_address
 from store.contract import Transaction, format_db_timestamp
-from store.fields import read_count, read_one, run_from_fields
+from store.fields import read_count, read_one, run_with_attribute_parameters
 
 
 @dataclass(frozen=True, slots=True)
@@ -33,7 +33,7 @@ async def insert(
     """Store a new link. Earlier links of the address no longer work."""
     key = normalize_address(address)
     await tx.run("entry_links.replace", address_key=key)
-    await run_from_fields(
+    await run_with_attribute_parameters(
         tx,
         "entry_links.insert",
         link_id=link_id,

@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 from datetime import datetime
 
 from store.contract import Row, Transaction
-from store.fields import read, run_from_fields
+from store.fields import build_from_row, run_with_attribute_parameters
 from store.paging import SortColumn, paged
 
 
@@ -75,12 +75,12 @@ async def iter_by_key(tx: Transaction, key_id: str, *, page: int = 500) -> Async
 
 async def set_seed(tx: Transaction, factor: Factor, *, previous_seed: str) -> None:
     """Store a re-encrypted seed, provided that the stored seed is still ``previous_seed``."""
-    await run_from_fields(tx, "factors.set_seed", factor, was=previous_seed)
+    await run_with_attribute_parameters(tx, "factors.set_seed", factor, was=previous_seed)
 
 
 async def _write_factor(tx: Transaction, statement: str, factor: Factor) -> None:
-    await run_from_fields(tx, statement, factor, recovery_hashes=" ".join(factor.recovery_hashes))
+    await run_with_attribute_parameters(tx, statement, factor, recovery_hashes=" ".join(factor.recovery_hashes))
 
 
 def _read_factor(row: Row) -> Factor:
-    return read(Factor, row, recovery_hashes=tuple(row["recovery_hashes"].split()))
+    return build_from_row(Factor, row, recovery_hashes=tuple(row["recovery_hashes"].split()))

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from datetime import datetime
 
 from store.contract import Transaction
-from store.fields import read_one, run_from_fields
+from store.fields import read_one, run_with_attribute_parameters
 
 
 @dataclass(frozen=True, slots=True)
@@ -26,7 +26,7 @@ class Launch:
 
 async def insert(tx: Transaction, launch: Launch) -> bool:
     """Store a launch. Return False if another one has its request or its session."""
-    return await run_from_fields(tx, "launches.insert", launch) == 1
+    return await run_with_attribute_parameters(tx, "launches.insert", launch) == 1
 
 
 async def get_by_request(tx: Transaction, request_id: str) -> Launch | None:

@@ -10,7 +10,7 @@ from datetime import datetime
 
 from messages.message import normalize_address
 from store.contract import Row, Transaction, format_db_timestamp, parse_optional_timestamp
-from store.fields import read
+from store.fields import build_from_row
 
 
 @dataclass(frozen=True, slots=True)
@@ -73,4 +73,4 @@ async def delete_old(tx: Transaction, before: datetime, *, locked_before: dateti
 
 
 def _read_failures(row: Row) -> LoginFailures:
-    return read(LoginFailures, row, number=row["failures"])
+    return build_from_row(LoginFailures, row, number=row["failures"])

@@ -11,7 +11,7 @@ from typing import Literal
 
 from messages.message import normalize_address
 from store.contract import Transaction, format_db_timestamp
-from store.fields import read, read_count, run_from_fields
+from store.fields import build_from_row, read_count, run_with_attribute_parameters
 
 
 @dataclass(frozen=True, slots=True)
@@ -41,13 +41,15 @@ async def insert(tx: Transaction, address: str, link: SentLink, now: datetime) -
     """Store a new password reset link. Earlier links for the address stop working."""
     key = normalize_address(address)
     await tx.run("resets.replace", address_key=key)
-    await run_from_fields(tx, "resets.insert", link, reset_id=link.link_id, address_key=key, requested_at=now)
+    await run_with_attribute_parameters(
+        tx, "resets.insert", link, reset_id=link.link_id, address_key=key, requested_at=now
+    )
 
 
 async def get(tx: Transaction, reset_id: str) -> SentLink | None:
     """Return a link for a new password, or None."""
     row = await tx.row("resets.one", reset_id=reset_id)
-    return None if row is None else read(SentLink, row, link_id=reset_id, new_email="")
+    return None if row is None else build_from_row(SentLink, row, link_id=reset_id, new_email="")
 
 
 async def use(tx: Transaction, reset_id: str) -> bool:
@@ -68,13 +70,15 @@ async def delete_old(tx: Transaction, before: datetime, *, page: int) -> int:
 async def insert_address_change(tx: Transaction, link: SentLink, now: datetime) -> None:
     """Store a link that confirms a new address. The account's earlier such link stops working."""
     await tx.run("resets.replace_address_change", account_id=link.account_id)
-    await run_from_fields(tx, "resets.insert_address_change", link, change_id=link.link_id, requested_at=now)
+    await run_with_attribute_parameters(
+        tx, "resets.insert_address_change", link, change_id=link.link_id, requested_at=now
+    )
 
 
 async def get_address_change(tx: Transaction, change_id: str) -> SentLink | None:
     """Return a link that confirms a new address, or None."""
     row = await tx.row("resets.address_change", change_id=change_id)
-    return None if row is None else read(SentLink, row, link_id=change_id)
+    return None if row is None else build_from_row(SentLink, row, link_id=change_id)
 
 
 async def use_address_change(tx: Transaction, change_id: str) -> bool:

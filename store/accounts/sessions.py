@@ -8,7 +8,7 @@ from typing import Literal
 
 from messages.message import normalize_address
 from store.contract import Transaction, format_db_timestamp
-from store.fields import read_one, run_from_fields
+from store.fields import read_one, run_with_attribute_parameters
 
 Holder = Literal["account", "applicant", "link", "code", "launch"]
 """Who holds a session.
@@ -39,7 +39,7 @@ class Session:
 
 async def insert(tx: Transaction, session: Session) -> bool:
     """Store a new session. Return False if another one has its hash."""
-    return await run_from_fields(tx, "sessions.insert", session) == 1
+    return await run_with_attribute_parameters(tx, "sessions.insert", session) == 1
 
 
 async def get(tx: Transaction, session_hash: str) -> Session | None:
@@ -49,7 +49,7 @@ async def get(tx: Transaction, session_hash: str) -> Session | None:
 
 async def save(tx: Transaction, session: Session) -> bool:
     """Store the holder and the times of a session. Return False if it has ended."""
-    return await run_from_fields(tx, "sessions.save", session) == 1
+    return await run_with_attribute_parameters(tx, "sessions.save", session) == 1
 
 
 async def end(tx: Transaction, session_hash: str) -> None:

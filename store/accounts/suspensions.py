@@ -13,7 +13,7 @@ from datetime import date, datetime
 from typing import Literal
 
 from store.contract import Transaction, format_db_timestamp, parse_timestamp
-from store.fields import run_from_fields
+from store.fields import run_with_attribute_parameters
 from store.paging import PageKey, SortColumn, paged
 
 Cause = Literal["administrator", "credential:csp", "credential:dea", "credential:license"]
@@ -54,7 +54,9 @@ class EligibilityReport:
 
 async def begin(tx: Transaction, account_id: str, cause: Cause, *, until_on: date | None, now: datetime) -> None:
     """Suspend an account. If it is already suspended for the same cause, change the end."""
-    await run_from_fields(tx, "standing.begin", account_id=account_id, cause=cause, until_on=until_on, since_at=now)
+    await run_with_attribute_parameters(
+        tx, "standing.begin", account_id=account_id, cause=cause, until_on=until_on, since_at=now
+    )
 
 
 async def end(tx: Transaction, account_id: str, cause: Cause, *, now: datetime) -> bool:
@@ -81,7 +83,7 @@ async def expired_causes(tx: Transaction, account_id: str, today: date) -> Seque
 
 async def record(tx: Transaction, account_id: str, change: AccountChange) -> None:
     """Add a change to the history of the account (rule 20)."""
-    await run_from_fields(tx, "standing.record", change, account_id=account_id)
+    await run_with_attribute_parameters(tx, "standing.record", change, account_id=account_id)
 
 
 async def reported_changes(tx: Transaction, since: datetime, until: datetime) -> dict[str, list[str]]:

@@ -15,7 +15,7 @@ from datetime import datetime
 
 from messages.message import normalize_address
 from store.contract import Row, Transaction
-from store.fields import read, run_from_fields
+from store.fields import build_from_row, run_with_attribute_parameters
 
 
 @dataclass(frozen=True, slots=True)
@@ -58,7 +58,9 @@ async def insert_change(tx: Transaction, dispenser: str, change: ContactChange) 
     """Add a change to the history of the dispenser with this key."""
     added = json.dumps(change.added)
     removed = json.dumps(change.removed)
-    await run_from_fields(tx, "contact_changes.insert", change, dispenser=dispenser, added=added, removed=removed)
+    await run_with_attribute_parameters(
+        tx, "contact_changes.insert", change, dispenser=dispenser, added=added, removed=removed
+    )
 
 
 async def load_changes(tx: Transaction, dispenser: str, *, limit: int) -> list[ContactChange]:
@@ -70,4 +72,4 @@ async def load_changes(tx: Transaction, dispenser: str, *, limit: int) -> list[C
 def _read_change(row: Row) -> ContactChange:
     added = tuple(json.loads(row["added"]))
     removed = tuple(json.loads(row["removed"]))
-    return read(ContactChange, row, added=added, removed=removed)
+    return build_from_row(ContactChange, row, added=added, removed=removed)

@@ -20,7 +20,7 @@ from typing import Final, Literal, NamedTuple
 
 from messages.message import normalize_address
 from store.contract import Row, Transaction
-from store.fields import read, read_count, run_from_fields
+from store.fields import build_from_row, read_count, run_with_attribute_parameters
 from store.paging import SortColumn, paged
 
 Kind = Literal["pharmacy", "practitioner", "veterinarian"]
@@ -119,7 +119,7 @@ async def register_dispenser(tx: Transaction, dispenser: Dispenser, *, on: date,
 
     Its additional contacts stay. The day through which it has reported changes only if it had closed.
     """
-    await run_from_fields(
+    await run_with_attribute_parameters(
         tx, "dispensers.put", dispenser, submitters=json.dumps(dispenser.submitters), registered_on=on, seq=seq
     )
     await _put_numbers(tx, dispenser)
@@ -131,7 +131,7 @@ async def register_dispenser(tx: Transaction, dispenser: Dispenser, *, on: date,
 
 async def change(tx: Transaction, dispenser: Dispenser, *, seq: int) -> None:
     """Store the name, kind, numbers, first contact and phone number of a registered dispenser."""
-    await run_from_fields(tx, "dispensers.change", dispenser, seq=seq)
+    await run_with_attribute_parameters(tx, "dispensers.change", dispenser, seq=seq)
     await _put_numbers(tx, dispenser)
 
 
@@ -306,7 +306,7 @@ async def read_with_periods(tx: Transaction, rows: Sequence[Row]) -> Sequence[Ov
         period = (date.fromisoformat(row["from_on"]), date.fromisoformat(row["to_on"]))
         exemptions[row["dispenser"]].append(period)
     return [
-        read(
+        build_from_row(
             OverdueDispenser,
             row,
             zero_periods=tuple(zero_reports.get(row["dispenser"], ())),
@@ -318,4 +318,6 @@ async def read_with_periods(tx: Transaction, rows: Sequence[Row]) -> Sequence[Ov
 
 def _read_dispenser(row: Row, exemptions: Sequence[Exemption], *, has_gaps: bool = False) -> Dispenser:
     json_columns = {name: tuple(json.loads(row[name])) for name in ("submitters", "further_contacts")}
-    return read(Dispenser, row, **json_columns, contact_phone="", exemptions=tuple(exemptions), has_gaps=has_gaps)
+    return build_from_row(
+        Dispenser, row, **json_columns, contact_phone="", exemptions=tuple(exemptions), has_gaps=has_gaps
+    )

@@ -23,7 +23,7 @@ from typing import Literal, NamedTuple, cast, get_args
 
 from messages.values.identifiers import NDC_DIGITS, is_digits
 from store.contract import Row, Transaction, Value, format_db_timestamp, parse_timestamp
-from store.fields import read
+from store.fields import build_from_row
 from store.paging import SortColumn, paged
 from store.reviews.treatments import request_recount
 
@@ -374,7 +374,9 @@ def _values(entry: DrugEntry) -> tuple[Value, ...]:
 
 def _read_drug(row: Row) -> Drug:
     composition = Composition(row["ingredient"], row["strength"], row["form"])
-    return read(Drug, row, drug_class=row["class"], composition=composition, amounts=_decode_amounts(row["amounts"]))
+    return build_from_row(
+        Drug, row, drug_class=row["class"], composition=composition, amounts=_decode_amounts(row["amounts"])
+    )
 
 
 def _encode_amounts(amounts: tuple[Amount, ...] | None) -> str:

@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from store.contract import Transaction, Value
-from store.fields import read
+from store.fields import build_from_row
 
 _PADDED_LENGTH_MAX: Final = 25
 """The maximum length of a prescription number (field DSP02) in ASAP, the format in which pharmacies report."""
@@ -62,7 +62,7 @@ async def _load_equivalents(tx: Transaction, key: Mapping[str, Value]) -> list[E
     parameters = dict(key)
     spellings = _list_spellings(str(parameters.pop("prescription_number")))
     rows = await tx.rows("other_numbers.equivalent", **parameters, prescription_numbers=json.dumps(spellings))
-    return [read(EquivalentRecord, row) for row in rows]
+    return [build_from_row(EquivalentRecord, row) for row in rows]
 
 
 def _list_spellings(prescription_number: str) -> list[str]:

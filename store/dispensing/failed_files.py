@@ -13,7 +13,7 @@ from datetime import date, datetime
 from typing import NamedTuple
 
 from store.contract import Row, Transaction
-from store.fields import read, run_from_fields
+from store.fields import build_from_row, run_with_attribute_parameters
 
 
 class AwaitedRecord(NamedTuple):
@@ -96,9 +96,9 @@ async def set_awaited(tx: Transaction, failed_file: FailedFile, records: Collect
 
 async def close(tx: Transaction, failed_file: FailedFile, *, now: datetime) -> None:
     """Close the open error of a failed file."""
-    await run_from_fields(tx, "failed_files.close", no=failed_file.no, corrected_at=now)
+    await run_with_attribute_parameters(tx, "failed_files.close", no=failed_file.no, corrected_at=now)
 
 
 def _read_failed_file(row: Row) -> FailedFile:
     records = frozenset(AwaitedRecord(*record) for record in json.loads(row["awaited_records"]))
-    return read(FailedFile, row, awaited_records=records)
+    return build_from_row(FailedFile, row, awaited_records=records)

@@ -16,7 +16,7 @@ from dataclasses import dataclass
 from typing import NamedTuple
 
 from store.contract import Transaction
-from store.fields import read, read_one
+from store.fields import build_from_row, read_one
 from store.fill_rows import PATIENT_COLUMN_NAMES, FillPatient, RecordKey, read_fill_key
 
 _KeyWithoutQuantity = tuple[str, str, str, int, int]
@@ -118,7 +118,7 @@ async def load_changed_records(
 async def load_unrevised(tx: Transaction, identities: Collection[RecordKey]) -> Mapping[RecordKey, UnrevisedRecord]:
     """Return the records with these keys that are active and were never revised."""
     rows = await tx.rows("repeats.unrevised", identities=json.dumps(list(identities)))
-    return {read_fill_key(row): read(UnrevisedRecord, row) for row in rows}
+    return {read_fill_key(row): build_from_row(UnrevisedRecord, row) for row in rows}
 
 
 async def load_active_by_fill(tx: Transaction, identities: Collection[RecordKey]) -> list[list[ActiveRecord]]:

@@ -14,7 +14,7 @@ from datetime import date, datetime
 
 from store.contract import Row, Transaction
 from store.dispensing.dispensers import Period
-from store.fields import read, run_from_fields
+from store.fields import build_from_row, run_with_attribute_parameters
 
 
 @dataclass(frozen=True, slots=True)
@@ -41,16 +41,20 @@ class Gap:
 async def open_gaps(tx: Transaction, gaps: Sequence[Gap], *, sender: str, reported_on: date) -> None:
     """Store the gaps that one message left for one dispenser, with an open error that follows up on them."""
     for gap in gaps:
-        await run_from_fields(tx, "reporting_gaps.insert", gap)
-    await run_from_fields(tx, "reporting_gaps.open_error", gaps[0], sender=sender, reported_on=reported_on)
+        await run_with_attribute_parameters(tx, "reporting_gaps.insert", gap)
+    await run_with_attribute_parameters(
+        tx, "reporting_gaps.open_error", gaps[0], sender=sender, reported_on=reported_on
+    )
 
 
 async def shrink(tx: Transaction, gap: Gap, remaining: Iterable[Period], *, now: datetime) -> None:
     """Replace a gap with the periods that are still missing. Close its open error if nothing is left."""
-    await run_from_fields(tx, "reporting_gaps.delete", gap)
+    await run_with_attribute_parameters(tx, "reporting_gaps.delete", gap)
     for first_day, last_day in remaining:
-        await run_from_fields(tx, "reporting_gaps.insert", replace(gap, missing_from=first_day, missing_to=last_day))
-    await run_from_fields(tx, "reporting_gaps.close_error", gap, corrected_at=now)
+        await run_with_attribute_parameters(
+            tx, "reporting_gaps.insert", replace(gap, missing_from=first_day, missing_to=last_day)
+        )
+    await run_with_attribute_parameters(tx, "reporting_gaps.close_error", gap, corrected_at=now)
 
 
 async def load_for_dispenser(tx: Transaction, dispenser: str) -> Sequence[Gap]:
@@ -73,4 +77,4 @@ async def load_for_error(tx: Transaction, seq: int, number: str) -> Sequence[Gap
 
 
 def _read_in_order(rows: Iterable[Row]) -> list[Gap]:
-    return sorted((read(Gap, row) for row in rows), key=lambda gap: gap.missing_from)
+    return sorted((build_from_row(Gap, row) for row in rows), key=lambda gap: gap.missing_from)

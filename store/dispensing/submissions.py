@@ -20,7 +20,7 @@ from messages.dispenser import Problem
 from store.contract import Row, Transaction, format_db_timestamp
 from store.dispensing.dispensations import Content
 from store.dispensing.order import MessageStamp
-from store.fields import read, read_count
+from store.fields import build_from_row, read_count
 from store.fill_rows import RecordKey, read_fill_key
 from store.paging import SortColumn, paged
 
@@ -121,7 +121,7 @@ async def find_processed(
     A transaction that failed or was a test does not count. It may be sent again (check F11).
     """
     row = await tx.row("submissions.processed", sender=sender, transaction_control=transaction_control, contact=contact)
-    return None if row is None else read(EarlierSubmission, row)
+    return None if row is None else build_from_row(EarlierSubmission, row)
 
 
 async def load_transaction_seqs(
@@ -343,7 +343,7 @@ async def page_uncorrected(
         also_foreign=int(also_foreign),
     )
     async for rows in pages:
-        yield [read(UncorrectedSubmission, row, problem="records") for row in rows]
+        yield [build_from_row(UncorrectedSubmission, row, problem="records") for row in rows]
 
 
 async def load_unreported(tx: Transaction, *, reported_from: date, reported_to: date) -> list[UncorrectedSubmission]:
@@ -356,7 +356,7 @@ async def load_unreported(tx: Transaction, *, reported_from: date, reported_to: 
         reported_from=reported_from.isoformat(),
         reported_to=reported_to.isoformat(),
     )
-    return [read(UncorrectedSubmission, row) async for rows in pages for row in rows]
+    return [build_from_row(UncorrectedSubmission, row) async for rows in pages for row in rows]
 
 
 async def load_open_validation_errors(
@@ -388,7 +388,7 @@ async def count_unnotified_files(tx: Transaction, *, since: datetime, until: dat
 async def load_register_rejections(tx: Transaction, *, reported_from: date) -> Sequence[RegisterRejections]:
     """Return the pharmacies whose records were rejected only because of the register, oldest first."""
     return [
-        read(RegisterRejections, row)
+        build_from_row(RegisterRejections, row)
         for row in await tx.rows("submissions.kept_out", reported_from=reported_from.isoformat())
     ]
 

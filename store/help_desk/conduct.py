@@ -13,7 +13,7 @@ from typing import Literal
 
 from messages.conduct import Finding, What
 from store.contract import Conflict, Transaction, format_db_timestamp
-from store.fields import collect_parameters, read, read_one, run_from_fields
+from store.fields import build_from_row, collect_parameters, read_one, run_with_attribute_parameters
 from store.paging import PageKey, SortColumn, paged
 
 State = Literal["open", "referred", "closed"]
@@ -116,7 +116,7 @@ async def store_step(tx: Transaction, after: Case, step: CaseStep, *, outcome: F
         Conflict: Another step was stored since the case was read. Read it again and decide again.
     """
     closed_at = None if outcome is None else step.at
-    is_updated = await run_from_fields(tx, "conduct.move", after, outcome=outcome, closed_at=closed_at)
+    is_updated = await run_with_attribute_parameters(tx, "conduct.move", after, outcome=outcome, closed_at=closed_at)
     if not is_updated:
         raise Conflict("Another step of this case was stored first.")
     after = replace(after, revision=after.revision + 1)
@@ -131,7 +131,7 @@ async def open_cases(tx: Transaction, *, page: int = 500) -> AsyncIterator[Seque
         "after_no": SortColumn("no", starts_after=0),
     }
     async for rows in paged(tx, "conduct.unclosed", page=page, after=after):
-        yield [read(Case, row) for row in rows]
+        yield [build_from_row(Case, row) for row in rows]
 
 
 async def closed_between(tx: Transaction, since: datetime, until: datetime) -> list[tuple[str, str]]:
@@ -141,4 +141,4 @@ async def closed_between(tx: Transaction, since: datetime, until: datetime) -> l
 
 
 async def _insert_step(tx: Transaction, case: Case, step: CaseStep) -> None:
-    await run_from_fields(tx, "conduct.record", step, case, case_no=case.no, acted_at=step.at)
+    await run_with_attribute_parameters(tx, "conduct.record", step, case, case_no=case.no, acted_at=step.at)

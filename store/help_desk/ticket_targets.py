@@ -14,7 +14,7 @@ from typing import Literal
 
 from messages.ticket import Category
 from store.contract import Transaction, format_db_timestamp, parse_timestamp
-from store.fields import collect_parameters, read
+from store.fields import build_from_row, collect_parameters
 from store.help_desk.tickets import Act, Ticket
 from store.paging import PageKey, SortColumn, paged
 
@@ -78,7 +78,7 @@ async def iter_due_notifications(
         "after_no": SortColumn("no", starts_after=0),
     }
     async for rows in paged(tx, "ticket_targets.speaking", page=page, after=after, now=format_db_timestamp(now)):
-        yield [(read(TargetNotice, row), parse_timestamp(row["speaks_at"])) for row in rows]
+        yield [(build_from_row(TargetNotice, row), parse_timestamp(row["speaks_at"])) for row in rows]
 
 
 async def mark_notified(tx: Transaction, notice: TargetNotice, scheduled_at: datetime, now: datetime) -> bool:

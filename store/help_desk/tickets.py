@@ -12,7 +12,7 @@ from typing import Literal
 
 from messages.ticket import Category, TicketOpened
 from store.contract import Conflict, Transaction, format_db_timestamp
-from store.fields import collect_parameters, read_one, run_from_fields
+from store.fields import collect_parameters, read_one, run_with_attribute_parameters
 
 State = Literal["open", "resolved", "closed"]
 Act = Literal["answered", "recategorised", "assigned", "escalated", "resolved", "closed", "reopened", "reply_received"]
@@ -92,7 +92,7 @@ async def store_step(tx: Transaction, after: Ticket, step: TicketStep) -> Ticket
     Raises:
         Conflict: Another step was stored since the ticket was read. Read it again and decide again.
     """
-    is_updated = await run_from_fields(tx, "tickets.move", after)
+    is_updated = await run_with_attribute_parameters(tx, "tickets.move", after)
     if not is_updated:
         raise Conflict("Another step of this ticket was stored first.")
     after = replace(after, revision=after.revision + 1)
@@ -113,4 +113,4 @@ async def get_subject(tx: Transaction, number: str) -> str | None:
 
 
 async def _insert_step(tx: Transaction, ticket: Ticket, step: TicketStep) -> None:
-    await run_from_fields(tx, "tickets.record", step, ticket, ticket_no=ticket.no, acted_at=step.at)
+    await run_with_attribute_parameters(tx, "tickets.record", step, ticket, ticket_no=ticket.no, acted_at=step.at)

@@ -12,7 +12,7 @@ from datetime import date, datetime, timedelta
 from typing import NamedTuple
 
 from store.contract import Transaction, format_db_timestamp
-from store.fields import read_count, read_one, run_from_fields
+from store.fields import read_count, read_one, run_with_attribute_parameters
 
 
 class Card(NamedTuple):
@@ -68,7 +68,7 @@ async def load_valid(tx: Transaction, cards: Iterable[Card], *, today: date, as_
 
 async def record_list(tx: Transaction, card_list: CardList) -> None:
     """Record that a list, or another message of it, has arrived."""
-    await run_from_fields(tx, "cards.note_list", card_list)
+    await run_with_attribute_parameters(tx, "cards.note_list", card_list)
 
 
 async def newest_list(tx: Transaction) -> CardList | None:
@@ -83,4 +83,4 @@ async def count_unlisted(tx: Transaction, newest: CardList, *, today: date) -> i
 
 async def end_unlisted(tx: Transaction, newest: CardList, *, today: date) -> int:
     """Expire the valid cards that only earlier lists have, and return how many there were."""
-    return await run_from_fields(tx, "cards.end_unlisted", newest, yesterday=today - timedelta(days=1))
+    return await run_with_attribute_parameters(tx, "cards.end_unlisted", newest, yesterday=today - timedelta(days=1))

@@ -26,7 +26,7 @@ from store.contract import Row, Transaction, parse_timestamp
 from store.dispensing import unprojected_patients
 from store.dispensing.unprojected_patients import ReportedPatientValues
 from store.fill_rows import KEY_COLUMNS, RecordKey
-from store.reviews.treatments import months, to_month_number
+from store.reviews.treatments import load_record_months, to_month_number
 
 UNREAD_MAX = 5000
 """The most unread records that are scanned when all patients are needed. This takes about ten milliseconds."""
@@ -99,7 +99,7 @@ async def load_by_prescriber(
     searched_numbers = json.dumps(sorted({*numbers, *possible_numbers}))
     unprojected = await load_unprojected(tx, born_on=(), from_on=from_on, to_on=to_on)
     rows_by_key = await _select_prescribed(unprojected.rows, numbers, by_npi)
-    indexed_months = await months(tx)  # The months that have records, oldest first.
+    indexed_months = await load_record_months(tx)  # The months that have records, oldest first.
     for month in reversed(indexed_months):
         if first_month <= month <= last_month and len(rows_by_key) < limit:
             rows = await tx.rows("fills.of_prescriber", month=month, numbers=searched_numbers, **period)

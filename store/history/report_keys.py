@@ -9,7 +9,7 @@ from collections.abc import AsyncIterator
 from datetime import datetime
 
 from store.contract import Transaction, format_db_timestamp
-from store.fields import read
+from store.fields import build_from_row
 from store.history.requests import ReportCopy
 from store.paging import SortColumn, paged
 
@@ -28,7 +28,9 @@ async def oldest_report(tx: Transaction, key_id: str) -> ReportCopy | None:
 
 async def oldest_reports(tx: Transaction, key_id: str, *, limit: int) -> list[ReportCopy]:
     """Return the oldest stored reports of a key."""
-    return [read(ReportCopy, row) for row in await tx.rows("key_uses.oldest_reports", key_id=key_id, most=limit)]
+    return [
+        build_from_row(ReportCopy, row) for row in await tx.rows("key_uses.oldest_reports", key_id=key_id, most=limit)
+    ]
 
 
 async def every_report(tx: Transaction, *, kept_since: datetime) -> AsyncIterator[ReportCopy]:
@@ -38,4 +40,4 @@ async def every_report(tx: Transaction, *, kept_since: datetime) -> AsyncIterato
         tx, "key_uses.every_report", page=_PAGE, after=sort_key, kept_since=format_db_timestamp(kept_since)
     ):
         for row in page:
-            yield read(ReportCopy, row)
+            yield build_from_row(ReportCopy, row)

@@ -15,7 +15,7 @@ from typing import NamedTuple
 
 from messages.history import Period
 from store.contract import Row, Transaction, format_db_timestamp
-from store.fields import read, read_count, read_one, run_from_fields
+from store.fields import build_from_row, read_count, read_one, run_with_attribute_parameters
 from store.paging import PageKey, SortColumn, paged
 
 
@@ -104,7 +104,9 @@ class ReportCopy:
 
 async def insert(tx: Transaction, request: Request, *, seq: int) -> Request | None:
     """Store a request and return it with its row number. Return None if its ID was used before."""
-    if not await run_from_fields(tx, "history.insert", request, patient_ids=json.dumps(request.patient_ids), seq=seq):
+    if not await run_with_attribute_parameters(
+        tx, "history.insert", request, patient_ids=json.dumps(request.patient_ids), seq=seq
+    ):
         return None
     if request.other_names:
         await tx.run("history.set_other_names", request_id=request.request_id, other_names=request.other_names)
@@ -119,7 +121,7 @@ async def get(tx: Transaction, request_id: str) -> Request | None:
 
 def request_from_row(row: Row) -> Request:
     """Return the request in a row."""
-    return read(Request, row, patient_ids=tuple(json.loads(row["patient_ids"])))
+    return build_from_row(Request, row, patient_ids=tuple(json.loads(row["patient_ids"])))
 
 
 async def settle(
@@ -237,12 +239,12 @@ async def count_recent_searches(tx: Transaction, requester_id: str, *, now: date
 
 async def store_copy(tx: Transaction, copy: ReportCopy, *, seq: int) -> None:
     """Store the encrypted copy of a reply."""
-    await run_from_fields(tx, "history.keep_copy", copy, seq=seq)
+    await run_with_attribute_parameters(tx, "history.keep_copy", copy, seq=seq)
 
 
 async def copies(tx: Transaction, request_id: str) -> Sequence[ReportCopy]:
     """Return the copies of the replies to a request, oldest first."""
-    return [read(ReportCopy, row) for row in await tx.rows("history.copies", request_id=request_id)]
+    return [build_from_row(ReportCopy, row) for row in await tx.rows("history.copies", request_id=request_id)]
 
 
 async def load_message_copy(tx: Transaction, seq: int) -> ReportCopy | None:

@@ -14,7 +14,7 @@ from typing import Any, Literal, NamedTuple, cast
 
 from messages.history import Criteria
 from store.contract import Row, Transaction, parse_timestamp
-from store.fields import collect_parameters, run_from_fields
+from store.fields import collect_parameters, run_with_attribute_parameters
 
 AuditAct = Literal["user_audit", "patient_audit", "reopened"]
 
@@ -119,7 +119,7 @@ async def log_audit(
 
     ``requester_id`` is the auditor's account, and ``patient`` has the details by which the auditor searched for the patient.
     """
-    await run_from_fields(
+    await run_with_attribute_parameters(
         tx,
         "searches.note_audit",
         requester_id=requester_id,

@@ -8,7 +8,7 @@ from datetime import date
 
 from messages.lists.figures import ListedQuarter
 from store.contract import Transaction
-from store.fields import full_name, read
+from store.fields import build_from_row, full_name
 from store.paging import SortColumn, paged
 
 
@@ -47,4 +47,4 @@ async def is_mailed(tx: Transaction, quarter: str) -> bool:
 async def recipients(tx: Transaction, *, page: int = 2000) -> AsyncIterator[Sequence[Recipient]]:
     """Yield the active accounts, page by page."""
     async for rows in paged(tx, "figures.recipients", page=page, after={"after": SortColumn("no", starts_after=0)}):
-        yield [read(Recipient, row, name=full_name(row)) for row in rows]
+        yield [build_from_row(Recipient, row, name=full_name(row)) for row in rows]

@@ -23,7 +23,7 @@ import lz4.block
 from messages.codec import unpacked_size
 from messages.envelope import Envelope, Key
 from store.contract import Row, Transaction, format_db_timestamp, parse_optional_timestamp, parse_timestamp
-from store.fields import read
+from store.fields import build_from_row
 from store.operations import attempt_log
 
 BATCH_BYTES_MAX: Final = 1024 * 1024
@@ -138,7 +138,7 @@ def _decompress_chunk(row: Row) -> bytes:
 
 async def list_heads(tx: Transaction, queue: str) -> list[Head]:
     """Return the first message of each sender. The sender who was served longest ago comes first."""
-    return [read(Head, row) for row in await tx.rows("backlog.heads", queue=queue)]
+    return [build_from_row(Head, row) for row in await tx.rows("backlog.heads", queue=queue)]
 
 
 async def lease(

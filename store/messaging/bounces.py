@@ -15,7 +15,7 @@ from typing import Literal
 
 from messages.message import normalize_address
 from store.contract import Row, Transaction, format_db_timestamp, parse_timestamp
-from store.fields import collect_parameters, read, read_count, run_from_fields
+from store.fields import build_from_row, collect_parameters, read_count, run_with_attribute_parameters
 from store.operations.audit import Operator, record_operator_action
 
 
@@ -60,13 +60,13 @@ class SuppressedAddress:
 async def record(tx: Transaction, bounce: Bounce) -> None:
     """Store an event. It is kept forever."""
     key = normalize_address(bounce.address)
-    await run_from_fields(tx, "bounces.record", bounce, address_key=key, acted_at=bounce.at)
+    await run_with_attribute_parameters(tx, "bounces.record", bounce, address_key=key, acted_at=bounce.at)
 
 
 async def suppress(tx: Transaction, bounce: Bounce) -> bool:
     """Suppress an address. Return False if a later event has already decided about it."""
     key = normalize_address(bounce.address)
-    return await run_from_fields(tx, "bounces.mark", bounce, address_key=key, bounced_at=bounce.at) > 0
+    return await run_with_attribute_parameters(tx, "bounces.mark", bounce, address_key=key, bounced_at=bounce.at) > 0
 
 
 async def restore(tx: Transaction, address: str, now: datetime) -> bool:
@@ -109,7 +109,7 @@ async def count_recipients(tx: Transaction, wave: Wave, *, limit: int) -> int:
 async def record_wave(tx: Transaction, bounce: Bounce, wave: Wave, now: datetime) -> None:
     """Store that a recorded bounce is part of a wave, and restore the addresses that the wave has already suppressed."""
     await record(tx, replace(bounce, act="site", at=now))
-    await run_from_fields(tx, "bounces.acquit", wave)
+    await run_with_attribute_parameters(tx, "bounces.acquit", wave)
 
 
 async def list_wave_statuses(tx: Transaction, since: datetime) -> dict[str, datetime]:
@@ -120,7 +120,7 @@ async def list_wave_statuses(tx: Transaction, since: datetime) -> dict[str, date
 
 async def list_suppressed(tx: Transaction) -> list[SuppressedAddress]:
     """Return all suppressed addresses, the newest first."""
-    return [read(SuppressedAddress, row) for row in await tx.rows("bounces.stopped")]
+    return [build_from_row(SuppressedAddress, row) for row in await tx.rows("bounces.stopped")]
 
 
 async def list_suppressed_with_accounts(tx: Transaction) -> list[tuple[str | None, str]]:

@@ -15,7 +15,7 @@ from typing import Literal
 from messages.envelope import Envelope
 from messages.errors import FieldFault
 from store.contract import Row, Transaction, format_db_timestamp
-from store.fields import collect_parameters, run_from_fields
+from store.fields import collect_parameters, run_with_attribute_parameters
 from store.messaging import inbox
 from store.messaging.deferred import hash_cause, read_envelope
 from store.messaging.deferred import put as put_deferred
@@ -162,7 +162,7 @@ async def discard(tx: Transaction, row_number: int, *, operator: Operator, reaso
 
 async def _resolve(tx: Transaction, no: int, state: str, *, operator: Operator, reason: str, now: datetime) -> bool:
     """Close an open dead letter, and record the operator's action. Return False if it was not open."""
-    resolved = await run_from_fields(
+    resolved = await run_with_attribute_parameters(
         tx, "dead_letters.resolve", no=no, state=state, resolved_at=now, resolved_by=operator.name, resolved_why=reason
     )
     if resolved:

@@ -15,7 +15,7 @@ from datetime import datetime, timedelta
 
 from messages.envelope import Envelope
 from store.contract import Row, Transaction, format_db_timestamp, parse_timestamp
-from store.fields import collect_parameters, read
+from store.fields import build_from_row, collect_parameters
 from store.operations import attempt_log
 
 CHECK_AGAIN = timedelta(minutes=5)
@@ -108,7 +108,7 @@ async def lease(tx: Transaction, *, now: datetime, leased_until: datetime, limit
         await attempt_log.begin(tx, key=(row["sender"], row["message_id"]), now=now)
     # The fields that are not passed here come from the columns of the same names.
     return [
-        read(
+        build_from_row(
             Deferred,
             row,
             envelope=read_envelope(row),

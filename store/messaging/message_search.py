@@ -17,7 +17,7 @@ from typing import Final, get_args
 from messages.errors import PmpError
 from messages.message import kinds
 from store.contract import Row, Transaction, format_db_timestamp
-from store.fields import read
+from store.fields import build_from_row
 from store.messaging.inbox import State
 from store.operations import message_history
 
@@ -91,7 +91,7 @@ async def find(tx: Transaction, search: Search, *, before: int | None = None, li
     # Each query asks for one more row than the limit, to learn whether there is a next page.
     if search.state == RECEIVED:
         rows = await _search_backlog(tx, search, before=before, limit=limit + 1)
-        messages = [read(ListedMessage, row, seq=None, state=RECEIVED) for row in rows[:limit]]
+        messages = [build_from_row(ListedMessage, row, seq=None, state=RECEIVED) for row in rows[:limit]]
         next_before = rows[limit - 1]["no"] if len(rows) > limit else None
         return SearchPage(messages, next_before, is_cut_short=False)
     page = await _search_inbox(tx, search, before=before, limit=limit)
@@ -190,5 +190,5 @@ async def _list_kinds(tx: Transaction, kind: str) -> tuple[list[str], bool]:
 
 
 def _build_page(rows: Sequence[Row], limit: int, *, is_cut_short: bool) -> SearchPage:
-    messages = [read(ListedMessage, row) for row in rows[:limit]]
+    messages = [build_from_row(ListedMessage, row) for row in rows[:limit]]
     return SearchPage(messages, messages[-1].seq if len(rows) > limit else None, is_cut_short)

@@ -27,7 +27,7 @@ from pydantic import JsonValue
 from pydantic_core import to_json
 
 from store.contract import Row, Transaction, Value, format_db_timestamp
-from store.fields import read
+from store.fields import build_from_row
 from store.operations.audit import Operator, record_operator_action
 
 Channel = Literal["mail", "event", "answer"]
@@ -199,7 +199,7 @@ def _read_leased(rows: Sequence[Row]) -> list[LeasedMessage]:
     messages = []
     for row in sorted(rows, key=lambda row: int(row["no"])):
         last_reply = row["reply"] or ""
-        message = read(
+        message = build_from_row(
             LeasedMessage,
             row,
             facts_json=row["facts"],
@@ -214,7 +214,7 @@ def _read_leased(rows: Sequence[Row]) -> list[LeasedMessage]:
 async def load_series(tx: Transaction, keys: Sequence[str]) -> list[SeriesEntry]:
     """Return the emails that have one of these keys, in the order of the keys."""
     rows = await tx.rows("outbox.series", keys=json.dumps(keys))
-    entries = {row["key"]: read(SeriesEntry, row) for row in rows}
+    entries = {row["key"]: build_from_row(SeriesEntry, row) for row in rows}
     return [entries[key] for key in keys if key in entries]
 
 

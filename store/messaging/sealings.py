@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from datetime import datetime
 
 from store.contract import Transaction, format_db_timestamp, parse_timestamp
-from store.fields import run_from_fields
+from store.fields import run_with_attribute_parameters
 
 
 @dataclass(frozen=True, slots=True)
@@ -23,7 +23,7 @@ class Sealing:
 
 async def get_or_create(tx: Transaction, sender: str, message_id: str, new: Sealing) -> Sealing:
     """Return the first sealing of a message. If it has none, ``new`` is stored and returned."""
-    await run_from_fields(tx, "sealings.add", new, sender=sender, message_id=message_id)
+    await run_with_attribute_parameters(tx, "sealings.add", new, sender=sender, message_id=message_id)
     row = await tx.row("sealings.one", sender=sender, message_id=message_id)
     return new if row is None else Sealing(row["key_id"], parse_timestamp(row["sealed_at"]))
 

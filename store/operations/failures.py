@@ -11,7 +11,7 @@ from datetime import datetime
 from typing import Final
 
 from store.contract import Transaction, format_db_timestamp
-from store.fields import read
+from store.fields import build_from_row
 
 SERVER_ENDED: Final = "server_fails ended:"
 """The prefix of the failure that says why a server has exited. It is reported once, and counts until the next start."""
@@ -51,4 +51,4 @@ async def end(tx: Transaction, component: str, now: datetime) -> None:
 
 async def list_current(tx: Transaction, *, after: datetime) -> Sequence[Failure]:
     """Return the components that are still failing and last failed after this time, the longest failing first."""
-    return [read(Failure, row) for row in await tx.rows("troubles.open", after=format_db_timestamp(after))]
+    return [build_from_row(Failure, row) for row in await tx.rows("troubles.open", after=format_db_timestamp(after))]

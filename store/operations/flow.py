@@ -10,7 +10,7 @@ from datetime import UTC, datetime, timedelta
 from typing import Final
 
 from store.contract import Transaction, format_db_timestamp, parse_timestamp
-from store.fields import read, run_from_fields
+from store.fields import build_from_row, run_with_attribute_parameters
 
 SLOT: Final = timedelta(minutes=5)
 RETENTION: Final = timedelta(days=8)
@@ -58,7 +58,9 @@ async def write_heartbeat(tx: Transaction, process: Process, counts: Counts) -> 
     await tx.insert_all("flow.add", rows)
     queues = json.dumps({name: format_db_timestamp(at) for name, at in process.queues.items()})
     stopped_at = now if process.is_stopped else None
-    await run_from_fields(tx, "flow.beat", process, roles=" ".join(process.roles), queues=queues, stopped_at=stopped_at)
+    await run_with_attribute_parameters(
+        tx, "flow.beat", process, roles=" ".join(process.roles), queues=queues, stopped_at=stopped_at
+    )
     await tx.run("flow.forget", before=format_db_timestamp(now - RETENTION))
     await tx.run("flow.forget_processes", before=format_db_timestamp(now - RETENTION))
 
@@ -66,7 +68,7 @@ async def write_heartbeat(tx: Transaction, process: Process, counts: Counts) -> 
 async def list_processes(tx: Transaction, *, since: datetime) -> Sequence[Process]:
     """Return the processes that ran since the given time. The newest comes first."""
     return [
-        read(
+        build_from_row(
             Process,
             row,
             roles=tuple(row["roles"].split()),
@@ -79,7 +81,7 @@ async def list_processes(tx: Transaction, *, since: datetime) -> Sequence[Proces
 
 async def list_slot_counts(tx: Transaction, *, since: datetime) -> Sequence[SlotCount]:
     """Return the message counts of each slot since this time, oldest first."""
-    return [read(SlotCount, row) for row in await tx.rows("flow.since", since=format_db_timestamp(since))]
+    return [build_from_row(SlotCount, row) for row in await tx.rows("flow.since", since=format_db_timestamp(since))]
 
 
 def sum_by_outcome(rows: Sequence[SlotCount]) -> Mapping[str, int]:

@@ -13,7 +13,7 @@ from datetime import datetime
 
 from messages.values.date_display import format_datetime
 from store.contract import Row, Transaction, parse_timestamp
-from store.fields import read
+from store.fields import build_from_row
 from store.operations import unprocessed
 from store.operations.message_attempts import PastAttempt, list_attempts
 
@@ -113,7 +113,7 @@ async def build_history(tx: Transaction, message: Row) -> MessageHistory:
         events.append(_describe_outgoing(row))
         events += await _load_operator_actions(tx, f"outbox {row['no']}")
     # The fields that are not passed here come from the columns of the inbox row.
-    return read(
+    return build_from_row(
         MessageHistory,
         message,
         lost_attempts=0 if lost_attempts is None else int(lost_attempts["count"]),

@@ -15,7 +15,7 @@ from types import MappingProxyType
 from typing import NamedTuple
 
 from store.contract import Row, Transaction, format_db_timestamp, parse_timestamp
-from store.fields import read
+from store.fields import build_from_row
 from store.operations import effects, failures, flow, integrity_checks, retention, unprocessed
 from store.operations.audit import AuditKeys
 from store.operations.clocks import CLOCK_SKEW_MAX, is_from_future
@@ -244,16 +244,16 @@ async def status(tx: Transaction, now: datetime) -> Status:
 
 async def _load_last_runs(tx: Transaction, now: datetime) -> tuple[LastRun, ...]:
     """Return the last run of each scheduled job that is not dated in the future."""
-    runs = [read(LastRun, row) for row in await tx.rows("sweeps.last_runs")]
+    runs = [build_from_row(LastRun, row) for row in await tx.rows("sweeps.last_runs")]
     if any(run.ran_at and is_from_future(run.ran_at, now) for run in runs):
         plausible_rows = await tx.rows("clocks.believed_runs", believed_to=format_db_timestamp(now + CLOCK_SKEW_MAX))
-        runs = [read(LastRun, row) for row in plausible_rows]
+        runs = [build_from_row(LastRun, row) for row in plausible_rows]
     return tuple(runs)
 
 
 async def _count_outbox(tx: Transaction) -> tuple[OutboxCount, ...]:
     rows = await tx.rows("overview.outbox", most=COUNTED_MAX)
-    return tuple(read(OutboxCount, row, count=row["number"], newest_at="") for row in rows)
+    return tuple(build_from_row(OutboxCount, row, count=row["number"], newest_at="") for row in rows)
 
 
 async def _group_deferred(tx: Transaction, now: datetime) -> tuple[FailureGroup, ...]:
@@ -273,7 +273,7 @@ async def count_messages(tx: Transaction) -> MessageTotals:
 
 
 def _read_count(row: Row) -> Count:
-    return read(Count, row, count=row["number"])
+    return build_from_row(Count, row, count=row["number"])
 
 
 async def group_dead_letters(tx: Transaction, now: datetime) -> tuple[FailureGroup, ...]:
@@ -284,7 +284,7 @@ async def group_dead_letters(tx: Transaction, now: datetime) -> tuple[FailureGro
 
 
 def _read_cause(row: Row, **more: object) -> FailureGroup:
-    return read(FailureGroup, row, count=row["number"], **more)
+    return build_from_row(FailureGroup, row, count=row["number"], **more)
 
 
 async def list_operator_actions(tx: Transaction, *, limit: int) -> Sequence[Row]:
@@ -300,7 +300,7 @@ async def has_operator_actions(tx: Transaction, object_: str) -> bool:
 async def count_unsent_emails(tx: Transaction, *, refused_since: datetime) -> Sequence[OutboxCount]:
     """Return the number of emails that wait for an operator, and of those refused since the given time."""
     return [
-        read(OutboxCount, row, channel="mail", count=row["number"])
+        build_from_row(OutboxCount, row, channel="mail", count=row["number"])
         for row in await tx.rows("overview.mails_not_left", refused_since=format_db_timestamp(refused_since))
     ]
 

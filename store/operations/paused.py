@@ -8,7 +8,7 @@ from datetime import datetime
 from typing import Final
 
 from store.contract import Transaction, format_db_timestamp
-from store.fields import read
+from store.fields import build_from_row
 from store.operations.audit import Operator, record_operator_action
 
 RELAYS: Final = {"mail": "all emails", "publish": "all events and replies", "waiting": "all retries and replays"}
@@ -27,7 +27,7 @@ class Pause:
 
 async def pauses(tx: Transaction) -> Sequence[Pause]:
     """Return the paused components, the longest paused first."""
-    return [read(Pause, row) for row in await tx.rows("paused.all")]
+    return [build_from_row(Pause, row) for row in await tx.rows("paused.all")]
 
 
 async def pause(tx: Transaction, component: str, *, operator: Operator, reason: str, now: datetime) -> bool:

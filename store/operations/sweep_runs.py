@@ -11,7 +11,7 @@ from datetime import date, datetime, timedelta
 from typing import Final
 
 from store.contract import Transaction
-from store.fields import run_from_fields
+from store.fields import run_with_attribute_parameters
 
 _DAYS_MAX: Final = 366  # notifications about earlier days are of no use
 
@@ -36,13 +36,13 @@ async def has_run(tx: Transaction, sweep: str, on: date) -> bool:
 
 async def claim(tx: Transaction, sweep: str, on: date, *, by: str, now: datetime) -> bool:
     """Store that a machine has run a sweep for a date. Return False if another one was first."""
-    return await run_from_fields(tx, "sweeps.claim", sweep=sweep, for_date=on, ran_at=now, ran_by=by) > 0
+    return await run_with_attribute_parameters(tx, "sweeps.claim", sweep=sweep, for_date=on, ran_at=now, ran_by=by) > 0
 
 
 async def acquire_lease(tx: Transaction, sweep: str, on: date, *, by: str, now: datetime, duration: timedelta) -> bool:
     """Reserve the run of a date for a machine. Return False if it was reserved or renewed within ``duration``."""
     expired_at = now - duration
-    changed_count = await run_from_fields(
+    changed_count = await run_with_attribute_parameters(
         tx, "sweeps.lease", sweep=sweep, for_date=on, ran_at=now, ran_by=by, expired_at=expired_at
     )
     return changed_count > 0
@@ -50,7 +50,7 @@ async def acquire_lease(tx: Transaction, sweep: str, on: date, *, by: str, now: 
 
 async def renew_lease(tx: Transaction, sweep: str, on: date, *, by: str, now: datetime) -> None:
     """Store that the machine is still working on the run that it has reserved."""
-    await run_from_fields(tx, "sweeps.renew_lease", sweep=sweep, for_date=on, ran_at=now, ran_by=by)
+    await run_with_attribute_parameters(tx, "sweeps.renew_lease", sweep=sweep, for_date=on, ran_at=now, ran_by=by)
 
 
 async def add_step(tx: Transaction, sweep: str, on: date, notices: int) -> int:

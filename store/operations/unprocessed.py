@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from datetime import datetime
 
 from store.contract import Transaction, format_db_timestamp, parse_optional_timestamp, parse_timestamp
-from store.fields import read
+from store.fields import build_from_row
 from store.operations.clocks import is_from_future
 
 
@@ -42,7 +42,7 @@ class Received:
 async def summarize_by_sender(tx: Transaction) -> list[SenderBacklog]:
     """Return a summary of each sender's backlog. The sender with the oldest message comes first."""
     return [
-        read(SenderBacklog, row, count=row["number"], body_bytes=int(row["body_bytes"]))
+        build_from_row(SenderBacklog, row, count=row["number"], body_bytes=int(row["body_bytes"]))
         for row in await tx.rows("backlog.senders")
     ]
 
@@ -59,7 +59,7 @@ async def is_in_backlog(tx: Transaction, sender: str, message_id: str) -> bool:
 
 async def find_by_message_id(tx: Transaction, message_id: str) -> list[Received]:
     """Return the waiting messages with this ID, from any sender."""
-    return [read(Received, row) for row in await tx.rows("backlog.with_id", message_id=message_id)]
+    return [build_from_row(Received, row) for row in await tx.rows("backlog.with_id", message_id=message_id)]
 
 
 async def set_watermark(tx: Transaction, queue: str, read_to: datetime) -> None:

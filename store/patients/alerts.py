@@ -21,7 +21,7 @@ from typing import Literal, NamedTuple
 from messages.patient import PatientAlertPosted
 from messages.values.alert_gaps import is_short_gap
 from store.contract import Row, Transaction, format_db_timestamp
-from store.fields import read, read_one, run_from_fields
+from store.fields import build_from_row, read_one, run_with_attribute_parameters
 from store.operations.audit import Operator, record_operator_action
 from store.paging import SortColumn, paged
 from store.patients import patients
@@ -85,7 +85,7 @@ async def post(
 ) -> bool:
     """Store an alert with its author. Return False if it exists already."""
     columns = {"patient_key": patient_key, "part": part, "author_id": message.author, "posted_at": now, "seq": seq}
-    return await run_from_fields(tx, "alerts.post", message, **columns) == 1
+    return await run_with_attribute_parameters(tx, "alerts.post", message, **columns) == 1
 
 
 async def get(tx: Transaction, alert_id: str) -> PostedAlert | None:
@@ -128,7 +128,7 @@ async def page_posted(
     async for rows in paged(
         tx, "alerts.posted", page=page, after={"after": SortColumn("no", starts_after=0)}, **period
     ):
-        yield [read(PostedAlert, row) for row in rows]
+        yield [build_from_row(PostedAlert, row) for row in rows]
 
 
 async def load_by_patient_keys(tx: Transaction, keys: Collection[str]) -> Sequence[Row]:

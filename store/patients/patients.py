@@ -16,7 +16,7 @@ from dataclasses import dataclass
 from datetime import datetime
 
 from store.contract import Transaction
-from store.fields import run_from_fields
+from store.fields import run_with_attribute_parameters
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -112,7 +112,7 @@ async def lock_decisions(tx: Transaction) -> None:
 
 async def record_decision(tx: Transaction, act: str, key: str, *, was: str, becomes: str, decision: Decision) -> None:
     """Add a decision about a key to the history. ``was`` and ``becomes`` are its patient IDs before and after."""
-    await run_from_fields(
+    await run_with_attribute_parameters(
         tx,
         "patients.note",
         decision,

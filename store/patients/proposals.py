@@ -15,7 +15,7 @@ from datetime import datetime
 from typing import Final, Literal
 
 from store.contract import Row, Transaction, format_db_timestamp
-from store.fields import read
+from store.fields import build_from_row
 from store.paging import SortColumn, paged
 from store.patients import patients
 from store.patients.patients import Decision
@@ -246,4 +246,4 @@ def _build_decision_columns(decision: Decision) -> dict[str, str]:
 
 
 def _read_proposal(row: Row) -> Proposal:
-    return read(Proposal, row, evidence=tuple(json.loads(row["evidence"])))
+    return build_from_row(Proposal, row, evidence=tuple(json.loads(row["evidence"])))

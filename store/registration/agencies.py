@@ -13,7 +13,7 @@ from datetime import date, datetime
 from messages.approval import ApprovalAgencyListReceived
 from messages.message import normalize_address
 from store.contract import Transaction
-from store.fields import run_from_fields
+from store.fields import run_with_attribute_parameters
 from store.paging import SortColumn, paged
 
 
@@ -46,7 +46,7 @@ async def replace_list(tx: Transaction, message: ApprovalAgencyListReceived, *, 
     sent_on = message.sent_on.isoformat()
     names_by_address = {normalize_address(person.email): person.name for person in message.persons}
     # The statement's other parameters are the message's fields of the same names.
-    await run_from_fields(
+    await run_with_attribute_parameters(
         tx,
         "agencies.insert_list",
         message,
@@ -90,13 +90,13 @@ async def keep_account_open(tx: Transaction, email: str, today: date) -> bool:
     """Store that a dropped person's account stays open, until a list drops them again. Return False if none was dropped."""
     if await find_dropping_agency(tx, email) is None:
         return False
-    await run_from_fields(tx, "agencies.keep", email_key=normalize_address(email), kept_on=today)
+    await run_with_attribute_parameters(tx, "agencies.keep", email_key=normalize_address(email), kept_on=today)
     return True
 
 
 async def record_training(tx: Transaction, registration_id: str, *, trained_on: date, by: str, now: datetime) -> bool:
     """Store a completed training. Return False if there is one already."""
-    inserted = await run_from_fields(
+    inserted = await run_with_attribute_parameters(
         tx, "agencies.train", registration_id=registration_id, recorded_by=by, trained_on=trained_on, recorded_at=now
     )
     return inserted == 1

@@ -13,7 +13,7 @@ from typing import Literal
 from messages.approval import ApprovalDocumentJudged
 from messages.registration import RegistrationDocumentReceived
 from store.contract import Row, Transaction
-from store.fields import collect_parameters, run_from_fields
+from store.fields import collect_parameters, run_with_attribute_parameters
 
 
 @dataclass(frozen=True, slots=True)
@@ -28,9 +28,9 @@ class Document:
 
 async def insert(tx: Transaction, message: RegistrationDocumentReceived, *, seq: int) -> bool:
     """Store a reference to a document. Return False if the registration already has a document with this ID."""
-    is_new = await run_from_fields(tx, "documents.insert", message, seq=seq) == 1
+    is_new = await run_with_attribute_parameters(tx, "documents.insert", message, seq=seq) == 1
     if is_new and message.administrator is not None:
-        await run_from_fields(tx, "documents.added_by", message, added_by=message.administrator)
+        await run_with_attribute_parameters(tx, "documents.added_by", message, added_by=message.administrator)
     return is_new
 
 

@@ -1,7 +1,7 @@
 """Store registrations (applications for an account), their states, and the decisions about them.
 
-The form is the applicant's answers (``Applicant``), stored as JSON. ``run_from_fields`` fills a statement's parameters from
-its keywords, and the rest from the attributes of the objects that it is given. ``seq`` is the inbox number of a
+The form is the applicant's answers (``Applicant``), stored as JSON. ``run_with_attribute_parameters`` fills a statement's
+parameters from its keywords, and the rest from the attributes of the objects that it is given. ``seq`` is the inbox number of a
 message.
 """
 
@@ -17,7 +17,7 @@ from messages.message import normalize_address
 from messages.registration import Applicant, RegistrationSubmitted
 from messages.values.sentences import format_full_name
 from store.contract import Row, Transaction, format_db_timestamp, parse_timestamp
-from store.fields import collect_parameters, read, run_from_fields
+from store.fields import build_from_row, collect_parameters, run_with_attribute_parameters
 from store.paging import PageKey, SortColumn, paged
 
 Closed = Literal["approved", "rejected", "withdrawn", "expired"]
@@ -103,7 +103,7 @@ async def insert(
     """
     form = message.applicant
     consent = message.consent  # The applicant's acceptance of the terms of use.
-    await run_from_fields(
+    await run_with_attribute_parameters(
         tx,
         "registrations.insert",
         message,
@@ -137,20 +137,22 @@ async def get(tx: Transaction, registration_id: str) -> Registration | None:
     if row is None:
         return None
     form = Applicant.model_validate_json(row["applicant"])
-    return read(Registration, row, applicant=form, verification_hash=row["verification_hash"] or "")
+    return build_from_row(Registration, row, applicant=form, verification_hash=row["verification_hash"] or "")
 
 
 async def save(tx: Transaction, changed: Registration) -> bool:
     """Store the changes of a registration. Return False if it changed or was decided since it was read."""
     form = changed.applicant
     form_json = form.model_dump_json(exclude_none=True)
-    return await run_from_fields(tx, "registrations.save", changed, form, applicant=form_json) == 1
+    return await run_with_attribute_parameters(tx, "registrations.save", changed, form, applicant=form_json) == 1
 
 
 async def amend(tx: Transaction, changed: Registration) -> None:
     """Store the role and form of an approved registration. The account's history keeps the earlier values (rule 125)."""
     form = changed.applicant
-    await run_from_fields(tx, "registrations.amend", changed, form, applicant=form.model_dump_json(exclude_none=True))
+    await run_with_attribute_parameters(
+        tx, "registrations.amend", changed, form, applicant=form.model_dump_json(exclude_none=True)
+    )
 
 
 async def list_deciders(tx: Transaction, registration_id: str) -> set[str]:
@@ -184,7 +186,7 @@ async def waiting_on_applicants(tx: Transaction, *, before: datetime, page: int 
 async def waiting_on_programme(tx: Transaction, *, page: int = 500) -> AsyncIterator[Sequence[WaitingRegistration]]:
     """Yield the registrations that wait for an administrator or the program manager, oldest first (rule 11)."""
     async for rows in paged(tx, "registrations.waiting_on_programme", page=page, after=_LONGEST_WAITING_FIRST):
-        yield [read(WaitingRegistration, row, since=parse_timestamp(row["state_since"])) for row in rows]
+        yield [build_from_row(WaitingRegistration, row, since=parse_timestamp(row["state_since"])) for row in rows]
 
 
 async def pending_on_list(tx: Transaction, agency_key: str, *, page: int = 500) -> AsyncIterator[Sequence[str]]:

@@ -49,7 +49,7 @@ async def load_account_numbers(tx: Transaction, account_id: str) -> list[str]:
 async def recount(tx: Transaction, numbers: Iterable[str]) -> None:
     """Queue the patients with records under these numbers for recalculation, because their prescriber has changed."""
     for number in numbers:
-        for month in await treatments.months(tx):
+        for month in await treatments.load_record_months(tx):
             rows = await tx.rows("further_numbers.patients", month=month, number=number)
             await treatments.mark_for_recount(tx, (row["patient_key"] for row in rows))
 

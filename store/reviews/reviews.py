@@ -18,7 +18,7 @@ from typing import NamedTuple
 
 from messages.values.identifiers import prescribing_number
 from store.contract import Row, Transaction, format_db_timestamp
-from store.fields import full_name, run_from_fields
+from store.fields import full_name, run_with_attribute_parameters
 from store.paging import SortColumn, paged
 from store.reviews.additional_dea_numbers import format_reported_number
 
@@ -194,7 +194,7 @@ async def log_refusal(
     tx: Transaction, *, requester_id: str, on_behalf_of: str | None, code: str, now: datetime, seq: int
 ) -> None:
     """Log a refused query: who asked, when, and the error code. The patient is not stored (rule 24)."""
-    await run_from_fields(
+    await run_with_attribute_parameters(
         tx,
         "reviews.note_refusal",
         requester_id=requester_id,

@@ -159,7 +159,7 @@ async def mark_for_recount_from_days(tx: Transaction, days: Mapping[str, str]) -
     await tx.insert_all("treatments.mark", [(key, 1, day) for key, day in sorted(days.items())])
 
 
-async def months(tx: Transaction) -> list[int]:
+async def load_record_months(tx: Transaction) -> list[int]:
     """Return the months that have records."""
     return [row["month"] for row in await tx.rows("treatments.months")]
 

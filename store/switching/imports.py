@@ -20,7 +20,7 @@ from store.accounts import credentials
 from store.accounts.credentials import CredentialStatus
 from store.contract import Transaction, format_db_timestamp
 from store.dispensing.dispensations import Content, build_key_parameters
-from store.fields import read, run_from_fields
+from store.fields import build_from_row, run_with_attribute_parameters
 
 IMPORT: Final = "import"
 """The name that is recorded in place of the administrator who approved or suspended an imported account."""
@@ -59,7 +59,7 @@ class FillVersion:
 async def load_fill_versions(tx: Transaction, content: Content) -> list[FillVersion]:
     """Return all versions of the stored fill that has the same record key, beginning with the current one."""
     rows = await tx.rows("dispensations.said", **build_key_parameters(content))
-    return [read(FillVersion, row) for row in rows]
+    return [build_from_row(FillVersion, row) for row in rows]
 
 
 async def insert_account(
@@ -82,11 +82,11 @@ async def insert_account(
     }
     # Each statement takes the parameters that it needs from ``columns``, and the rest from the form's attributes.
     for statement in ("imports.registration", "imports.account"):
-        await run_from_fields(tx, statement, form, **columns)
+        await run_with_attribute_parameters(tx, statement, form, **columns)
     await credentials.set_numbers(tx, row.account_id, form)  # The form's license, DEA and CSP numbers.
     for name, document in (("identity_form", row.identity_form), ("photo_id", row.photo_id)):
         if document is not None:
-            await run_from_fields(tx, "imports.document", document, document=name, **columns)
+            await run_with_attribute_parameters(tx, "imports.document", document, document=name, **columns)
 
 
 async def insert_link(
@@ -104,13 +104,13 @@ async def insert_link(
 async def dispenser_details(tx: Transaction, dispenser: str) -> DispenserDetails:
     """Return the phone number and the closing day of a registered dispenser."""
     (row,) = await tx.rows("imports.dispenser", dispenser=dispenser)
-    return read(DispenserDetails, row)
+    return build_from_row(DispenserDetails, row)
 
 
 async def csp_status(tx: Transaction, number: str) -> CredentialStatus | None:
     """Return what is known about a CSP registration, or None."""
     row = await tx.row("imports.license", match_key=credentials.match_key("csp", number))
-    return None if row is None else read(CredentialStatus, row, kind="csp", number=number)
+    return None if row is None else build_from_row(CredentialStatus, row, kind="csp", number=number)
 
 
 async def has_licenses(tx: Transaction) -> bool:

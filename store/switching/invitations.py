@@ -12,7 +12,7 @@ from datetime import date
 
 from messages.lists.accounts import NO_PASSWORD_ON
 from store.contract import Transaction
-from store.fields import read, read_count
+from store.fields import build_from_row, read_count
 from store.paging import SortColumn, paged
 
 
@@ -68,7 +68,7 @@ async def count_invited(tx: Transaction, day: date) -> int:
 
 async def load_next_invitees(tx: Transaction, *, limit: int) -> Sequence[Invitee]:
     """Return the next users in the queue who are still active and still have no password."""
-    return [read(Invitee, row) for row in await tx.rows("invitations.waiting", most=limit)]
+    return [build_from_row(Invitee, row) for row in await tx.rows("invitations.waiting", most=limit)]
 
 
 async def mark_invited(tx: Transaction, account_id: str, day: date) -> bool:

@@ -22,7 +22,7 @@ from tests.helpers.postgres import postgres_with_template
 from tests.helpers.servers import fresh_database, fresh_vhost
 from tests.helpers.site import Site, site_on
 from workers.broker.declare import declare
-from workers.broker.topology import plan
+from workers.broker.topology import plan_topology
 from workers.factory import build_management_client
 from workers.infrastructure import logs
 from workers.infrastructure.process import find_loop_factory
@@ -77,7 +77,7 @@ def faults(
 
 
 async def _run(site: Site, seeds: Iterable[int], only: str, journal: bool, **servers: Any) -> bool:
-    await declare(site.amqp_url, build_management_client(site.settings()), plan(), journal=journal)
+    await declare(site.amqp_url, build_management_client(site.settings()), plan_topology(), journal=journal)
     async with running(site, **servers) as whole, campaign(whole, _say, has_journal=journal) as made:
         for number, seed in enumerate(seeds, 1):
             await made.run(seed, only)

@@ -7,7 +7,7 @@ import re
 
 from messages.history_report import HistoryAnswer
 from tests.helpers.records import NOW
-from workers.fhir.response import as_parameters
+from workers.fhir.response import build_parameters_response
 from workers.patient_report.page import report_page, report_summary
 
 MME, OVERLAP, MANY = "daily_mme", "opioid_with_benzodiazepine", "prescribers_and_dispensers"
@@ -42,7 +42,7 @@ def cautions(report):
 
 def as_fhir(report):
     answer = HistoryAnswer(message_id="m", request_id="r", outcome="complete", report=report)
-    return json.dumps(as_parameters(answer, "https://pmp.example.org"))
+    return json.dumps(build_parameters_response(answer, "https://pmp.example.org"))
 
 
 def says(report, pattern):

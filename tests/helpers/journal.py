@@ -5,12 +5,12 @@ from pathlib import Path
 
 from tests.helpers.servers import variables_of, wait_until
 from workers.broker.declare import declare
-from workers.broker.topology import JOURNAL, plan
+from workers.broker.topology import JOURNAL, plan_topology
 from workers.factory import build_management_client
 
 
 async def declare_journal(site):
-    await declare(site.amqp_url, build_management_client(site.settings()), plan(), journal=True)
+    await declare(site.amqp_url, build_management_client(site.settings()), plan_topology(), journal=True)
 
 
 async def delete_journal(site):

@@ -32,7 +32,7 @@ from tests.helpers.forked import Forked, run_pmp
 from tests.helpers.looking import connections_kept, read_rows
 from workers import bootstrap, factory
 from workers.broker.declare import declare
-from workers.broker.topology import plan
+from workers.broker.topology import plan_topology
 from workers.infrastructure import logs
 from workers.local.rabbitmq import Broker
 from workers.settings import Settings, load_settings
@@ -162,7 +162,7 @@ class Site:
 
     async def declared(self) -> Site:
         """Create the queues of the site in the broker."""
-        await declare(self.amqp_url, factory.build_management_client(self.settings()), plan())
+        await declare(self.amqp_url, factory.build_management_client(self.settings()), plan_topology())
         return self
 
     async def launch(self, *roles: str, amqp_url: str | None = None, struck: str | None = None) -> Process:

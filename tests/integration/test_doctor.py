@@ -21,10 +21,10 @@ from workers.broker.declare import declare
 from workers.broker.doctor import Examination, examine, refuse_to_start
 from workers.broker.findings import Finding, Severity
 from workers.broker.management import Management, parse_vhost
-from workers.broker.topology import DEAD, EVENTS, FILES, INBOUND, UNROUTED, plan
+from workers.broker.topology import DEAD, EVENTS, FILES, INBOUND, UNROUTED, plan_topology
 from workers.local.rabbitmq import Broker
 
-PLAN = plan(["mail", "dispensation"])
+PLAN = plan_topology(["mail", "dispensation"])
 MAIL, RECORDS = "pmp.mail", "pmp.dispensation"
 LOSES: Severity = "loses_messages"
 FAULT: Severity = "fault"

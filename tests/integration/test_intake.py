@@ -18,7 +18,7 @@ from tests.helpers.running import runs_well
 from tests.helpers.web import Browser
 from tests.unit.workers.processing import Clock
 from workers.broker.intake import IntakeCheck
-from workers.broker.topology import plan
+from workers.broker.topology import plan_topology
 from workers.infrastructure.service_loop import FailureTracker
 from workers.web.refusals import UnavailableResponseCounter
 
@@ -35,7 +35,7 @@ async def failures(tmp_path):
 async def channel(amqp_url):
     async with await aio_pika.connect(amqp_url) as connection:
         channel = await connection.channel()
-        for queue in plan().queues:
+        for queue in plan_topology().queues:
             await channel.declare_queue(queue.name, durable=True)
         yield channel
 

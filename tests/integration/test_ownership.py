@@ -20,7 +20,7 @@ from workers import factory
 from workers.broker.database_marker import DatabaseMarker, MarkRefused, new_id
 from workers.broker.declare import declare
 from workers.broker.management import parse_vhost
-from workers.broker.topology import plan
+from workers.broker.topology import plan_topology
 from workers.infrastructure.process import open_migrated_store
 from workers.recovery.ownership import Ownership, inspect_host
 
@@ -118,7 +118,7 @@ async def test_a_first_start_takes_what_came_after_the_migration(site, tmp_path)
 
 
 async def test_a_host_is_moved_on_purpose_and_a_recovery_finds_what_the_other_database_took(site, tmp_path):
-    await declare(site.amqp_url, factory.build_management_client(site.settings()), plan(), journal=True)
+    await declare(site.amqp_url, factory.build_management_client(site.settings()), plan_topology(), journal=True)
     load, first, second = tickets(3), site.store, str(tmp_path / "second.db")
     claim = partial(site.pmp, "topology", "claim", "--why", "A test")
     worker = await site.start("worker")
@@ -151,7 +151,7 @@ async def test_a_host_is_moved_on_purpose_and_a_recovery_finds_what_the_other_da
 async def test_a_lost_message_is_a_finding_although_it_is_older_than_the_backup_and_another_queue_is_not_empty(
     site, tmp_path
 ):
-    await declare(site.amqp_url, factory.build_management_client(site.settings()), plan(), journal=True)
+    await declare(site.amqp_url, factory.build_management_client(site.settings()), plan_topology(), journal=True)
     load = tickets(2)
     await publish(site.amqp_url, load[:1])
     async with await aio_pika.connect(site.amqp_url) as connection, connection.channel() as channel:

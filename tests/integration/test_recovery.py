@@ -15,7 +15,7 @@ from tests.helpers.databases import rows
 from tests.helpers.site import site_on
 from workers import factory
 from workers.broker.declare import changes, declare
-from workers.broker.topology import JOURNAL, plan
+from workers.broker.topology import JOURNAL, plan_topology
 from workers.client import Publisher
 from workers.local.rabbitmq import Broker
 from workers.recovery.change_records import ChangeRecordWriter
@@ -26,8 +26,8 @@ async def test_a_lost_database_is_restored_and_recovered(rabbitmq: Broker, amqp_
     """Load, backup, more load, loss, restore, recover: the proof finds nothing wrong."""
     site, load = site_on(rabbitmq, amqp_url, tmp_path), tickets(60)
     management = factory.build_management_client(site.settings())
-    await declare(site.amqp_url, management, plan(), journal=True)
-    assert await changes(management, plan()) == ()
+    await declare(site.amqp_url, management, plan_topology(), journal=True)
+    assert await changes(management, plan_topology()) == ()
     backup, database = tmp_path / "night.db", Path(site.store)
     try:
         everything = await site.start()
@@ -77,7 +77,7 @@ async def test_a_journal_that_is_missing_or_begins_too_late_is_a_fault(
     """The journal is deleted after the backup, and later declared again. Neither time may the recovery end with 0."""
     site, load = site_on(rabbitmq, amqp_url, tmp_path), tickets(4)
     management = factory.build_management_client(site.settings())
-    await declare(site.amqp_url, management, plan(), journal=True)
+    await declare(site.amqp_url, management, plan_topology(), journal=True)
     backup, database = tmp_path / "night.db", Path(site.store)
 
     async def recovered(name: str) -> tuple[int, list[str]]:
@@ -99,7 +99,7 @@ async def test_a_journal_that_is_missing_or_begins_too_late_is_a_fault(
 
         assert await recovered("without.db") == (1, ["no_journal"])
 
-        await declare(site.amqp_url, management, plan(), journal=True)
+        await declare(site.amqp_url, management, plan_topology(), journal=True)
         second = await site.start("worker")
         await publish(site.amqp_url, load[3:])
         await each_once(site, load)
@@ -118,7 +118,7 @@ async def test_a_journal_that_is_missing_or_begins_too_late_is_a_fault(
 async def test_a_command_publishes_its_own_note_or_warns(rabbitmq, amqp_url, tmp_path, capfd):
     """No process runs. A command on a restored backup must not hide the real database's notes."""
     site = site_on(rabbitmq, amqp_url, tmp_path)
-    await declare(site.amqp_url, factory.build_management_client(site.settings()), plan(), journal=True)
+    await declare(site.amqp_url, factory.build_management_client(site.settings()), plan_topology(), journal=True)
     async with factory.open_store(site.settings()) as store:
         notes = JournalPublisher(amqp_url)
         await ChangeRecordWriter(store, site.settings().private_keys(), factory.now, notes.send).flush()

@@ -30,7 +30,7 @@ from messages.message import kinds
 from notifier.catalog import load_catalog
 from store.statements import statements
 from tests.helpers.console import site_of
-from workers.broker.topology import plan
+from workers.broker.topology import plan_topology
 from workers.cli.app import _app
 from workers.infrastructure import metrics
 from workers.portal.app import portal_app
@@ -123,8 +123,8 @@ def _messages():
     for event, fields in events().items():
         yield from (f"event {event}", *(f"event {event} {name}" for name in fields))
     yield from (f"route entrance POST {path}" for path in openapi()["paths"] if path.startswith("/messages/"))
-    yield from (f"exchange {one.name}" for one in plan().exchanges)
-    yield from (f"queue {one.name}" for one in plan().queues)
+    yield from (f"exchange {one.name}" for one in plan_topology().exchanges)
+    yield from (f"queue {one.name}" for one in plan_topology().queues)
     with resources.files("messages.asap").joinpath("checks.csv").open(encoding="utf-8") as checks:
         yield from (f"check {row['id']}" for row in csv.DictReader(checks))
 

@@ -14,7 +14,7 @@ from tests.simulation.place import emptied
 from tests.simulation.show import report, show
 from workers.cli.app import EXIT_FAILURE, EXIT_OK, AsJson, WrongUse, load_environment_settings
 from workers.cli.output import print_json, print_line, progress_bar
-from workers.command_support.files import translate_os_errors
+from workers.command_support.files import raise_os_errors_as_malformed
 from workers.command_support.terminal import print_notice
 from workers.infrastructure import logs
 
@@ -45,7 +45,7 @@ async def simulate(
     the backup is restored, `pmp recover` runs, and each table is compared with the lost one.
     """
     settings = load_environment_settings()
-    with translate_os_errors(folder, "written"):
+    with raise_os_errors_as_malformed(folder, "written"):
         if folder.exists() and not (folder / _LOG).is_file() and (not folder.is_dir() or any(folder.iterdir())):
             raise WrongUse(f"--folder is emptied first, but {folder} has files of something else: name another folder.")
         emptied(folder)

@@ -28,7 +28,7 @@ from tests.integration.test_entrance import entrance_of
 from tests.stories.system import Clock
 from workers import bootstrap, factory
 from workers.broker.declare import declare
-from workers.broker.topology import plan
+from workers.broker.topology import plan_topology
 from workers.client import Publisher
 from workers.consumer.processor import Processor
 from workers.infrastructure.process import Watchdog
@@ -50,7 +50,7 @@ async def test_a_backlog_holds_up_nobody_and_survives_the_loss_of_the_database(r
         "PMP_SPEAKS_FOR": json.dumps(dict.fromkeys(table, GROUPS)),
         "PMP_LEASE_SECONDS": "2",
     }
-    await declare(amqp_url, factory.build_management_client(site.settings()), plan(), journal=True)
+    await declare(amqp_url, factory.build_management_client(site.settings()), plan_topology(), journal=True)
     names = [f"chain{number}" for number in range(FILES)]
 
     def processed():

@@ -23,7 +23,7 @@ from handlers.registry import handlers
 from messages.codec import unpacked_size
 from messages.envelope import Envelope, Key
 from messages.errors import NotAuthorised
-from messages.message import is_private, kinds, sealed_fields
+from messages.message import has_encrypted_reply, kinds, sealed_fields
 from store.messaging import backlog
 from store.messaging.backlog import Arrival
 from store.operations import unprocessed
@@ -208,5 +208,5 @@ def _list_storable_kinds() -> frozenset[str]:
         kind
         for kind, model in kinds().items()
         if model.family == "dispensation"
-        and not (handlers()[kind].reply.is_read_only or is_private(kind) or sealed_fields(model))
+        and not (handlers()[kind].reply.is_read_only or has_encrypted_reply(kind) or sealed_fields(model))
     )

@@ -22,7 +22,7 @@ from workers.backlog.backlog_worker import process_backlog
 from workers.backlog.intake import Intake
 from workers.backlog.sender_batches import SenderBatches
 from workers.broker.channel import PublishingChannel
-from workers.broker.connection import translate_cancellation
+from workers.broker.connection import cancellation_as_broker_away
 from workers.broker.delivery_buffer import Delivered, DeliveryBuffer
 from workers.consumer.quarantine import Delivery
 from workers.consumer.queue_consumer import ConsumerSettings, QueueConsumer
@@ -145,7 +145,7 @@ class ReportConsumer(QueueConsumer):
         checked_at = processor.clock()
         try:
             # If the connection is lost, the AMQP library cancels this task. That is raised as BrokerAway instead.
-            with translate_cancellation():
+            with cancellation_as_broker_away():
                 message_count, _ = await self._query_counts(await self._paused_channel.open())
         except (AMQPError, Misconfigured, OSError, RuntimeError) as error:
             raise BrokerAway(

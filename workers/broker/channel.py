@@ -13,7 +13,7 @@ from aio_pika.abc import AbstractChannel, AbstractConnection
 from aio_pika.exceptions import AMQPError
 
 from messages.errors import BrokerAway
-from workers.broker.connection import open_connection, translate_cancellation
+from workers.broker.connection import cancellation_as_broker_away, open_connection
 
 _CLOSE_SECONDS = 5.0
 
@@ -59,7 +59,7 @@ class PublishingChannel:
             self._connection = await open_connection(self._url, name=self._name)
             try:
                 # If the connection is lost, the AMQP library cancels this task. That is raised as BrokerAway instead.
-                with translate_cancellation():
+                with cancellation_as_broker_away():
                     channel = await self._connection.channel(
                         publisher_confirms=self._confirms, on_return_raises=self._confirms
                     )

@@ -113,7 +113,7 @@ def translate_connection_errors(amqp_url: str) -> Iterator[None]:
         BrokerAway: the broker does not answer, or the connection was lost.
     """
     try:
-        with translate_cancellation():
+        with cancellation_as_broker_away():
             yield
     except (AuthenticationError, ProbableAuthenticationError) as error:
         raise Misconfigured(
@@ -137,7 +137,7 @@ def translate_connection_errors(amqp_url: str) -> Iterator[None]:
 
 
 @contextmanager
-def translate_cancellation() -> Iterator[None]:
+def cancellation_as_broker_away() -> Iterator[None]:
     """Turn a cancellation by aiormq into an error. When heartbeats stop, aiormq cancels the waiting tasks.
 
     Raises:

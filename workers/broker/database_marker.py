@@ -24,7 +24,7 @@ from aiormq.exceptions import ChannelAccessRefused
 
 from messages.errors import BrokerAway, Misconfigured
 from workers.broker.channel import PublishingChannel
-from workers.broker.connection import translate_cancellation
+from workers.broker.connection import cancellation_as_broker_away
 from workers.broker.definitions import CANARY_PREFIX
 
 MARKER_EXCHANGE: Final = f"{CANARY_PREFIX}database"
@@ -96,7 +96,7 @@ class DatabaseMarker:
             channel = await self._channel.open()
             async with asyncio.timeout(_ANSWER_SECONDS):
                 # If the connection is lost, the AMQP library cancels this task. That is raised as BrokerAway instead.
-                with translate_cancellation():
+                with cancellation_as_broker_away():
                     yield channel
         except (AMQPError, ChannelInvalidStateError, OSError) as error:
             await self.aclose()  # A refusal has closed the channel.

@@ -16,7 +16,7 @@ import sys
 from collections.abc import Iterable, Mapping
 from pathlib import Path
 
-from workers.broker.topology import EVENTS, INBOUND, OLDEST_VERSION, Binding, Plan, Policy, Version, plan
+from workers.broker.topology import EVENTS, INBOUND, OLDEST_VERSION, Binding, Plan, Policy, Version, plan_topology
 
 CANARY_PREFIX = "pmp.doctor."
 """The prefix of the test queues of `pmp doctor` and of the database marker. The workers' user may declare only such names."""
@@ -134,7 +134,7 @@ def _build_own_queue_pattern(user: str, users: Iterable[str]) -> str:
 
 def main(folder: str) -> None:
     """Write every definitions file into a folder."""
-    for name, text in files(plan()).items():
+    for name, text in files(plan_topology()).items():
         (Path(folder) / name).write_text(text, encoding="utf-8")
 
 

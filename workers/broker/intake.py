@@ -20,11 +20,11 @@ from pydantic import TypeAdapter, ValidationError
 from messages.errors import PmpError
 from store.operations.intake import Check, format_intake_key
 from workers.broker.channel import PublishingChannel
-from workers.broker.connection import translate_cancellation
+from workers.broker.connection import cancellation_as_broker_away
 from workers.broker.definitions import CANARY_PREFIX
 from workers.broker.management import Management
 from workers.broker.snapshot import QueueState
-from workers.broker.topology import plan
+from workers.broker.topology import plan_topology
 from workers.infrastructure.service_loop import FailureTracker
 
 CHECK_SECONDS: Final = 20.0
@@ -100,10 +100,10 @@ class IntakeCheck:
         depths = {}
         try:
             # If the connection is lost, the AMQP library cancels this task. That is raised as BrokerAway instead.
-            with translate_cancellation():
+            with cancellation_as_broker_away():
                 channel = await self._channel.open()
                 await channel.default_exchange.publish(Message(b"?", type="doctor.canary"), self._sink)
-                for queue in plan().queues:  # These are all the queues that the workers need.
+                for queue in plan_topology().queues:  # These are all the queues that the workers need.
                     try:
                         declared = await channel.declare_queue(queue.name, passive=True)
                     except ChannelNotFoundEntity:

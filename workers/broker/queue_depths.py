@@ -9,7 +9,7 @@ from aio_pika.exceptions import AMQPError, ChannelNotFoundEntity
 
 from messages.errors import BrokerAway
 from workers.broker.connection import connected
-from workers.broker.topology import plan
+from workers.broker.topology import plan_topology
 
 if TYPE_CHECKING:
     from workers.broker.management import Management
@@ -37,7 +37,7 @@ async def depths(amqp_url: str, management: Management | None) -> tuple[Depth, .
         BrokerAway: the broker does not answer.
         Misconfigured: a URL, password or virtual host is wrong.
     """
-    names = [queue.name for queue in plan().queues]
+    names = [queue.name for queue in plan_topology().queues]
     counts = await _count_over_amqp(amqp_url, names)
     if management is not None:
         counts = await _with_management(management, counts)

@@ -6,7 +6,7 @@ from handlers.operations.alert_keys import AlertKey
 from messages.errors import PmpError
 from workers.broker.comparison import missing_replicas
 from workers.broker.management import Management
-from workers.broker.topology import plan
+from workers.broker.topology import plan_topology
 from workers.infrastructure.service_loop import FailureTracker
 
 
@@ -34,7 +34,7 @@ async def check_replicas(management: Management, failures: FailureTracker) -> in
         queues = {queue.name: queue for queue in await management.queues()} if len(nodes) > 1 else {}
     except PmpError:  # Nothing is known, so an alert neither begins nor ends.
         return 0
-    names = ", ".join(finding.subject for finding in missing_replicas(plan(), queues, nodes))
+    names = ", ".join(finding.subject for finding in missing_replicas(plan_topology(), queues, nodes))
     failure = f"Too few replicas for a cluster of {len(nodes)} nodes: {names}" if names else None
     await failures.report(AlertKey("replicas_missing", machine=failures.machine).text, failure)
     return 0

@@ -168,7 +168,7 @@ def journal_bindings(plan: Plan) -> tuple[Binding, ...]:
     return tuple(replace(binding, queue=JOURNAL) for binding in plan.bindings if binding.exchange == INBOUND)
 
 
-def plan(families: Sequence[str] = ()) -> Plan:
+def plan_topology(families: Sequence[str] = ()) -> Plan:
     """Return the topology for some families, or for all if none are given. Each family gets its queues, bindings and policies."""
     keys_by_queue: dict[str, tuple[str, ...]] = {}
     for family in families or all_families():
@@ -219,7 +219,7 @@ def find_queue(routing_key: str) -> str:
 
 @cache
 def _map_keys_to_queues() -> Mapping[str, str]:
-    return {binding.routing_key: binding.queue for binding in plan().bindings if binding.exchange == INBOUND}
+    return {binding.routing_key: binding.queue for binding in plan_topology().bindings if binding.exchange == INBOUND}
 
 
 def _build_queue_settings(queue: Queue) -> tuple[Setting, ...]:

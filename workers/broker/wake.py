@@ -15,7 +15,7 @@ from aio_pika.exceptions import AMQPError
 
 from messages.errors import BrokerAway, Misconfigured
 from workers.broker.channel import PublishingChannel
-from workers.broker.connection import translate_cancellation
+from workers.broker.connection import cancellation_as_broker_away
 
 _EXCHANGE = "amq.direct"  # Every virtual host has it, and no publisher's permissions reach it.
 _ROUTING_KEY = "pmp.wake"
@@ -24,7 +24,7 @@ _PUBLISH_SECONDS = 5.0
 _RETRY_SECONDS = 1.0
 
 
-async def call_relays(amqp_url: str, has_new_work: asyncio.Event) -> None:
+async def publish_wake_signals(amqp_url: str, has_new_work: asyncio.Event) -> None:
     """Publish a signal whenever the event is set, until canceled. Commits that closely follow a signal share the next one."""
     publishing = PublishingChannel(amqp_url, name="pmp wakes relays", confirms=False)
     try:
@@ -34,7 +34,7 @@ async def call_relays(amqp_url: str, has_new_work: asyncio.Event) -> None:
                 channel = await publishing.open()
                 raw_channel = await channel.get_underlay_channel()
                 # If the connection is lost, the AMQP library cancels this task. That is raised as BrokerAway instead.
-                with translate_cancellation():
+                with cancellation_as_broker_away():
                     await raw_channel.basic_publish(
                         b"", exchange=_EXCHANGE, routing_key=_ROUTING_KEY, timeout=_PUBLISH_SECONDS
                     )

@@ -42,7 +42,7 @@ class _FileError(Malformed, Invalid):
 
 
 @contextmanager
-def translate_os_errors(name: Path | str, verb: str = "read") -> Iterator[None]:
+def raise_os_errors_as_malformed(name: Path | str, verb: str = "read") -> Iterator[None]:
     """Turn an error of the operating system into ``Malformed``."""
     try:
         yield
@@ -53,7 +53,7 @@ def translate_os_errors(name: Path | str, verb: str = "read") -> Iterator[None]:
 @contextmanager
 def prefix_errors_with_path(file: Path) -> Iterator[None]:
     """Put the name of a file before the errors of reading it."""
-    with translate_os_errors(file):
+    with raise_os_errors_as_malformed(file):
         try:
             yield
         except Permanent as error:
@@ -63,7 +63,7 @@ def prefix_errors_with_path(file: Path) -> Iterator[None]:
 @contextmanager
 def open_for_reading(file: Path) -> Iterator[IO[bytes]]:
     """Provide the bytes of a file as a stream."""
-    with translate_os_errors(file), file.open("rb") as stream:
+    with raise_os_errors_as_malformed(file), file.open("rb") as stream:
         yield stream
 
 
@@ -74,7 +74,7 @@ def open_for_writing(
     """Provide a text file. By default only its owner can read a new one, because it may get patient data."""
     opener = partial(os.open, mode=permissions)
     with (
-        translate_os_errors(file, "written"),
+        raise_os_errors_as_malformed(file, "written"),
         open(file, mode, encoding=encoding, errors="replace", newline="", opener=opener) as out,
     ):
         yield out

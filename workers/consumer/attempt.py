@@ -15,7 +15,7 @@ from handlers.outcomes import Defer, Refuse
 from handlers.program.policy import Policy
 from messages.envelope import Envelope
 from messages.errors import Permanent, StoreUnusable, Transient
-from messages.message import Message, is_private
+from messages.message import Message, has_encrypted_reply
 from messages.values.date_display import format_datetime
 from store.contract import Conflict
 from store.messaging.backlog import SenderBatch
@@ -167,7 +167,7 @@ def decide_after_failure(error: Exception, attempt: Attempt, now: datetime, poli
     if isinstance(error, Permanent):
         return Dead(build_dead_letter_reason(error), attempts=failures)
     code = "conflict" if isinstance(error, Conflict) else "handler_failed"
-    if is_private(attempt.envelopes[0].kind):
+    if has_encrypted_reply(attempt.envelopes[0].kind):
         text = f"Processing failed with {type(error).__name__}. Send the request again with a new message_id."
         return Dead(Reason(code, text, place=find_code_location(error)), attempts=failures)
     if failures >= policy.retry_attempts_max:

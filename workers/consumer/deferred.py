@@ -15,7 +15,7 @@ from store.messaging import deferred
 from store.messaging.deferred import Deferred
 from workers.consumer.attempt import Attempt
 from workers.consumer.processor import Processor
-from workers.consumer.time_outs import process_or_fail
+from workers.consumer.time_outs import process_or_record_timeout
 
 _MESSAGES_MAX = 50
 """One call processes at most this many messages, so that the service loop notices a shutdown."""
@@ -56,7 +56,7 @@ class DeferredProcessor:
             [message.envelope], received_at=message.handed_in_at, number=message.attempts, deferred=message
         )
         # A database timeout is stored as a failure of this message, and is not raised as an outage.
-        await process_or_fail(self.processor, attempt)
+        await process_or_record_timeout(self.processor, attempt)
 
     async def _lease(self) -> Deferred | None:
         now = self.processor.clock()

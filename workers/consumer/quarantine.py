@@ -24,7 +24,7 @@ from workers.broker.connection import to_envelope
 from workers.broker.delivery_buffer import Delivered
 from workers.consumer.attempt import Attempt
 from workers.consumer.processor import Processor
-from workers.consumer.time_outs import process_or_fail
+from workers.consumer.time_outs import process_or_record_timeout
 from workers.consumer.unrecorded import is_unrecorded
 
 
@@ -74,7 +74,7 @@ class Quarantine:
             for envelope in attempt.envelopes:
                 with self.limit():
                     # This stores another timeout as a failure of the message, instead of raising it.
-                    await process_or_fail(self.processor, replace(attempt, envelopes=[envelope]))
+                    await process_or_record_timeout(self.processor, replace(attempt, envelopes=[envelope]))
 
     async def _process_alone(self, envelope: Envelope) -> None:
         with self.limit():

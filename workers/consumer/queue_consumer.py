@@ -25,7 +25,7 @@ from tenacity.stop import stop_base, stop_never, stop_when_event_set
 
 from messages.codec import unpacked_size
 from messages.errors import BrokerAway, Misconfigured, StoreAway, StoreUnusable
-from workers.broker.connection import open_connection, translate_cancellation
+from workers.broker.connection import cancellation_as_broker_away, open_connection
 from workers.broker.delivery_buffer import BodyBytesMax, Delivered, DeliveryBuffer
 from workers.consumer.stalls import Progress
 from workers.infrastructure.retry import retrying
@@ -183,7 +183,7 @@ class QueueConsumer(Consumer):
         buffer = DeliveryBuffer(self._settings.held_bytes, self._settings.body_bytes_max)
         connection = await open_connection(self._url, name=f"pmp {self._settings.queue}", intake=buffer)
         # If the connection is lost, the AMQP library cancels this task. That is raised as BrokerAway instead.
-        with translate_cancellation():
+        with cancellation_as_broker_away():
             try:
                 await self._consume(connection, buffer)
             finally:

@@ -15,7 +15,7 @@ class StatementTimeout(Exception):
     """A statement of one message took too long. Operators and the sender read this name."""
 
 
-async def process_or_fail(processor: Processor, attempt: Attempt) -> None:
+async def process_or_record_timeout(processor: Processor, attempt: Attempt) -> None:
     """Process one message. If it takes too long, it is tried again later, and at the end it is a dead letter.
 
     Raises:

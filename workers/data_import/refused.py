@@ -13,7 +13,7 @@ from pathlib import Path
 from tempfile import TemporaryFile
 
 from messages.files.formulas import escape_formula, unescape_formula
-from workers.command_support.files import open_for_writing, translate_os_errors
+from workers.command_support.files import open_for_writing, raise_os_errors_as_malformed
 from workers.data_import.batches import REFUSAL_COLUMNS, ReadBatch, SourceRow
 
 
@@ -42,7 +42,10 @@ class RefusedRows:
         Raises:
             Malformed: no file can be created in it.
         """
-        with translate_os_errors(f"{self._folder} (--refused-to)", "written"), TemporaryFile(dir=self._folder) as probe:
+        with (
+            raise_os_errors_as_malformed(f"{self._folder} (--refused-to)", "written"),
+            TemporaryFile(dir=self._folder) as probe,
+        ):
             probe.write(b"x")  # A full disk may still have room for a name.
 
     def add(self, batch: ReadBatch, refused: Sequence[tuple[SourceRow, str]]) -> None:
@@ -57,7 +60,7 @@ class RefusedRows:
         rows = []
         # A row is not whole if it has too many or too few cells.
         self.has_broken_rows |= not all(origin.is_whole for origin, _ in refused)
-        with translate_os_errors(self._folder, "written"):
+        with raise_os_errors_as_malformed(self._folder, "written"):
             if header not in self._files:
                 self._files[header] = self._create_file()
                 # The last column is never empty, because Excel may drop empty cells at the end of a row.

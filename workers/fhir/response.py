@@ -76,12 +76,14 @@ def issue(outcome: str, text: str) -> Json:
     return omit_empty(severity=severity, code=code, details=details, diagnostics=normalize_spaces(text))
 
 
-def outcome_only(outcome: str, text: str) -> Json:
+def build_outcome_response(outcome: str, text: str) -> Json:
     """Return an answer without any history."""
     return {"resourceType": "Parameters", "parameter": [_outcome_parameter([issue(outcome, text)])]}
 
 
-def as_parameters(answer: HistoryAnswer, source: str, *, lists_persons: bool = False, link: str = "") -> Json:
+def build_parameters_response(
+    answer: HistoryAnswer, source: str, *, lists_persons: bool = False, link: str = ""
+) -> Json:
     """Convert the workers' reply to a Parameters resource. ``source`` is the URL of this server.
 
     ``lists_persons`` adds the possible and similar patients, in parameters that the HL7 guide does not define. ``link`` is the

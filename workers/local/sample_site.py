@@ -141,7 +141,7 @@ async def load_sample_logins(store: Store, file: Path) -> Mapping[str, str]:
     return _read_logins(file) if await store.read(lambda tx: accounts.get(tx, _account_id("admin"))) else {}
 
 
-def open_to_any_pharmacy(policy: Policy) -> Policy:
+def allow_unregistered_pharmacies(policy: Policy) -> Policy:
     """Return the policy that accepts unregistered pharmacies, as an empty register does, unless the site decides otherwise."""
     # The site has decided if it defers the records of unknown pharmacies, or has set the severity of the check.
     if policy.unknown_dispenser_holds or "R21" in policy.check_severities:

@@ -36,7 +36,7 @@ from store.operations import audit
 from workers import bootstrap, factory
 from workers.broker.declare import declare
 from workers.broker.queue_depths import depths
-from workers.broker.topology import plan
+from workers.broker.topology import plan_topology
 from workers.client import Publisher
 from workers.infrastructure.process import open_migrated_store
 from workers.local.example_drugs import has_only_examples, start_with_examples
@@ -50,9 +50,9 @@ from workers.local.sample_site import (
     LOGINS_FILE,
     SAMPLE_PATIENT,
     add_sample_users,
+    allow_unregistered_pharmacies,
     is_new_store,
     load_sample_logins,
-    open_to_any_pharmacy,
     sample_user_address,
     send_sample_fills,
 )
@@ -107,7 +107,7 @@ async def up(settings: Settings, say: Say, *, no_samples: bool = False) -> None:
 
         samples = await _prepare_samples(site, programme, say, is_private=is_private, no_samples=no_samples)
         if samples.logins:
-            site = site.model_copy(update={"programme": open_to_any_pharmacy(site.programme)})
+            site = site.model_copy(update={"programme": allow_unregistered_pharmacies(site.programme)})
         portal_amqp_url = site.amqp_url
         if is_private and site.portal_listen:
             portal_amqp_url = await add_portal_user(site)
@@ -265,7 +265,7 @@ async def prepare_site(settings: Settings, say: Say, *, local: Path = LOCAL) -> 
     """
     async with with_broker(settings, say, data_dir=local / "rabbitmq") as with_broker_settings:
         site = with_store_keys(with_broker_settings, local)
-        await declare(site.amqp_url.get_secret_value(), factory.build_management_client(site), plan())
+        await declare(site.amqp_url.get_secret_value(), factory.build_management_client(site), plan_topology())
         async with (
             open_migrated_store(partial(factory.open_store, site), site.store_patience_seconds) as store,
             aclosing(Ownership(store, site.amqp_url.get_secret_value())) as ownership,

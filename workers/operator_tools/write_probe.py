@@ -39,7 +39,7 @@ class WriteProbe:
     _trial: asyncio.Task[StoreAway | None] | None = field(default=None, init=False)
     _last_error: StoreAway | None = field(default=None, init=False)
 
-    async def why_full(self, now: datetime) -> str | None:
+    async def describe_full_disk(self, now: datetime) -> str | None:
         """Return a sentence if the disk of the database is full."""
         if isinstance(self.store, SqliteStore):  # SQLite writes nothing before a commit, so a trial would not tell.
             return await asyncio.to_thread(describe_full, self.store.path.resolve().parent, "the database")
@@ -52,7 +52,7 @@ class WriteProbe:
     async def complete(self, snapshot: Snapshot) -> Snapshot:
         """If the database accepts no writes, return the snapshot with an alert for that in place of its symptoms."""
         now = snapshot.status.seen_at
-        disk_problem = await self.why_full(now)
+        disk_problem = await self.describe_full_disk(now)
         if disk_problem is not None:
             alert = OperatorAlert(
                 "disk_full",

@@ -25,7 +25,7 @@ from aio_pika.exceptions import PublishError
 from handlers.operations.operator_alerts import sanitize_kind
 from messages.envelope import Envelope, Key
 from messages.errors import Misconfigured, Transient
-from messages.message import is_private
+from messages.message import has_encrypted_reply
 from store.contract import Transaction
 from store.messaging import inbox
 from store.operations import unprocessed
@@ -206,7 +206,7 @@ class Replay:
         """Process the messages, except requests for patient data, and remember both groups for the findings."""
         deliveries = []
         for envelope in envelopes:
-            if is_private(envelope.kind):
+            if has_encrypted_reply(envelope.kind):
                 self._left_out[envelope.key] = sanitize_kind(envelope.kind)
                 continue
             self._replayed[envelope.key] = sanitize_kind(envelope.kind)

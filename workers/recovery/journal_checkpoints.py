@@ -20,7 +20,7 @@ from aio_pika.exceptions import AMQPError, ChannelInvalidStateError, PublishErro
 
 from messages.errors import BrokerAway
 from store.recovery.coverage import Checkpoint
-from workers.broker.connection import translate_cancellation
+from workers.broker.connection import cancellation_as_broker_away
 from workers.broker.topology import JOURNAL
 from workers.recovery.change_records import ChangeRecord
 from workers.recovery.journal import END_MARKER_TYPE
@@ -127,7 +127,7 @@ def _read_offset(message: AbstractIncomingMessage) -> int:
 async def _translate_errors() -> AsyncIterator[None]:
     try:
         # If the connection is lost, the AMQP library cancels this task. That is raised as BrokerAway instead.
-        with translate_cancellation():
+        with cancellation_as_broker_away():
             yield
     except PublishError as error:
         raise NoJournal from error

@@ -14,7 +14,7 @@ from pamqp.commands import Basic
 
 from messages.errors import BrokerAway, Misconfigured
 from workers.broker.channel import PublishingChannel
-from workers.broker.connection import translate_cancellation
+from workers.broker.connection import cancellation_as_broker_away
 from workers.broker.topology import JOURNAL
 
 CHANGE_RECORD_TYPE: Final = "journal.note"
@@ -45,7 +45,7 @@ class JournalPublisher:
         try:
             channel = await self._channel.open()
             # If the connection is lost, the AMQP library cancels this task. That is raised as BrokerAway instead.
-            with translate_cancellation():
+            with cancellation_as_broker_away():
                 if box:
                     raw_channel = await channel.get_underlay_channel()
                     await raw_channel.basic_publish(  # type: ignore[call-arg]  # only its abstract class lacks `wait`

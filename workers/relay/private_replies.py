@@ -11,7 +11,7 @@ import structlog
 from messages.answer import ANSWER_KIND
 from messages.envelope import JSON, Envelope
 from workers.broker.channel import PublishingChannel
-from workers.broker.connection import translate_cancellation
+from workers.broker.connection import cancellation_as_broker_away
 from workers.relay.publish import check_reply_queue
 
 log = structlog.get_logger("pmp.sending")
@@ -55,7 +55,7 @@ class PrivateAnswers:
         )
         channel = await self._channel.open()
         # If the connection is lost, the AMQP library cancels this task. That is raised as BrokerAway instead.
-        with translate_cancellation():
+        with cancellation_as_broker_away():
             await channel.default_exchange.publish(
                 message, envelope.reply_to, mandatory=False, timeout=_PUBLISH_SECONDS
             )

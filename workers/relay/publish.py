@@ -29,7 +29,7 @@ from store.contract import Store
 from store.messaging import inbox, outbox
 from store.messaging.outbox import Channel, LeasedMessage, SendingOutcome
 from workers.broker.channel import PublishingChannel
-from workers.broker.connection import translate_cancellation
+from workers.broker.connection import cancellation_as_broker_away
 from workers.broker.topology import EVENTS
 from workers.infrastructure.logs import list_frames
 from workers.infrastructure.metrics import count_outgoing
@@ -177,7 +177,7 @@ class OutboxPublisher:
         is_mandatory = is_answer and not leased.destination.startswith(_DIRECT_REPLY)
         try:
             # If the connection is lost, the AMQP library cancels this task. That is raised as BrokerAway instead.
-            with translate_cancellation():
+            with cancellation_as_broker_away():
                 await exchange.publish(message, leased.destination, mandatory=is_mandatory, timeout=_CONFIRM_SECONDS)
         except Exception as error:  # noqa: BLE001 - one message must not stop the others
             return self._handle_publish_error(leased, error)

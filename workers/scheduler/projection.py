@@ -336,7 +336,7 @@ class TreatmentsProjection:
 
     async def _list_patients_by_month(self, limit: int) -> AsyncIterator[tuple[int, dict[str, bool]]]:
         """Page through all projected records. Yield a month, and for each patient key whether the patient has treatments."""
-        for month in await self.store.read(treatments.months):
+        for month in await self.store.read(treatments.load_record_months):
             after = ""
             while page := await self.store.read(partial(treatments.month_page, month=month, after=after, limit=limit)):
                 yield month, page

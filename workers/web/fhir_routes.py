@@ -30,7 +30,7 @@ from messages.files.documents import convert_json_to_utf8
 from store.contract import Store, Transaction
 from workers.fhir.bundle import Json
 from workers.fhir.question import parse_request
-from workers.fhir.response import as_parameters, outcome_only
+from workers.fhir.response import build_outcome_response, build_parameters_response
 from workers.history_client import HistoryClient, NotAnswered
 from workers.patient_report.wording import with_time_zone
 from workers.web.http_api import HttpApi, on_error, on_http_error, read_body
@@ -104,17 +104,19 @@ async def _answer_history_request(
                     animal=query.animal,
                 )
     except TimeoutError:
-        return _fhir_response(outcome_only("timeout", "The answer did not come in time. Ask again."))
+        return _fhir_response(build_outcome_response("timeout", "The answer did not come in time. Ask again."))
     except NotAnswered as rejection:
         outcome = explain_rejection(rejection)
         for account in accounts:
             if account.doubt:  # The reason why the user's identifiers do not match exactly one account.
-                return _fhir_response(outcome_only("disallowed", account.doubt))
+                return _fhir_response(build_outcome_response("disallowed", account.doubt))
         return _fhir_response(outcome)
     if reply.report and policy:
         reply = reply.model_copy(update={"report": with_time_zone(reply.report, policy.zone)})
     link = page_url("request", reference=reply.request_id) if page_url else ""
-    return _fhir_response(as_parameters(reply, _base_url(request), lists_persons=query.lists_persons, link=link))
+    return _fhir_response(
+        build_parameters_response(reply, _base_url(request), lists_persons=query.lists_persons, link=link)
+    )
 
 
 async def _read_json_body(request: Request) -> bytes:
@@ -139,10 +141,10 @@ def explain_rejection(rejection: NotAnswered) -> Json:
     """
     outcome = (rejection.answer.result or {}).get("outcome")
     if rejection.answer.status == "failed" and rejection.code != "not_authorised":
-        return outcome_only("error", "The question could not be answered. Ask the program office.")
+        return build_outcome_response("error", "The question could not be answered. Ask the program office.")
     if outcome is None or (rejection.field or "").startswith("patient."):
         raise rejection
-    return outcome_only(_TEMPORARY_OUTCOMES.get(rejection.code, str(outcome)), rejection.text)
+    return build_outcome_response(_TEMPORARY_OUTCOMES.get(rejection.code, str(outcome)), rejection.text)
 
 
 async def _describe_server(request: Request) -> Response:

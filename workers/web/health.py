@@ -49,7 +49,7 @@ def health_app(store: Store, consuming: Callable[[], Mapping[str, bool]], snapsh
 
     async def check_database() -> None:
         await store.read(overview.is_ready)  # This raises an error if the database cannot be read.
-        disk_full_reason = await probe.why_full(factory.now())  # The probe attempts a small write.
+        disk_full_reason = await probe.describe_full_disk(factory.now())  # The probe attempts a small write.
         if disk_full_reason is not None:
             raise StoreFull(disk_full_reason)
 

@@ -26,7 +26,7 @@ from starlette.responses import JSONResponse, Response
 from starlette.routing import BaseRoute, Route
 
 from handlers.context import Programme
-from handlers.dispensing.parsing import file_rules
+from handlers.dispensing.parsing import build_file_rules
 from handlers.registry import handlers
 from messages.answer import Answer
 from messages.asap.reader import check_file
@@ -181,7 +181,7 @@ class HttpApi:
         """Validate a message without sending it. For an ASAP file (dispensation records), return its status report."""
         message = decode(envelope, replace(self._limits, file_unpacked_bytes_max=_UNPACKED_CHECK_BYTES_MAX))
         if isinstance(message, DispensationFileSubmitted):
-            rules = file_rules(self._programme.policy, datetime.now(UTC))
+            rules = build_file_rules(self._programme.policy, datetime.now(UTC))
             bytes_max = min(rules.body_bytes_max, _UNPACKED_CHECK_BYTES_MAX)  # the content may be an archive, too
             return check_file(message.body, replace(rules, body_bytes_max=bytes_max)).as_json()
         return {"status": "accepted", "kind": envelope.kind, "text": "The fields are valid. The message was not sent."}

@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from datetime import date
 
-from handlers.dispensing.deadlines import Overdue, overdue
+from handlers.dispensing.deadlines import Overdue, iter_overdue_dispensers
 from handlers.program.policy import Policy
 from store.contract import Store, Transaction, format_db_timestamp
 from store.dispensing import dispensers
@@ -89,7 +89,7 @@ async def test_rule_42_the_first_day_without_a_report_is_found(store: Store) -> 
     async def unit(tx: Transaction) -> list[Sequence[Overdue]]:
         for name, (history, _) in EXPECTED.items():
             await _store_history(tx, name, history)
-        return [page async for page in overdue(tx, june(WEDNESDAY), POLICY)]
+        return [page async for page in iter_overdue_dispensers(tx, june(WEDNESDAY), POLICY)]
 
     found = {one.dispenser: one for page in await store.write(unit) for one in page}
     assert {name: (one.missing_from.day, one.business_days) for name, one in found.items()} == {

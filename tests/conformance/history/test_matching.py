@@ -6,7 +6,7 @@ from handlers.patients.alert_groups import load_alert_groups
 from handlers.patients.keys import Person, patient_key
 from handlers.patients.model import ValueFrequencies
 from handlers.patients.name_variants import build_name_variant
-from handlers.patients.value_frequencies import _hash, read_counts
+from handlers.patients.value_frequencies import _hash, load_value_frequencies
 from messages.patient import PatientMergeDeclined, PatientProposalsListed, PatientToldApart
 from tests.conformance.history.test_proposals import ADMINISTRATOR, proposals
 from tests.conformance.history.test_right_person import KEY, LICENSE, MARIA, STAMFORD
@@ -132,7 +132,7 @@ async def test_each_key_is_counted_once_when_idle(office):
 
     async def counted():
         counts = ValueFrequencies()
-        await office.store.read(lambda tx: read_counts(tx, [form], counts))
+        await office.store.read(lambda tx: load_value_frequencies(tx, [form], counts))
         return counts.patients, *(counts.keys_with[value] for value in form.values)
 
     await office.fills(*MARIA, 3)

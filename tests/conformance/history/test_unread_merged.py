@@ -18,7 +18,7 @@ from tests.conformance.history.test_search_in_a_backlog import fill_of, send_fil
 from tests.helpers.databases import change
 from tests.helpers.people import open_account
 from tests.helpers.records import NOW, bring
-from workers.fhir.response import as_parameters
+from workers.fhir.response import build_parameters_response
 from workers.patient_report.page import report_page
 
 ROBIN = ("ALDER", "ROBIN", "1980-03-04", "06103")
@@ -180,7 +180,7 @@ async def test_among_too_many_unread_records_every_form_of_the_report_says_that_
     [caution] = [one for one in answer.report.cautions if one.code == "records_pending"]
     assert (answer.report.complete_to, answer.report.summary.mme_is_complete) == (NOW, False)
     assert caution.text in report_page(answer.report)
-    issues = as_parameters(answer, "https://pmp.example.org")["parameter"][-1]["resource"]["issue"]
+    issues = build_parameters_response(answer, "https://pmp.example.org")["parameter"][-1]["resource"]["issue"]
     assert ("warning", caution.text) in [(one["severity"], one["diagnostics"]) for one in issues]
 
 

@@ -9,7 +9,7 @@ from store.messaging import backlog
 from store.operations import paused, unprocessed
 from store.operations.audit import Operator
 from tests.helpers.records import NOW
-from workers.fhir.response import as_parameters
+from workers.fhir.response import build_parameters_response
 from workers.patient_report.page import answer_page
 
 RECEIVED_AT = NOW - timedelta(minutes=31)
@@ -36,7 +36,7 @@ async def let_a_file_wait(store, received_at=RECEIVED_AT):
 
 
 def issues(answer):
-    return as_parameters(answer, "https://pmp.example.org")["parameter"][-1]["resource"]["issue"]
+    return build_parameters_response(answer, "https://pmp.example.org")["parameter"][-1]["resource"]["issue"]
 
 
 @pytest.mark.parametrize("question", QUESTIONS)

@@ -4,7 +4,7 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from handlers.history.completeness import completeness
+from handlers.history.completeness import assess_completeness
 from handlers.operations import operator_alerts
 from handlers.program.policy import Policy
 from messages.envelope import Envelope
@@ -69,7 +69,7 @@ async def test_a_sweep_that_ran_some_hours_early_needs_nobody(store):
 async def test_a_mark_from_the_future_does_not_say_that_a_queue_is_read(store):
     await store.write(lambda tx: unprocessed.set_watermark(tx, "pmp.files", NOW + HOURS))
     assert not await store.read(lambda tx: unprocessed.is_caught_up(tx, NOW, NOW))
-    assert (await store.read(lambda tx: completeness(tx, None, NOW))).is_doubtful
+    assert (await store.read(lambda tx: assess_completeness(tx, None, NOW))).is_doubtful
     await store.write(lambda tx: unprocessed.flag_held(tx, "pmp.files", NOW))
     assert await store.read(unprocessed.load_watermarks) == {"pmp.files": NOW}
 

@@ -7,7 +7,7 @@ import pytest
 
 from handlers.accounts.numbers import add_dea_number
 from handlers.digest import DigestContext
-from handlers.history.treating import Treating
+from handlers.history.treating import TreatmentChecker
 from handlers.measures.counting import measure
 from handlers.measures.quarters import Quarter
 from handlers.outcomes import Done
@@ -214,7 +214,7 @@ async def test_a_fill_under_a_hospital_number_shows_that_the_prescriber_treats_t
 
     async def find_treated(tx):
         (looks,) = [page async for page in requests.page_accesses(tx, since=office.now - timedelta(days=1))]
-        return await Treating(DigestContext(tx=tx, programme=office.programme, now=office.now)).among(looks)
+        return await TreatmentChecker(DigestContext(tx=tx, programme=office.programme, now=office.now)).among(looks)
 
     assert bool(await office.store.read(find_treated)) is is_treating
 

@@ -11,7 +11,7 @@ from tests.helpers.postgres import own_database
 from workers import factory
 from workers.broker.declare import declare
 from workers.broker.queue_depths import depths
-from workers.broker.topology import plan
+from workers.broker.topology import plan_topology
 
 _MISSING = "belongs to the database .* missing or empty.*pmp topology claim"
 _LOAD = tickets(2)
@@ -66,7 +66,7 @@ async def _restore_a_backup_from_before_the_journal(stage):
     site, backup = stage.site, stage.site.folder / "night.db"
     await _claim(stage)
     assert (await stage.pmp("backup", str(backup)))[0] == 0
-    await declare(site.amqp_url, factory.build_management_client(site.settings()), plan(), journal=True)
+    await declare(site.amqp_url, factory.build_management_client(site.settings()), plan_topology(), journal=True)
     await stage.start("worker")
     await publish(site.amqp_url, _LOAD)
     await each_once(site, _LOAD)

@@ -15,7 +15,7 @@ from tests.helpers.site import AUDIT_KEYS, until
 from tests.releases.stores import copies
 from workers import factory
 from workers.broker.declare import declare
-from workers.broker.topology import FILES, plan
+from workers.broker.topology import FILES, plan_topology
 
 _LOAD = tickets(4)
 _SMALL_BYTES = 60_000
@@ -109,7 +109,7 @@ async def _add_a_worker(stage):
 
 async def _recover(stage):
     site, backup = stage.site, stage.site.folder / "night.db"
-    await declare(site.amqp_url, factory.build_management_client(site.settings()), plan(), journal=True)
+    await declare(site.amqp_url, factory.build_management_client(site.settings()), plan_topology(), journal=True)
     await stage.start("run")
     await publish(site.amqp_url, _LOAD[:2])
     await each_once(site, _LOAD[:2])

@@ -16,7 +16,7 @@ from tests.simulation.drill.tables import compare
 from tests.simulation.stage import Stage
 from tests.simulation.story.script import moment
 from workers.broker.declare import declare
-from workers.broker.topology import plan
+from workers.broker.topology import plan_topology
 from workers.factory import build_management_client
 from workers.settings import Settings
 
@@ -57,7 +57,7 @@ class Drill:
 @asynccontextmanager
 async def drill_of(site: Settings, days: int, seed: int) -> AsyncIterator[Drill]:
     """Declare the journal, and choose the night of the backup."""
-    await declare(site.amqp_url.get_secret_value(), build_management_client(site), plan(), journal=True)
+    await declare(site.amqp_url.get_secret_value(), build_management_client(site), plan_topology(), journal=True)
     day = random.Random(seed).randrange(max(days - _DAYS_BACK, 0), days)
     async with backup_of(site.store.get_secret_value()) as backup:
         yield Drill(site, backup, moment(day, "01:00"))

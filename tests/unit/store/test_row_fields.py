@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from typing import Optional
 
 from store.contract import format_db_timestamp
-from store.fields import read
+from store.fields import build_from_row
 
 MOMENT = dt.datetime(2026, 6, 15, 12, tzinfo=dt.UTC)
 
@@ -20,7 +20,7 @@ class Fill:
 
 def test_columns_get_the_types_of_their_fields():
     row = {"filled_on": "2026-06-15", "sold_on": "2026-06-16", "voided_at": format_db_timestamp(MOMENT), "is_late": 0}
-    fill = read(Fill, row)
+    fill = build_from_row(Fill, row)
     assert fill == Fill(dt.date(2026, 6, 15), dt.date(2026, 6, 16), MOMENT, False)
     assert fill.is_late is False
 
@@ -32,9 +32,9 @@ class Credential:
 
 
 def test_read_takes_the_class_and_the_row_by_keyword():
-    assert read(kind=Credential, row={"kind": "dea", "number": "1"}) == Credential("dea", "1")
-    assert read(Credential, row={"kind": "dea", "number": "1"}) == Credential("dea", "1")
+    assert build_from_row(kind=Credential, row={"kind": "dea", "number": "1"}) == Credential("dea", "1")
+    assert build_from_row(Credential, row={"kind": "dea", "number": "1"}) == Credential("dea", "1")
 
 
 def test_read_can_set_a_field_that_is_named_kind():
-    assert read(Credential, {"number": "1"}, kind="csp") == Credential("csp", "1")
+    assert build_from_row(Credential, {"number": "1"}, kind="csp") == Credential("csp", "1")

@@ -25,7 +25,7 @@ from workers.broker import declare as declaring
 from workers.broker.definitions import VHOST, build_permissions
 from workers.broker.findings import remedy
 from workers.broker.management import parse_vhost
-from workers.broker.topology import Plan, plan
+from workers.broker.topology import Plan, plan_topology
 from workers.cli.app import EXIT_FAILURE, EXIT_OK, AsJson, DryRun, load_site_settings, require_broker_url
 from workers.cli.installers.claim import claim
 from workers.cli.installers.publishers import add, load_added_publishers, password, remove
@@ -70,7 +70,7 @@ async def doctor(*, json: AsJson = False) -> int:
 @topology_app.command
 def show(*, json: AsJson = False) -> None:
     """Show the required queues, exchanges and policies. This command does not connect to RabbitMQ."""
-    topology = plan()
+    topology = plan_topology()
     if json:
         print_json(_build_topology_json(topology))
         return
@@ -119,7 +119,7 @@ async def declare(
     """Create missing queues, exchanges and policies, and update those that differ. Nothing is removed."""
     settings = load_site_settings()
     url = require_broker_url(settings)
-    topology = plan()
+    topology = plan_topology()
     management = build_management_client(settings)
     if dry_run:
         changes = await declaring.changes(management, topology, journal=journal)

@@ -16,7 +16,7 @@ from notifier.mailboxes import Mailbox, open_mailbox
 from workers.cli.app import EXIT_FAILURE, EXIT_OK, AsJson, WrongUse, load_site_settings, require_broker_url
 from workers.cli.output import print_json, print_line
 from workers.client import Publisher
-from workers.command_support.files import APP_ID, translate_os_errors
+from workers.command_support.files import APP_ID, raise_os_errors_as_malformed
 from workers.command_support.terminal import print_notice
 
 _COUNT_LABELS = {
@@ -75,7 +75,7 @@ def _list_files(source: Path | None) -> list[Path | None]:
         raise WrongUse("Specify a file or a folder, or pipe an email into this command.")
     if source is None or str(source) == "-":
         return [None]
-    with translate_os_errors(source):
+    with raise_os_errors_as_malformed(source):
         return [*list_email_files(source)] if source.is_dir() else [source]
 
 
@@ -84,7 +84,7 @@ async def _process_file(file: Path | None, publisher: Publisher, *, delete: bool
     name = str(file or "Standard input")
     counts = Counter[str]()
     handled_ranges = []  # the byte ranges of the emails that may be deleted
-    with translate_os_errors(name):
+    with raise_os_errors_as_malformed(name):
         opened = nullcontext(Mailbox(sys.stdin.buffer)) if file is None else open_mailbox(file, to_change=delete)
         with opened as mailbox:
             for number, mail in enumerate(mailbox.mails(), 1):
@@ -95,7 +95,7 @@ async def _process_file(file: Path | None, publisher: Publisher, *, delete: bool
                 if not (mail_counts["unreadable"] or mail_counts["not_reports"]):
                     handled_ranges.append(mail.span)
             if delete and file is not None and handled_ranges:
-                with translate_os_errors(file, "deleted"):
+                with raise_os_errors_as_malformed(file, "deleted"):
                     mailbox.remove(handled_ranges, file)
     return counts
 

@@ -16,7 +16,7 @@ from cyclopts import Parameter
 from handlers.sweeps import sweeps
 from messages.message import families
 from store.operations import paused
-from workers.broker.topology import plan
+from workers.broker.topology import plan_topology
 from workers.cli.app import EXIT_FAILURE, EXIT_OK, AsJson, ReasonOption, WrongUse, load_site_settings, store_to_change
 from workers.cli.bulk_actions import build_decision
 from workers.cli.output import print_json, print_line
@@ -47,7 +47,7 @@ async def resume(part: Part, /, *, why: ReasonOption, json: AsJson = False) -> i
 
 
 async def _set_paused(component: str, reason: str, *, json: bool, is_pause: bool) -> int:
-    topology = plan(families())  # The queues for all families (groups) of message types.
+    topology = plan_topology(families())  # The queues for all families (groups) of message types.
     components = {*paused.RELAYS, *sweeps(), *(queue.name for queue in topology.queues)}
     if component not in components:
         raise WrongUse(f"There is no component {component}. Choose from: {', '.join(sorted(components))}.")

@@ -14,7 +14,7 @@ from typing import Annotated
 
 from cyclopts import Parameter
 
-from handlers.dispensing.parsing import file_rules
+from handlers.dispensing.parsing import build_file_rules
 from messages.answer import Answer
 from messages.asap.reader import check_file
 from messages.codec import Limits, decode, encode
@@ -40,8 +40,8 @@ from workers.command_support.files import (
     check_readable,
     pack_file,
     prefix_errors_with_path,
+    raise_os_errors_as_malformed,
     submit_file,
-    translate_os_errors,
 )
 from workers.command_support.terminal import print_notice
 from workers.factory import now
@@ -70,7 +70,7 @@ def check(
     # Decoding unpacks the file with the workers' limits, and encoding returns its plain bytes.
     with prefix_errors_with_path(file):
         content, _ = encode(decode(envelope, Limits(file_bytes_max=settings.file_bytes_max)))
-    validation_rules = file_rules(settings.programme, now())  # They follow from the state program's settings.
+    validation_rules = build_file_rules(settings.programme, now())  # They follow from the state program's settings.
     report = check_file(content, validation_rules).as_json()
     if json:
         print_json(report)
@@ -154,7 +154,7 @@ def _report_unfinished_files(results: Sequence[Report]) -> None:
 
 async def _watch_folder(folder: Path, timeout_seconds: float) -> int:
     try:
-        with translate_os_errors(folder):
+        with raise_os_errors_as_malformed(folder):
             os.scandir(folder).close()
     except PmpError as error:  # Existing systemd units expect exit code 2 for this.
         raise WrongUse(str(error)) from None

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from handlers._legacy import read_drugs
-from handlers.dispensing.parsing import check_rules
+from handlers.dispensing.parsing import build_check_rules
 from handlers.program.policy import Policy
 from messages.asap.reader import check_file
 from tests.helpers.pharmacy_files import dispensing, faults, file, hand_in, json_record, kept, load_drugs
@@ -32,8 +32,8 @@ async def test_the_limits_of_a_file_are_settings(bench_of: OpenBench, numbers: d
     bench = await bench_of(**numbers)
     report = await hand_in(bench, body)
     assert (report["verdict"], faults(report)) == ("failed", [(check, "file", None)])
-    assert check_file(body, check_rules(Policy(**numbers), bench.today)).verdict == "failed"
-    assert check_file(body, check_rules(Policy(), bench.today)).verdict == "accepted"
+    assert check_file(body, build_check_rules(Policy(**numbers), bench.today)).verdict == "failed"
+    assert check_file(body, build_check_rules(Policy(), bench.today)).verdict == "accepted"
 
 
 async def test_rule_47_how_many_faults_are_listed_is_a_setting(bench_of: OpenBench) -> None:

@@ -12,7 +12,7 @@ from workers.broker.comparison import compare, missing_replicas
 from workers.broker.management import Management
 from workers.broker.replicas import check_nodes, check_replicas
 from workers.broker.snapshot import BrokerState, QueueState
-from workers.broker.topology import FILES, JOURNAL, plan
+from workers.broker.topology import FILES, JOURNAL, plan_topology
 from workers.infrastructure.service_loop import FailureTracker
 
 NOW = datetime(2026, 3, 2, tzinfo=UTC)
@@ -31,7 +31,7 @@ NOW = datetime(2026, 3, 2, tzinfo=UTC)
 )
 def test_replicas_are_compared_with_the_nodes(nodes, members, expected):
     queues = {name: QueueState(name=name, members=tuple(members)) for name in (FILES, JOURNAL, "foreign")}
-    assert [found.id for found in missing_replicas(plan(), queues, nodes)] == expected
+    assert [found.id for found in missing_replicas(plan_topology(), queues, nodes)] == expected
 
 
 async def test_the_alert_ends_with_the_new_replica(tmp_path, monkeypatch):
@@ -87,5 +87,5 @@ async def test_a_node_that_is_down_is_named_until_it_is_back(tmp_path, monkeypat
 
 def test_the_doctor_names_a_node_that_is_down():
     broker = BrokerState((4, 2), {}, {}, (), (), (), (), (), stopped_nodes=("rabbit@mq2",))
-    (finding,) = [finding for finding in compare(plan(), broker, 300) if finding.id == "node.down"]
+    (finding,) = [finding for finding in compare(plan_topology(), broker, 300) if finding.id == "node.down"]
     assert (finding.severity, finding.subject) == ("fault", "rabbit@mq2")

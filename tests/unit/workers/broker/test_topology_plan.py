@@ -25,7 +25,18 @@ from workers.broker.snapshot import (
     QueueState,
     is_current,
 )
-from workers.broker.topology import DEAD, FILES, INBOUND, JOURNAL, LOGINS, UNROUTED, Binding, Plan, Version, plan
+from workers.broker.topology import (
+    DEAD,
+    FILES,
+    INBOUND,
+    JOURNAL,
+    LOGINS,
+    UNROUTED,
+    Binding,
+    Plan,
+    Version,
+    plan_topology,
+)
 
 PORTABLE = {
     "dead-letter-exchange",
@@ -47,36 +58,36 @@ def keys_of(topology: Plan, queue: str) -> set[str]:
 @pytest.mark.parametrize("family", sorted(set(families()) - {"account", "dispensation"}))
 def test_a_family_owns_its_queue_and_every_kind_of_its_name(family: str) -> None:
     """A family's queue takes ``family.#`` and nothing else."""
-    assert keys_of(plan(), f"pmp.{family}") == {f"{family}.#"}
+    assert keys_of(plan_topology(), f"pmp.{family}") == {f"{family}.#"}
 
 
 def test_a_dispensation_goes_to_one_queue_only() -> None:
     """Files wait apart from records, and no binding takes both."""
-    assert keys_of(plan(), "pmp.dispensation") == {
+    assert keys_of(plan_topology(), "pmp.dispensation") == {
         "dispensation.list_requested",
         "dispensation.record_submitted",
         "dispensation.records_submitted",
         "dispensation.uploads_delayed",
         "dispensation.zero_reported",
     }
-    assert keys_of(plan(), FILES) == {"dispensation.file_submitted", "dispensation.file_uploaded"}
+    assert keys_of(plan_topology(), FILES) == {"dispensation.file_submitted", "dispensation.file_uploaded"}
 
 
 def test_logins_wait_apart_and_every_other_kind_of_account_has_its_queue() -> None:
     """Thousands of wrong logins hold up no suspension; no kind is forgotten, and none comes twice."""
     logins = {"account.login_attempted", "account.login_succeeded", "account.login_failed"}
-    assert keys_of(plan(), LOGINS) == logins
-    assert keys_of(plan(), "pmp.account") == {kind for kind in kinds() if kind.startswith("account.")} - logins
+    assert keys_of(plan_topology(), LOGINS) == logins
+    assert keys_of(plan_topology(), "pmp.account") == {kind for kind in kinds() if kind.startswith("account.")} - logins
 
 
 def test_files_have_no_queue_where_dispensations_are_not_spoken() -> None:
     """The queues follow from the families."""
-    assert [queue.name for queue in plan(["mail"]).queues] == [DEAD, UNROUTED, "pmp.mail"]
+    assert [queue.name for queue in plan_topology(["mail"]).queues] == [DEAD, UNROUTED, "pmp.mail"]
 
 
 def test_what_catches_is_declared_first_and_is_bound() -> None:
     """Dead letters and unrouted messages have a queue before there is any message to catch."""
-    topology = plan()
+    topology = plan_topology()
     assert [queue.name for queue in topology.queues if queue.terminal] == [DEAD, UNROUTED]
     assert [queue.name for queue in topology.queues][:2] == [DEAD, UNROUTED]
     assert {Binding(DEAD, DEAD, ""), Binding(UNROUTED, UNROUTED, "")} <= set(topology.bindings)
@@ -84,12 +95,12 @@ def test_what_catches_is_declared_first_and_is_bound() -> None:
 
 def test_the_queue_type_is_the_only_argument() -> None:
     """An argument can never be changed on a living queue, so there is none but the type."""
-    assert all(queue.arguments == {"x-queue-type": "quorum"} for queue in plan().queues)
+    assert all(queue.arguments == {"x-queue-type": "quorum"} for queue in plan_topology().queues)
 
 
 def test_every_queue_has_one_complete_policy_that_no_other_ties_with() -> None:
     """Each pattern fits one name alone, and no two priorities are equal."""
-    topology = plan()
+    topology = plan_topology()
     priorities = [policy.priority for policy in topology.policies]
     names = [queue.name for queue in topology.queues] + [f"{queue.name}.old" for queue in topology.queues]
     assert len(priorities) == len(set(priorities))
@@ -101,7 +112,7 @@ def test_every_queue_has_one_complete_policy_that_no_other_ties_with() -> None:
 
 def test_working_queues_dead_letter_at_least_once() -> None:
     """Working queues meet all conditions of at-least-once dead-lettering; terminal ones let nothing go."""
-    topology = plan()
+    topology = plan_topology()
     for queue in topology.queues:
         policy = topology.policy_for(queue.name, "queues")
         assert policy is not None
@@ -118,27 +129,27 @@ def test_working_queues_dead_letter_at_least_once() -> None:
 
 def test_inbound_has_an_alternate_exchange() -> None:
     """A message of a kind that nobody knows is kept."""
-    policy = plan().policy_for(INBOUND, "exchanges")
+    policy = plan_topology().policy_for(INBOUND, "exchanges")
     assert policy is not None
     assert policy.definition((3, 10)) == {"alternate-exchange": UNROUTED}
 
 
 def test_the_oldest_broker_is_offered_only_what_every_version_accepts() -> None:
     """One unknown key refuses a whole policy, so newer keys stand in the overlay."""
-    assert {key for policy in plan().policies for key in policy.definition((3, 10))} == PORTABLE
-    newer = {key for policy in plan().policies for key in policy.definition((4, 3))}
+    assert {key for policy in plan_topology().policies for key in policy.definition((3, 10))} == PORTABLE
+    newer = {key for policy in plan_topology().policies for key in policy.definition((4, 3))}
     assert newer - PORTABLE == {"consumer-timeout"}
 
 
-@pytest.mark.parametrize("name", sorted(files(plan())))
+@pytest.mark.parametrize("name", sorted(files(plan_topology())))
 def test_the_deployed_definitions_are_those_of_the_plan(name: str) -> None:
     """A deployed file is never edited by hand: ``python -m workers.broker.definitions deploy/rabbitmq``."""
-    assert (DEPLOYED / name).read_text(encoding="utf-8") == files(plan())[name]
+    assert (DEPLOYED / name).read_text(encoding="utf-8") == files(plan_topology())[name]
 
 
 def test_nothing_else_is_deployed_as_definitions() -> None:
     """A file of a version that the plan no longer names would still be imported."""
-    assert {path.name for path in DEPLOYED.glob("*.json")} == set(files(plan()))
+    assert {path.name for path in DEPLOYED.glob("*.json")} == set(files(plan_topology()))
 
 
 def test_a_publisher_may_say_its_kinds_and_nothing_else() -> None:
@@ -149,7 +160,7 @@ def test_a_publisher_may_say_its_kinds_and_nothing_else() -> None:
     assert not re.search(topic["write"], "dispensation.file_submitted.more")
     assert not re.search(topic["write"], "account.suspended")
     (user,) = TypeAdapter(list[dict[str, str]]).validate_python(written["permissions"])
-    assert not any(re.search(user["read"], queue.name) for queue in plan().queues)
+    assert not any(re.search(user["read"], queue.name) for queue in plan_topology().queues)
 
 
 def test_a_publisher_reads_only_what_is_its_own() -> None:
@@ -178,9 +189,9 @@ def test_a_publisher_reads_only_what_is_its_own() -> None:
 async def test_without_a_management_url_declaring_says_what_to_do() -> None:
     """Policies cannot be declared by AMQP: nothing is done by halves, the way out is named."""
     with pytest.raises(Misconfigured, match="PMP_MANAGEMENT_URL"):
-        await declare("amqp://broker.example.org/", None, plan())
+        await declare("amqp://broker.example.org/", None, plan_topology())
     with pytest.raises(Misconfigured, match=r"definitions-base\.json"):
-        await changes(None, plan())
+        await changes(None, plan_topology())
 
 
 @pytest.mark.parametrize(
@@ -251,18 +262,18 @@ def _seen(topology: Plan, name: str, version: Version, **changed: int | None) ->
     )
 
 
-SOUND = sound(plan(), (3, 10))
+SOUND = sound(plan_topology(), (3, 10))
 
 
 def with_queue(version: Version, name: str, **changed: int | None) -> BrokerState:
-    broker = sound(plan(), version)
-    return replace(broker, queues={**broker.queues, name: _seen(plan(), name, version, **changed)})
+    broker = sound(plan_topology(), version)
+    return replace(broker, queues={**broker.queues, name: _seen(plan_topology(), name, version, **changed)})
 
 
 @pytest.mark.parametrize("version", [(3, 10), (3, 12), (4, 0), (4, 3)])
 def test_the_doctor_has_nothing_to_say_about_the_plan_itself(version: Version) -> None:
     """Plan and rules agree, on each version with the keys that it has."""
-    assert list(compare(plan(), sound(plan(), version), 300.0)) == []
+    assert list(compare(plan_topology(), sound(plan_topology(), version), 300.0)) == []
 
 
 @pytest.mark.parametrize(
@@ -294,13 +305,13 @@ def test_the_doctor_has_nothing_to_say_about_the_plan_itself(version: Version) -
 )
 def test_what_needs_another_broker_is_judged_from_its_picture(broker: BrokerState, rule: str, severity: str) -> None:
     """Other versions, other flags and raised alarms: one thing is off, and it alone is named."""
-    assert [(finding.id, finding.severity) for finding in compare(plan(), broker, 300.0)] == [(rule, severity)]
+    assert [(finding.id, finding.severity) for finding in compare(plan_topology(), broker, 300.0)] == [(rule, severity)]
 
 
 def test_what_may_not_be_seen_is_never_taken_for_good() -> None:
     """A management user without the right tags gets a warning for each thing that stayed in the dark."""
     dim = replace(SOUND, policies=None, operator_policies=None, feature_flags=None, alarms=None)
-    assert {(finding.id, finding.severity) for finding in compare(plan(), dim, 300.0)} == {
+    assert {(finding.id, finding.severity) for finding in compare(plan_topology(), dim, 300.0)} == {
         ("policy.unseen", "warning"),
         ("broker.feature_flag_unseen", "warning"),
         ("alarm.unseen", "warning"),
@@ -309,14 +320,14 @@ def test_what_may_not_be_seen_is_never_taken_for_good() -> None:
 
 def test_a_picture_behind_the_broker_is_looked_at_again() -> None:
     """The lists are immediate, the statistics lag: while they differ, or letters move, it looks again."""
-    assert is_current(plan(), SOUND)
+    assert is_current(plan_topology(), SOUND)
     queues = SOUND.queues
     fresh = queues["pmp.mail"].model_copy(update={"policy": None, "effective_policy_definition": {}})
     stale = with_queue((3, 10), "pmp.mail", delivery_limit=3)
     moving = queues["pmp.mail"].model_copy(update={"messages": 2, "messages_ready": 1})
     rival = PolicyState.model_validate({"name": "rival", "pattern": "^pmp", "priority": 2000})
-    assert not is_current(plan(), replace(SOUND, queues={**queues, "pmp.mail": fresh}))
-    assert not is_current(plan(), stale)
-    assert not is_current(plan(), replace(SOUND, queues={**queues, "pmp.mail": moving}))
-    assert not is_current(plan(), replace(SOUND, policies=(*(SOUND.policies or ()), rival)))
-    assert not is_current(plan(), replace(SOUND, operator_policies=(rival,)))
+    assert not is_current(plan_topology(), replace(SOUND, queues={**queues, "pmp.mail": fresh}))
+    assert not is_current(plan_topology(), stale)
+    assert not is_current(plan_topology(), replace(SOUND, queues={**queues, "pmp.mail": moving}))
+    assert not is_current(plan_topology(), replace(SOUND, policies=(*(SOUND.policies or ()), rival)))
+    assert not is_current(plan_topology(), replace(SOUND, operator_policies=(rival,)))

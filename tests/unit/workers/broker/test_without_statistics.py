@@ -12,7 +12,7 @@ from workers.broker.definitions import definitions
 from workers.broker.management import Management, MayNotLook
 from workers.broker.queue_depths import Depth
 from workers.broker.snapshot import is_current
-from workers.broker.topology import plan
+from workers.broker.topology import plan_topology
 
 UNCOUNTED = ("queue.counts_unseen", "broker")
 
@@ -20,7 +20,7 @@ UNCOUNTED = ("queue.counts_unseen", "broker")
 @pytest.fixture
 def answers(monkeypatch):
     """The answers of the management API, by the first word of their path. The queues have the fields that RabbitMQ 3.10 gives."""
-    planned = definitions(plan(), (3, 10))
+    planned = definitions(plan_topology(), (3, 10))
     given = {
         "overview": {"rabbitmq_version": "3.10.8", "disable_stats": True},
         "queues": [one | {"type": "quorum", "policy": one["name"]} for one in planned["queues"]],
@@ -45,8 +45,8 @@ def answers(monkeypatch):
 
 async def findings():
     broker = await Management("", "pmp").snapshot()
-    assert is_current(plan(), broker)
-    return list(compare(plan(), broker, 300.0))
+    assert is_current(plan_topology(), broker)
+    return list(compare(plan_topology(), broker, 300.0))
 
 
 @pytest.mark.parametrize("lacking", [{}, {"policy": None, "effective_policy_definition": None, "messages": None}])
@@ -68,7 +68,9 @@ async def test_policies_that_cannot_be_seen_are_neither_missing_nor_good(answers
     del answers["policies"], answers["operator-policies"]
     found = await findings()
     assert {one.severity for one in found} == {"warning"}
-    assert {one.subject for one in found if one.id == "queue.policy_unseen"} == {one.name for one in plan().queues}
+    assert {one.subject for one in found if one.id == "queue.policy_unseen"} == {
+        one.name for one in plan_topology().queues
+    }
 
 
 async def test_the_count_of_amqp_stays(answers):
@@ -81,4 +83,6 @@ async def test_the_totals_of_the_queues_replace_the_statistics(answers):
     answers["totals"] = [one | counts for one in answers["queues"]]
     found = await queue_depths._with_management(Management("", "pmp"), [Depth("pmp.mail", 20, 1)])
     assert found == [Depth("pmp.mail", 25, 1, hidden=2)]
-    assert {one.id for one in compare(plan(), await Management("", "pmp").snapshot(), 300.0)} == {"queue.hidden"}
+    assert {one.id for one in compare(plan_topology(), await Management("", "pmp").snapshot(), 300.0)} == {
+        "queue.hidden"
+    }

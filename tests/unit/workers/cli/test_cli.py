@@ -23,7 +23,7 @@ from tests.helpers.site import locked
 from tests.unit.workers.cli.filled_store import SAMPLES, Pmp, rows
 from workers.broker.doctor import refuse_to_start
 from workers.broker.findings import Finding, finding
-from workers.broker.topology import plan
+from workers.broker.topology import plan_topology
 from workers.cli.app import (
     EXIT_BROKEN_PIPE,
     EXIT_BUG,
@@ -278,7 +278,7 @@ def test_a_broker_away_is_69(site: Path, pmp: Pmp, monkeypatch: pytest.MonkeyPat
 
 def test_the_doctor_names_the_cure_once(site: Path, pmp: Pmp, monkeypatch: pytest.MonkeyPatch) -> None:
     """However many things it mends; not at all where it mends none."""
-    missing = [finding("queue.missing", queue.name) for queue in plan(("ticket", "mail")).queues]
+    missing = [finding("queue.missing", queue.name) for queue in plan_topology(("ticket", "mail")).queues]
     no_management = finding("management.absent", "management")
     findings = [*missing, no_management]
 

@@ -43,7 +43,7 @@ from tests.unit.workers.patient_report.test_page import (
 )
 from workers.fhir.elements import ANIMAL
 from workers.fhir.question import parse_request
-from workers.fhir.response import as_parameters, outcome_only
+from workers.fhir.response import build_outcome_response, build_parameters_response
 from workers.history_client import NotAnswered
 from workers.web.fhir_routes import explain_rejection, on_fhir_error
 
@@ -54,7 +54,9 @@ FIFTY = Fact(code="fifty_mme", text="50 MME a day or more.", fills=(1,))
 
 def answered(outcome: AnswerOutcome, **fields: Any) -> dict[str, Any]:
     """Return our answer after the library has checked it."""
-    written = as_parameters(HistoryAnswer(message_id="m", request_id="r", outcome=outcome, **fields), SOURCE)
+    written = build_parameters_response(
+        HistoryAnswer(message_id="m", request_id="r", outcome=outcome, **fields), SOURCE
+    )
     Parameters.model_validate(written)
     return written
 
@@ -267,7 +269,7 @@ def test_each_field_of_a_report_is_translated_or_left_out_by_name():
         older = changed(one, fills=tuple(changed(each, daily_doses=None) for each in one.fills))
         forms = one, changed(one, patient=changed(one.patient, **people)), older
         answers = (HistoryAnswer(message_id="m", request_id="r", outcome="complete", report=form) for form in forms)
-        return [as_parameters(answer, SOURCE, lists_persons=True) for answer in answers]
+        return [build_parameters_response(answer, SOURCE, lists_persons=True) for answer in answers]
 
     assert [name for name, other in variants(made) if written(other) == written(made)] == []
 
@@ -285,7 +287,7 @@ def test_answers_without_a_history_have_an_outcome_only() -> None:
     assert issues(answered("no-data", text="Nobody found.")) == [("information", "informational")]
     assert issues(answered("error", text="Too many fills.")) == [("error", "exception")]
     assert issues(answered("complete", report=report())) == [("information", "informational")]
-    late = outcome_only("timeout", "Ask again.")
+    late = build_outcome_response("timeout", "Ask again.")
     Parameters.model_validate(late)
     assert issues(late) == [("error", "timeout")]
 
