@@ -4,8 +4,8 @@ Each action on a ticket is stored as a step. A ticket's category is its priority
 the first response and for the resolution. The targets restart, as a new ``period``, when the ticket is reopened or
 recategorized.
 
-The requester gets an email about each step. It never contains what people wrote, because that may name a patient (rule
-27). An email's ``occasion`` is its deduplication key.
+The requester gets an email about each step, except an assignment and the requester's own replies. The email never contains what
+people wrote, because that may name a patient (rule 27). An email's ``occasion`` is its deduplication key.
 """
 
 from __future__ import annotations

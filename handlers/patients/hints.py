@@ -230,7 +230,7 @@ def _are_clearly_separated(verdict: ComparisonResult, person: LoadedPatient, oth
 
     It does not if either one's records fit several people, or if they look like one person who moved to another ZIP code.
     """
-    # A second fact is an identity number, address or phone that confirms the names and birth date.
+    # A confirming detail is an identity number, address or phone that confirms the names and birth date.
     has_moved = verdict.has_confirming_detail and "ZIP code" in verdict.differs
     return not (person.is_unclear or other.is_unclear or has_moved)
 

@@ -2,7 +2,7 @@
 
 A patient key is a hash of both names, the birth date, and the sex or ZIP code. Case, accents, punctuation, spaces, suffixes
 such as Jr. and initials do not change it. Neither does the order of first and last name. Another spelling, a second first name or
-another birth date does. A missing name or sex is left empty in the key.
+another birth date does. A missing name is left empty, and the ZIP code takes the place of an unknown sex.
 
 Middle names, identity numbers and the names of animals are not part of the key, because many records lack them. So several
 patients may share a key. The ID of each is then the key followed by a suffix of eight digits, which is called its part.

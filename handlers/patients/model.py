@@ -25,7 +25,8 @@ For example, in an empty database, two records of Maria Garcia have the same bir
 Her twin Lucia has a different first name, which weighs -6 in both columns. That gives 18.3 and -1, so the result is "weak".
 
 The model never merges patients. Records under different keys remain two patients until an administrator merges them, and an
-administrator's decision overrides the model. ``docs/matching.md`` has the full table of weights.
+administrator's decision overrides the model. Until then, a likely match only adds a caution to a report, and lets clinical
+alerts add up the two patients' fills (``alert_groups.py``). ``docs/matching.md`` has the full table of weights.
 """
 
 from __future__ import annotations

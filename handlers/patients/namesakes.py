@@ -290,7 +290,7 @@ def group_by_person(entries: Sequence[ParsedRecord], counts: ValueFrequencies, *
 
     def are_linked(variant: NameVariant, other: NameVariant) -> bool:
         verdict = compare_cached(variant, other)
-        # A second fact is an identity number, address or phone that confirms the names and birth date.
+        # A confirming detail is an identity number, address or phone that confirms the names and birth date.
         if verdict.likeness == "same" or verdict.has_confirming_detail:
             return True
         return {"street", "ZIP code"}.isdisjoint(verdict.differs)

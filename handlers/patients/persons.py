@@ -4,7 +4,8 @@ A patient key is a hash of the names, birth date and sex, and normally it is als
 same patient if they have the same key, with these exceptions:
 
 1. Administrators can merge different keys into one patient, or separate the people who share a key. Their decisions come first.
-2. Until they decide, records that the matching model does not consider one person are kept separate. These people are
+2. Until they decide, records under one key are kept separate if their middle names, suffixes or identity numbers conflict, or
+   if their addresses differ and nothing else links them (``namesakes.py``). These people are
    namesakes, and the ID of each is the key followed by a hash of their traits (middle name, suffix and identity numbers).
 3. Each animal is a separate patient.
 

@@ -5,10 +5,10 @@
 message. ``Processor.process`` (processor.py) runs each attempt through five steps:
 
 1. **Prepare.** Check the sender, decode the body and do slow work, all outside the transaction.
-2. **Claim.** Open the transaction and insert the messages into the inbox table (sources.py). A message that is already there is
-   a duplicate.
+2. **Claim.** Insert the messages into the inbox table (sources.py). A message that is already there is a duplicate.
 3. **Handle.** Run the handlers. Write each outcome, its audit entry and its outgoing messages (outcome_writer.py).
-4. **Commit.** Commit the transaction. If the site has a journal, publish the transaction's change record to it.
+4. **Commit.** Steps 2 and 3 run inside one transaction, which ``_commit`` opens and commits. If the site has a journal, it then
+   publishes the transaction's change record.
 5. **Reply.** Wake the relay, which sends what is in the outbox table, and send the replies that are never stored (replies.py).
    The handler's ``ReplyPolicy`` decides which way a reply takes.
 

@@ -46,7 +46,7 @@ class Attempt:
     number: int = 1
     """How many attempts the message has had, including this one."""
     is_counted: bool = False
-    """Whether ``number`` is stored, as it is for a redelivery. The counter is deleted when the outcome is written."""
+    """Whether an attempt counter may be stored, as it is for a redelivery. If so, it is deleted when the outcome is written."""
     deferred: Deferred | None = None
     """The stored row, if this is a deferred message."""
     turn: SenderBatch | None = None

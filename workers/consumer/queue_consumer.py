@@ -205,7 +205,7 @@ class QueueConsumer(Consumer):
         connection.close_callbacks.add(on_close)
         channel.close_callbacks.add(on_close)
         raw_channel = await channel.get_underlay_channel()
-        # The connection puts deliveries straight into the buffer, so this callback is never called.
+        # ``DeliveryStream`` (workers/broker/amqp_frames.py) puts deliveries straight into the buffer, so this callback is unused.
         await raw_channel.basic_consume(
             self._settings.queue, _refuse_delivery, consumer_tag=_CONSUMER_TAG, arguments=dict(self._settings.arguments)
         )

@@ -2,8 +2,8 @@
 
 This is only a cache. A message that is missing from it is decoded when its own batch begins. It works in three steps:
 
-1. The consumer processes each batch inside ``ReadAhead.batch``. A context variable makes the cache available to the processor,
-   so the layers in between need not pass it along.
+1. The consumer of pharmacy submissions, and only that one, processes each batch inside ``ReadAhead.batch``. A context variable
+   makes the cache available to the processor, so the layers in between need not pass it along.
 2. At the end of its transaction, the processor calls the function from ``during_commit``, which decodes the waiting deliveries.
 3. In the next batch, the processor finds those messages with ``decoded``.
 

@@ -310,7 +310,7 @@ class Spool:
                 f"The SFTP spool is rejecting uploads from {user}, who is limited to half of PMP_SFTP_SPOOL_BYTES_MAX"
             )
         if shutil.disk_usage(self._folder).free - size_bytes < _DISK_RESERVE_BYTES:
-            return f"The disk of the SFTP spool is full: {self._folder}"
+            return f"The disk for the SFTP spool is full: {self._folder}"
         return None
 
     def _data_path(self, upload_id: str) -> Path:
