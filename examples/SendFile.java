@@ -1,4 +1,4 @@
-// Send a pharmacy's ASAP file over HTTP and print the answer. This needs Java 11 or newer and nothing else.
+// Send a pharmacy's ASAP file over HTTP and print the response. Requires Java 11 or newer, and no libraries.
 // java examples/SendFile.java FILE
 import java.net.URI;
 import java.net.http.HttpClient;
@@ -19,7 +19,7 @@ class SendFile {
             .header("Authorization", "Basic " + Base64.getEncoder().encodeToString(login.getBytes()))
             .header("Content-Type", "text/x-asap")
             .header("Content-Disposition", "attachment; filename=\"" + file.getFileName() + "\"")
-            // A new key gets a new check, so a refused file can be sent again. Each record is still stored only once.
+            // With a new key, a rejected file is validated again. Records that were already accepted are not stored twice.
             .header("Idempotency-Key", UUID.randomUUID().toString())
             .POST(HttpRequest.BodyPublishers.ofFile(file))
             .build();

@@ -1,4 +1,5 @@
-// Ask for a patient's prescription history, open the encrypted answer, and print it.
+// Request a patient's prescription history over AMQP, decrypt the reply, and print it.
+// This example does not encrypt the request. A production client should: see docs/publishing/secrets.md#patient-queries.
 //
 //   npm install
 //   AMQP_URL=amqps://portal:PASSWORD@broker.example.org/pmp node history.mjs REG-2 Example Robin 1980-01-31
@@ -6,16 +7,16 @@ import { randomUUID } from "node:crypto";
 import amqp from "amqplib";
 import { newKey, openAnswer } from "./open_answer.mjs";
 
-/** Publish a message, and return the answer that comes over the same connection. */
+/** Publish a message, and return its ID and the workers' reply. */
 async function ask(kind, body) {
   const connection = await amqp.connect(process.env.AMQP_URL);
   try {
     const channel = await connection.createConfirmChannel();
     const messageId = randomUUID();
     const answered = new Promise((resolve, reject) => {
-      channel.on("return", () => reject(new Error("No queue takes this message.")));
+      channel.on("return", () => reject(new Error("RabbitMQ could not route the message to a queue.")));
       channel.consume("amq.rabbitmq.reply-to", (one) => resolve(JSON.parse(one.content)), { noAck: true });
-      setTimeout(() => reject(new Error("No answer came in 30 seconds.")), 30_000).unref();
+      setTimeout(() => reject(new Error("No reply arrived within 30 seconds.")), 30_000).unref();
     });
     channel.publish("pmp.inbound", kind, Buffer.from(JSON.stringify(body)), {
       messageId, type: kind, contentType: "application/json", persistent: true, mandatory: true,
@@ -29,7 +30,7 @@ async function ask(kind, body) {
 }
 
 async function main(requester, last_name, first_name, date_of_birth) {
-  const { privateKey, answer_key } = await newKey(); // new for each question
+  const { privateKey, answer_key } = await newKey(); // Use a new key pair for each request.
   const question = {
     request_id: `node-${randomUUID()}`, requester, is_current_patient: true,
     patient: { last_name, first_name, date_of_birth }, answer_key,
@@ -38,7 +39,8 @@ async function main(requester, last_name, first_name, date_of_birth) {
   if (!answer.result?.sealed) throw new Error(`${answer.status}: ${answer.text}`);
   const opened = await openAnswer(answer.result.sealed, privateKey);
   if (opened.message_id !== messageId || opened.request_id !== question.request_id) {
-    throw new Error("This is the answer to another question."); // anyone can encrypt to a public key
+    // Anyone can encrypt with a public key, so successful decryption does not prove that the reply is ours.
+    throw new Error("The reply belongs to a different request.");
   }
   if (!opened.report) {
     console.log(opened.outcome, opened.persons ?? "");
@@ -46,7 +48,7 @@ async function main(requester, last_name, first_name, date_of_birth) {
   }
   const { patient, fills, prescribers, cautions = [] } = opened.report;
   console.log(`${patient?.first_name ?? first_name} ${patient?.last_name ?? last_name}, born ${date_of_birth}`);
-  for (const caution of cautions) console.log(`Caution: ${caution.text}`); // always show what the report does not know
+  for (const caution of cautions) console.log(`Caution: ${caution.text}`); // Always show warnings about incomplete data.
   for (const fill of fills) {
     const prescriber = prescribers.find((one) => one.no === fill.prescriber);
     console.log(`${fill.filled_on}  ${fill.drug} ${fill.strength}, ${fill.days_supply} days, ${prescriber.name}`);

@@ -1,4 +1,4 @@
-// Read a list over HTTP as a portal does, and print its items. This needs Node.js and nothing else.
+// Read a list over HTTP as a portal does, and print its items. Requires Node.js, and no packages.
 // node --env-file=.local/env examples/lists.mjs reviews_due reader REG-1
 // node --env-file=.local/env examples/lists.mjs open_tickets administrator jo@example.org
 import { randomUUID } from "node:crypto"
@@ -9,7 +9,7 @@ const [list, group, reader] = process.argv.slice(2)
 let after
 do {
   const id = randomUUID()
-  const { privateKey, answer_key } = await newKey() // new for each page
+  const { privateKey, answer_key } = await newKey() // Use a new key pair for each page.
   const response = await fetch(`${ENTRANCE_URL}/messages/list.requested`, {
     method: "POST",
     headers: {
@@ -22,7 +22,8 @@ do {
   const answer = await response.json()
   if (!answer.result) throw new Error(answer.title ?? answer.text)
   const page = await openAnswer(answer.result.sealed, privateKey)
-  if (page.message_id !== id) throw new Error("This is the answer to another question.") // anyone can encrypt to a public key
+  // Anyone can encrypt with a public key, so successful decryption does not prove that the response is ours.
+  if (page.message_id !== id) throw new Error("The response belongs to a different request.")
   for (const item of page.items) console.log(item)
   after = page.next
 } while (after)

@@ -1,4 +1,4 @@
-// Register a user over HTTP. This needs Node.js and nothing else.
+// Register a user over HTTP. Requires Node.js, and no packages.
 // node --env-file=.local/env examples/register.mjs
 const { ENTRANCE_URL, RABBITMQ_USER, RABBITMQ_PASSWORD } = process.env
 const id = `REG-${Date.now()}`
@@ -7,12 +7,12 @@ const response = await fetch(`${ENTRANCE_URL}/messages/registration.submitted`, 
   headers: {
     "Authorization": "Basic " + Buffer.from(`${RABBITMQ_USER}:${RABBITMQ_PASSWORD}`).toString("base64"),
     "Content-Type": "application/json",
-    "Idempotency-Key": id, // if you are in doubt, send the same message again with the same key
+    "Idempotency-Key": id, // If you get no response, it is safe to resend the same body with the same key.
   },
   body: JSON.stringify({
     registration_id: id,
     email: `${id.toLowerCase()}@example.org`,
-    password: "a Long-enough secret!", // the entrance seals it before it goes to RabbitMQ
+    password: "a Long-enough secret!", // The HTTP API encrypts the password before it reaches RabbitMQ.
     role: "Pharmacist",
     applicant: {
       first_name: "Robin", last_name: "Example", date_of_birth: "1980-01-31", phone: "860-555-0123",

@@ -1,4 +1,4 @@
-"""Send a pharmacy's ASAP file over HTTP and print its report. This needs Python and nothing else.
+"""Send a pharmacy's ASAP file over HTTP and print the result and any errors. Uses only the standard library.
 
 python examples/send_file.py FILE
 """
@@ -20,7 +20,7 @@ request = urllib.request.Request(f"{url}/messages/dispensation.file_submitted", 
 request.add_header("Authorization", "Basic " + base64.b64encode(f"{user}:{password}".encode()).decode())
 request.add_header("Content-Type", "text/x-asap")
 request.add_header("Content-Disposition", f'attachment; filename="{file.name}"')
-# A new key gets a new check, so a refused file can be sent again. Each record is still stored only once.
+# With a new key, a rejected file is validated again. Records that were already accepted are not stored twice.
 request.add_header("Idempotency-Key", str(uuid.uuid4()))
 request.add_header("Prefer", "wait=60")
 try:
