@@ -140,7 +140,7 @@ def unpacked_size(body: bytes, content_encoding: str) -> int:
 
     A gzip member states its size at its end (ISIZE in RFC 1952), and ``decode`` rejects a body that contains more. If the
     size is not cheap to determine, the result is the largest allowed file size, so that a batch never holds many such
-    bodies. This applies to gzip with several members, and to content that is itself an archive and is opened later.
+    bodies. This applies to gzip with several members, and to content that is itself an archive and is unpacked later.
     """
     largest = Limits().file_unpacked_bytes_max
     if not _is_gzip(content_encoding):

@@ -10,6 +10,9 @@ the events that it publishes.
 A DEA (Drug Enforcement Administration) number or an NPI (National Provider Identifier) identifies a prescriber or a pharmacy.
 An NCPDP (National Council for Prescription Drug Programs) number identifies a pharmacy. ``refuses_with`` is the type of the
 result that some rejections carry.
+
+In ``allow``, a keyword such as ``requester`` is the field that names the acting user, and its value is the required role.
+``is_query`` means that a denial is recorded, and ``never_own`` that nobody may decide on their own request.
 """
 
 from __future__ import annotations

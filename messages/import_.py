@@ -13,6 +13,9 @@ the type of the reply's result.
 
 A DEA (Drug Enforcement Administration) number or an NPI (National Provider Identifier) identifies a prescriber or a pharmacy.
 An NCPDP (National Council for Prescription Drug Programs) number identifies a pharmacy.
+
+An empty ``about`` means that there is no such record. ``allow()`` without arguments means that the sender acts on its own behalf,
+for no user. ``sample`` is an example body for the documentation.
 """
 
 from __future__ import annotations
@@ -104,7 +107,7 @@ FILL_CHARS_MAX: Final = 30_000
 _FURTHER_NUMBERS_MAX: Final = 60
 """A prescriber needs a DEA number for each state, and may have one in every state and territory."""
 INVITATIONS_MAX: Final = 10_000
-"""Without a ``step``, a day's invitations are written in one transaction."""
+"""The most invitations per day. Unless ``ImportInvitations.step`` is set, they are all written in one transaction."""
 WITHDRAWALS_MAX: Final = 250
 """Voiding a fill takes three SQL statements, and other writers wait in the meantime."""
 _GAP_MAX: Final = timedelta(days=31)

@@ -7,6 +7,9 @@ Class attributes describe each message type (see ``Message``). ``rights`` is the
 ``refusals`` lists the handler's error codes; ``events`` lists the events that it publishes.
 
 ``acted_by`` maps each field that can identify the acting user to that user's group, such as ``account_holders``.
+
+In ``allow``, a keyword is a field that can name the acting user, and its value is the required role. ``never_own`` means that
+administrators may not act on their own registration.
 """
 
 from __future__ import annotations

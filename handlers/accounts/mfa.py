@@ -3,6 +3,10 @@
 A "factor" is the seed of an authenticator app (TOTP) together with a set of single-use recovery codes. The portal
 generates both and sends them sealed, which means encrypted to the workers' public key. No reply therefore contains a
 secret.
+
+In ``handles``, ``read_first`` loads the password's hash, and ``prepare`` then runs before the transaction. Its result is
+``context.prepared``. In an account's history, ``ground`` is the coded cause of a change, and "reported" means that the user made
+it.
 """
 
 from __future__ import annotations
@@ -151,6 +155,7 @@ async def remove_factor(context: HandlerContext[AccountFactorRemoved]) -> Done:
         )
     await factors.remove(context.tx, account.account_id)
     await sessions.end_all_for_holder(context.tx, account.account_id)
+    # This deletes the failed logins, which ends any lockout.
     await logins.clear(context.tx, account.email)
     await record_account_change(
         context,

@@ -3,6 +3,9 @@
 "Address" always means email address. A new address takes effect when its owner opens the link that was sent to it. If
 an administrator starts the change for a user, it is a change request, which a second administrator must also approve
 (rule 125). A handler's ``prepare`` function runs before the transaction, and its result is ``context.prepared``.
+
+A ``read_first`` function loads what ``prepare`` needs, and its result is ``context.snapshot``. In an account's history,
+``ground`` is the coded cause of a change, and "reported" means that the user made it.
 """
 
 from __future__ import annotations
@@ -91,11 +94,13 @@ async def change_profile(context: HandlerContext[AccountProfileChanged]) -> Done
     elif message.role == "given_up":
         ineligibility_reason = "role_given_up"
     if ineligibility_reason is not None:
+        # This suspends nothing. It asks the administrators to check whether the user is still eligible.
         await suspensions.report_eligibility(context.tx, account.account_id, ineligibility_reason, context.now)
         context.publish(
             "account.eligibility_in_question", {"account_id": account.account_id, "why": ineligibility_reason}
         )
     context.publish("account.profile_changed", {"account_id": account.account_id})
+    # The reply says whether the change was referred to the administrators.
     return Done({"before_administrators": ineligibility_reason is not None})
 
 
@@ -216,6 +221,7 @@ def _compute_link_expiry(context: Context) -> datetime:
 
 def _send_link(context: Context, link: Link, address: str) -> None:
     expiry_text = format_local_datetime(_compute_link_expiry(context), context.policy)
+    # ``link.fact`` is the link as a template variable: its path and its encrypted secret.
     context.notify("account.email_change_confirm", address, {"link": link.fact, "expires_at_text": expiry_text})
 
 
@@ -292,6 +298,7 @@ async def change_account_address(context: Context, account: Account, link: SentL
     await accounts.set_email(context.tx, account.account_id, link.new_email)
     await reset_links.invalidate_all(context.tx, account.account_id)
     await sessions.end_all_for_holder(context.tx, account.account_id)
+    # This deletes the old address's failed logins and any lockout.
     await logins.clear(context.tx, account.email)
     for request in await change_requests.list_open(context.tx, account.account_id):
         if request.what == "address":

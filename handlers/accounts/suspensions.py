@@ -63,6 +63,7 @@ async def set_account_state(context: Context, account: Account, state: State) ->
         # Several DEA numbers count as one prescriber only while the account is open, so its patients must be recalculated.
         additional_numbers = await additional_dea_numbers.load_account_numbers(context.tx, account.account_id)
         await additional_dea_numbers.recount(context.tx, additional_numbers)
+        # This recomputes which DEA numbers and NPIs in dispensation records are linked to the account.
         await prescriber_numbers.rematch_account(context.tx, account.account_id)
 
     has_access_changed = "active" in (previous_state, state)
@@ -137,6 +138,7 @@ async def update_credential_suspensions(context: Context, held_credentials: Iter
 
 
 async def _suspend(context: Context, account: Account, credential: HeldCredential, cause: Cause) -> None:
+    # The suspension has no end date. It lasts until the credential is renewed.
     await suspensions.begin(context.tx, account.account_id, cause=cause, until_on=None, now=context.now)
     await record_account_change(
         context, account.account_id, change_type="suspended", ground=cause, actor=LICENSING_ACTOR

@@ -63,6 +63,7 @@ def _needs_history(submission: DispenserSubmission) -> bool:
     deadline = compute_next_deadline(
         dispenser.kind, date.fromisoformat(dispenser.covered_to), submission.context.policy
     )
+    # ``made_on`` is the day on which the submission was created, and ``dispensed_on`` has the days of its new records.
     return deadline < max([reported.made_on, *reported.dispensed_on])
 
 
@@ -75,7 +76,9 @@ async def _apply_submissions(submissions: Sequence[DispenserSubmission], history
     dispenser = submissions[0].dispenser
     first_context = submissions[0].context
     policy = first_context.policy
+    # A ``Duty`` describes what the dispenser must report. The excused periods need no submission.
     duty = Duty(dispenser.kind, policy, excused=_list_excused_periods(history))
+    # Days before the cutover from the previous system count as reported.
     covered_to = clamp_to_program_start(date.fromisoformat(dispenser.covered_to), first_context.today, policy)
     has_gaps = dispenser.has_gaps
 
@@ -94,6 +97,7 @@ async def _apply_submissions(submissions: Sequence[DispenserSubmission], history
         # Zero reports that directly follow the last reported day extend it.
         covered_to = extend_coverage(dispenser.kind, covered_to, history.zero_periods, policy)
     received_on = max(submission.context.received_on for submission in submissions)
+    # ``numbers`` are the dispenser's current identifiers, such as its DEA number. The store finds it by any of them.
     return Report(number=dispenser.numbers[0], covered_to=covered_to.isoformat(), reported_on=received_on.isoformat())
 
 

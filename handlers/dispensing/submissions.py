@@ -83,7 +83,8 @@ async def store_submission(
 
     settled = SettledPharmacies()  # The pharmacies that an earlier attempt already processed.
     completes_seq = 0  # The earlier attempt that this one completes, if any.
-    # A report's ``form`` is the type of submission. ``is_used`` says that the earlier attempt has used up its number.
+    # ``submission.report`` is the parser's result, and its ``form`` is the type of submission: records, zero_report, test,
+    # void (of a whole transaction) or failed. ``is_used`` says that the earlier attempt has used up its number.
     if earlier is not None and earlier.is_used and submission.report.form in ("records", "zero_report"):
         if earlier.is_same(submission.content_digest, submission.created_at, body_bytes):
             # This copy is intact, so the open errors of copies that arrived damaged can be closed.
@@ -114,17 +115,20 @@ async def store_submission(
     checked = CheckedSubmission(submission, register_checks, sources)
     if completes_seq and _is_everything_barred(submission, checked):
         return build_outcome(settled.report)
-    if context.policy.unknown_dispenser_holds:
+    if context.policy.unknown_dispenser_holds:  # The program lets submissions wait for a pharmacy's registration.
         _defer_if_unregistered(submission, sources)
 
-    # This keeps the creation time that the sender states if it is later than the receipt, because our own clock may be wrong.
+    # ``made_at`` is the creation time exactly as the sender states it. If it is later than the receipt, it is stored separately,
+    # because our own clock may be wrong.
     await receipts.store_header_time(tx, context.seq, submission.made_at, received_at=context.received_at)
+    # Each pharmacy's counts start at zero, except that a settled pharmacy's earlier records count as duplicates.
     counts = [settled.counts(index) for index in range(len(sources))]
     await _store_runs(context, submission.rules, checked, counts)
     # Searches can then find the patients at once, before the background projection has indexed their records.
     await unprojected_patients.add(tx, submission.patients, seq=context.seq)
     if submission_type == "void":
         void_counts, void_findings = await _void_transaction(context, submission, earlier, contact)
+        # This adds the void's findings and its number of voided records to the status report.
         checked.note_void(void_findings, voided=void_counts.voided)
         counts = [void_counts]
     result = build_result(checked.report, counts)
@@ -155,6 +159,7 @@ async def store_submission(
         await _apply_earlier_void(context, submission, contact)
 
     await mail_reports(context, submission, checked, counts, sources=sources, file_name=file_name, contact=contact)
+    # The event has the status report without its list of validation errors ("faults").
     context.publish("submission.processed", {name: value for name, value in result.items() if name != "faults"})
     return build_outcome(result)
 
@@ -193,6 +198,7 @@ async def _link_pharmacies(
     """Store which registered pharmacies the submission reports on, each with the number that it has in the submission."""
     links = set()
     for pharmacy, source in zip(read.pharmacies, sources, strict=True):
+        # ``is_foreign`` means that the pharmacy is registered for other senders, and ``known`` is its entry in the register.
         is_unauthorized = source.is_foreign and pharmacy.index in checked.barred
         if source.known is not None and (contact or not is_unauthorized):
             links.add((source.known.dispenser, pharmacy.dispenser))
@@ -224,6 +230,7 @@ def _salvage(read: ParsedSubmission) -> SalvagedFile:
             AwaitedRecord(content.prescription_number, content.filled_on) for content in run.contents
         ]
     for zero_report in read.zero_reports:
+        # A zero report is listed as a record with no prescription number, on the last day of its period.
         records[zero_report.pharmacy].append(AwaitedRecord("", zero_report.ends_on))
     pharmacies = [
         SalvagedPharmacy((pharmacy.dea, pharmacy.npi, pharmacy.ncpdp), records[pharmacy.index])
@@ -361,7 +368,7 @@ async def _find_unauthorized_dispensers(context: AnyContext, seqs: Sequence[int]
     for seq in seqs:
         dispensers.update(await dispensations.load_message_dispensers(context.tx, seq))
     register_checks = await load_register_checks(
-        context.tx, dispensers, (), today=context.today, programme=context.programme
+        context.tx, dispensers, products=(), today=context.today, programme=context.programme
     )
     findings = {}
     for dispenser in dispensers:

@@ -247,6 +247,7 @@ async def _adjust_reported_through(
         return None
     reported_through = clamp_to_program_start(reported_through, today, policy)
     is_behind = reported_through < today - timedelta(days=1)
+    # A pharmacy that has reported through its closing day owes nothing more, so no date is shown.
     if is_behind and await dispensers.has_closed(tx, identifier, by=reported_through):
         return None
     return reported_through

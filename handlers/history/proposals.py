@@ -50,12 +50,14 @@ async def mix_reported(context: HandlerContext[PatientMixReported]) -> Done:
     for released_id in request.patient_ids:
         _, current_id = await patients.resolve(context.tx, *split_patient_id(released_id))
         evidence = [f"two persons in one report: request {request.request_id}"]
+        # Without another patient, this proposes a mix-up instead of a match.
         await proposals.propose_match(
             context.tx, current_id, other_patient="", evidence=evidence, now=context.now, text=message.text or ""
         )
     return DONE
 
 
+# The reply has patient data, so ``sealed_answer`` encrypts it to the client's key, and it bypasses the outbox.
 @handles(PatientProposalsListed, reply=ReplyPolicy.private(sealed_answer))
 async def proposals_listed(context: HandlerContext[PatientProposalsListed]) -> Done:
     """Return a page of proposals, with both persons of each. Only the asking program can open it (rule 117)."""
@@ -65,7 +67,12 @@ async def proposals_listed(context: HandlerContext[PatientProposalsListed]) -> D
     # Decisions are audited under these proposal numbers too.
     audit_reference = " ".join(str(proposal.no) for proposal in described)
     return await store_reply(
-        context, request_id="", outcome="complete", record=audit_reference, proposals=tuple(described)
+        # This reply belongs to no request for a patient report, so its ``request_id`` is empty.
+        context,
+        request_id="",
+        outcome="complete",
+        record=audit_reference,
+        proposals=tuple(described),
     )
 
 
@@ -215,7 +222,7 @@ async def _supplies(tx: Transaction, ids: set[str], policy: Policy, now: datetim
     """Return all fills of these patients, newest first, or only the recent ones if there are too many for a report."""
     try:
         history = await load_patient_fills(tx, ids, born_on=(), from_on=date.min, to_on=date.max, policy=policy)
-    except Refuse:
+    except Refuse:  # There are too many fills.
         recent_start = policy.local_date(now) - _RECENT
         history = await load_patient_fills(tx, ids, born_on=(), from_on=recent_start, to_on=date.max, policy=policy)
     return history.supplies

@@ -67,6 +67,7 @@ def _unusable() -> Invalid:
 def seal(answer: str, public_key: ECKey) -> str:
     """Encrypt the JSON text of an answer. Spaces pad it to one of four sizes."""
     text = answer.encode()
+    # An answer that exceeds the largest size is padded to the next multiple of that size.
     size = next((size for size in _SIZES if len(text) <= size), -(-len(text) // _SIZES[-1]) * _SIZES[-1])
     return encrypt_compact(dict(_HEADER), text.ljust(size), public_key, registry=_registry)
 

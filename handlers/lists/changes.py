@@ -3,6 +3,9 @@
 A list is a paged, read-only query that a portal requests by name. A change request asks for a new role, an additional
 DEA number, a new email address or a correction of numbers. ``what`` is its type, and ``started_by`` is set if an
 administrator started it instead of the user. In that case a second administrator must approve it.
+
+In the decorator, ``owners.administrator`` limits the list to administrators, and ``query`` names the SQL statement that loads
+``rows``. With ``is_slow``, the list is read after the commit, so that no writer waits for it.
 """
 
 from __future__ import annotations
@@ -56,6 +59,7 @@ async def describe_change_request(context: AnyContext, request: ChangeRequest, *
         ),
     )
     if not is_for_staff:
+        # The user who made the request does not see the details that are meant for administrators.
         return build(warnings=(), started_by=None, approver=None, reason=None, newer_data=None)
     # The warnings are about impossible values, and about numbers that other people have or had.
     warnings = [warning async for warning in find_form_warnings(context, registration)]
@@ -82,7 +86,8 @@ async def _find_approver(context: AnyContext, request: ChangeRequest) -> Literal
     if await may_approve(context, context.message.administrator, request):
         return "reader"
     for address in await list_administrator_addresses(context):
-        # An administrator who is only named in the settings has no account, and so cannot sign in.
+        # "nothing" means that no account has ever had this address. Such an administrator is only named in the settings, and
+        # cannot sign in.
         if await classify_address(context, address) != "nothing" and await may_approve(context, address, request):
             return "another"
     return "nobody"

@@ -3,6 +3,11 @@
 A list is a paged, read-only query that a portal requests by name. A review is a prescriber's required look at the
 report of a patient under ongoing treatment. A fill is one dispensed prescription. A patient ID consists of a key, which
 is a hash of the name, birth date and sex, and a suffix (``part``) that separates different people with the same key.
+
+In the decorators, the first argument checks who may read the list and whose rows they get. ``page`` is the page size, ``states``
+are the states by which a reader may filter, and ``query`` names the SQL statement that loads ``rows``. ``by_day`` means that the
+paging cursor begins with a date. ``patients.resolve`` returns whether several people share a key, and the person's current ID
+after any merges.
 """
 
 from __future__ import annotations

@@ -33,7 +33,11 @@ class Measure(NamedTuple):
 
     @property
     def is_about_reviews(self) -> bool:
-        """Whether it counts all patients, wherever they live, and has no column ``medicaid``."""
+        """Whether it measures the required reviews.
+
+        Such a measure counts all patients, wherever they live, and has no column ``medicaid``. The other measures count only
+        the state's residents.
+        """
         return self.unit in ("prescriptions", "prescribers")
 
 

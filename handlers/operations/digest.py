@@ -52,6 +52,7 @@ async def mails_not_left(context: DigestContext) -> list[DigestEntry]:
     "Undeliverable email addresses",
     "Call these users to get a working email address. Your system operator has the full list and can resume delivery "
     "to an address.",
+    # Each row links to this portal page, for the account in its ``reference``.
     page="admin_account",
 )
 async def addresses_marked(context: DigestContext) -> list[DigestEntry]:
@@ -71,6 +72,7 @@ async def addresses_marked(context: DigestContext) -> list[DigestEntry]:
     if other_bounce_times:
         count = len(other_bounce_times)
         text = f"{format_count(count, 'address', 'addresses')} of pharmacies, applicants, or former users"
+        # These addresses share one row, and ``number`` says how many items it stands for.
         entries.append(DigestEntry(text, task="(others)", newest=max(other_bounce_times), number=count))
     return entries
 
@@ -114,8 +116,8 @@ def _describe_failure(failure: Failure, context: DigestContext) -> DigestEntry:
     "Audit trail checkpoint",
     "Please keep this email. Your system operator can use the code below to verify that no earlier audit trail entry "
     "has been changed or deleted.",
-    needs_you=False,
-    is_listed=False,
+    needs_you=False,  # The email's subject does not count this section as a task.
+    is_listed=False,  # The section appears only in the email, and not in the portal's task list.
 )
 async def audit_heads(context: DigestContext) -> SectionRows:
     """Return the last hash of each chain of the audit trail. On Mondays they are sent even if no task is pending."""

@@ -84,6 +84,7 @@ async def write_moves(tx: Transaction, moves: Moves, *, is_last: bool, now: date
         # This is the key that release 0.1.0 made.
         old_key = former_key(stored)
         new_key = patient_key(person)
+        # ``_moves_in`` changes only the species. If the person is unchanged, the record was selected for its name.
         if person != stored:
             await _change_species(tx, row, person)
         elif old_key != new_key:

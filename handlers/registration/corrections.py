@@ -7,6 +7,8 @@ administrator.
 
 ``numbers_confirmed`` means that the administrator vouches for an NPI or DEA number that someone else's closed account
 once had.
+
+In an account's history, ``ground`` is the coded cause of a change, and ``reason`` is free text.
 """
 
 from __future__ import annotations
@@ -84,6 +86,7 @@ async def correct_account(context: HandlerContext[AccountCorrected]) -> Done:
     if not plan.lines:
         raise Refuse("nothing_changed", "This account already has these values.")
     text = "\n".join((*plan.lines, message.reason))
+    # A message that only sets ``numbers_confirmed`` takes effect at once, too.
     changes_only_name = not plan.dropped and _NUMBER_FIELD_NAMES.isdisjoint(plan.changed)
     if changes_only_name:
         await record_account_change(
@@ -168,6 +171,7 @@ async def apply_correction(context: Context, account: Account, message: AccountC
         corrected_account = await lock_account(context, account.account_id)
         template_vars = {"name": corrected_account.name, "changes": "\n".join(plan.lines), "reason": message.reason}
         context.notify("account.corrected", account.email, template_vars)
+        # This suspends or reinstates the account according to the status of the corrected credentials.
         await recheck_credentials(context, account.account_id, changed_kinds, by=message.administrator)
     context.publish("account.profile_changed", {"account_id": account.account_id})
 

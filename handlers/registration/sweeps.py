@@ -3,6 +3,8 @@
 A job reads one page of rows at a time, outside the write transaction. ``change`` queues a function to run in the next
 write transaction, and ``yield`` lets the scheduler commit. An email's ``occasion`` is its deduplication key. CSP is the
 state's controlled substance practitioner registration.
+
+With ``is_per_address=False``, the recipient is not part of the deduplication key, so a changed address gets no second copy.
 """
 
 from __future__ import annotations
@@ -36,11 +38,13 @@ async def registration_ageing(context: Context) -> AsyncIterator[None]:
     policy = context.policy
     # A daily job starts with the clock at midnight. Its changes are dated at the scheduled time instead.
     context.now = datetime.combine(context.today, time(5), tzinfo=policy.zone)
+    # These registrations await the program's staff. They do not expire, so only their state is brought up to date.
     async for awaiting_staff in registrations.waiting_on_programme(context.tx):
         for registration in awaiting_staff:
             await change(context, partial(_load_or_refresh, registration_id=registration.registration_id))
         yield
-    # Check all of them, because outside changes affect their state. For example, a supervisor may be active again (rule 7).
+    # The cutoff ``tomorrow`` selects every registration that awaits its applicant, and not only the old ones, because outside
+    # changes affect their state. For example, a supervisor may be active again (rule 7).
     tomorrow = policy.day_begins(context.today + timedelta(days=1))
     async for page in registrations.waiting_on_applicants(context.tx, before=tomorrow):
         for registration_id in page:

@@ -23,6 +23,7 @@ from store.dispensing.dispensers import Dispenser
 from store.switching import imports
 
 
+# With ``bulk``, the handler gets several messages at once and returns the outcome of each.
 @handles(ImportDispensers, bulk=True)
 async def import_dispensers(contexts: Sequence[HandlerContext[ImportDispensers]]) -> list[Outcome]:
     """Store each dispenser. What was added here stays: its submitters, its closing and its exemptions."""

@@ -21,6 +21,7 @@ _SENT_A_STEP = 500
 """The most invitations in one transaction if the operator works in steps, so that other writers do not wait long."""
 
 
+# With ``bulk``, the handler gets several messages at once and returns the outcome of each.
 @handles(ImportInvitations, bulk=True)
 async def plan_invitations(contexts: Sequence[HandlerContext[ImportInvitations]]) -> list[Outcome]:
     """Line up all who were never invited, and invite today's share."""
@@ -72,6 +73,7 @@ async def load_todays_invitees(context: Context, limit: int = INVITATIONS_MAX) -
 async def send_invitation(context: Context, invitee: Invitee) -> bool:
     """Email an invitation to a user. Return False if the user is no longer in the queue."""
     # The daily job may not have suspended the account for a lapsed license yet, for example right after an upgrade.
+    # ``apply_silently`` suspends it without sending an email.
     held_credentials = await credentials.list_for_account(context.tx, invitee.account_id)
     await apply_silently(
         context, [credential for credential in held_credentials if credential.lapses_on <= context.today]
@@ -81,5 +83,6 @@ async def send_invitation(context: Context, invitee: Invitee) -> bool:
     # The email names the day on which this system takes over, if that is still to come.
     begins_on = context.policy.first_day.isoformat() if context.today < context.policy.first_day else None
     variables = {"name": f"{invitee.first_name} {invitee.last_name}", "begins_on": begins_on}
+    # ``occasion`` is the deduplication key. It leaves out the address, so an account is invited once even if that changes.
     context.notify("account.invited", invitee.email, variables, occasion=invitee.account_id, is_per_address=False)
     return True

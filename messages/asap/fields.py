@@ -161,6 +161,7 @@ class FieldChecks:
         findings = list(self.segment("PHA", pha))
         npi, ncpdp, dea = pha[PHA_NPI].strip(), pha[PHA_NCPDP].strip(), pha[PHA_DEA].strip()
         # The first of these numbers that is present identifies the pharmacy in the database.
+        # If all are missing, or that one is too long, check R18 fails. R17, R19 and R20 report an invalid number.
         identifiers = [(field, text) for field, text in (("PHA03", dea), ("PHA01", npi), ("PHA02", ncpdp)) if text]
         id_field, identifier = identifiers[0] if identifiers else ("PHA03", "")
         if not identifier or len(identifier) > IDENTIFIER_CHARS_MAX:
@@ -224,6 +225,7 @@ class FieldChecks:
 
 
 def _choose_missing_value_check(name: str, fields: Sequence[str]) -> str:
+    # PAT08 is the first name. If only that is missing, the patient may have a single name.
     if name == "PAT08" and fields[PAT_LAST_NAME].strip():
         return "R14.one_name"
     return "R14.identity" if name in _IDENTITY else "R14"

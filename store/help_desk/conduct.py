@@ -82,7 +82,7 @@ async def insert(tx: Transaction, report: Complaint, *, year: int, now: datetime
         state="open",
         reported_at=now,
     )
-    # The reference contains the row number, so it can be stored only now.
+    # The reference contains the row number, so it can be stored only now. That is all that "refer_to" does.
     await tx.run("conduct.refer_to", no=case.no, reference=case.reference)
     if report.account_email is not None:
         await tx.run("conduct.name_person", no=case.no, account_email=report.account_email)

@@ -65,7 +65,12 @@ async def begin(tx: Transaction, ticket: Ticket, target: TargetName, times: Targ
 async def end(tx: Transaction, ticket: Ticket, act: Act, now: datetime, *, target: TargetName | None = None) -> None:
     """End one target of a ticket, or all. If it was missed and no notification was sent yet, the notification is still sent."""
     await tx.run(
-        "ticket_targets.end", ticket_no=ticket.no, what=target or "", ended_at=format_db_timestamp(now), ended_by=act
+        # An empty ``what`` matches both targets.
+        "ticket_targets.end",
+        ticket_no=ticket.no,
+        what=target or "",
+        ended_at=format_db_timestamp(now),
+        ended_by=act,
     )
 
 

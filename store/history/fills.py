@@ -97,6 +97,7 @@ async def load_by_prescriber(
     last_month = to_month_number(period["to_on"])
     possible_numbers = by_npi.dea_numbers if by_npi else ()
     searched_numbers = json.dumps(sorted({*numbers, *possible_numbers}))
+    # Without birth dates, this loads the unread records of all patients.
     unprojected = await load_unprojected(tx, born_on=(), from_on=from_on, to_on=to_on)
     rows_by_key = await _select_prescribed(unprojected.rows, numbers, by_npi)
     indexed_months = await load_record_months(tx)  # The months that have records, oldest first.

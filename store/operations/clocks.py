@@ -38,6 +38,7 @@ async def last_future_run(tx: Transaction, today: date, now: datetime) -> date |
 
 async def delete_future_runs(tx: Transaction, today: date) -> int:
     """Let the daily sweeps run again on the dates after today. Return how many runs there were."""
+    # These two statements reset the sweeps that were only begun, and the stored sections of the daily digest.
     await tx.run("clocks.forget_steps", today=today.isoformat())
     await tx.run("clocks.forget_sections", today=today.isoformat())
     return await tx.run("clocks.forget_runs", today=today.isoformat())

@@ -85,7 +85,11 @@ async def list_slot_counts(tx: Transaction, *, since: datetime) -> Sequence[Slot
 
 
 def sum_by_outcome(rows: Sequence[SlotCount]) -> Mapping[str, int]:
-    """Return how many received messages had each outcome. Kinds of messages have a dot, channels have none."""
+    """Return how many received messages had each outcome.
+
+    A received message's kind has a dot, as in ``ticket.opened``, or is "unknown". Outgoing messages are counted under their
+    channel, which has no dot.
+    """
     counts: Counter[str] = Counter()
     for row in rows:
         if "." in row.kind or row.kind == "unknown":

@@ -53,6 +53,7 @@ class Recording:
         """Implement ``Transaction.insert_all``."""
         inserted = await self.tx.insert_all(statement, rows)
         if inserted:
+            # A bulk insert is recorded with only its number of rows, under the key ``ADDED``.
             self.changes.append((statement, {ADDED: str(inserted)}))
         return inserted
 

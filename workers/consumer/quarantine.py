@@ -98,8 +98,9 @@ class Quarantine:
 async def _record_attempt_start(tx: Transaction, envelope: Envelope, number: int, now: datetime) -> None:
     """Store that an attempt begins. Repeating this after a commit that may have failed adds nothing."""
     is_new_attempt = await inbox.count_attempts(tx, envelope) < number
+    # An unrecorded kind of message leaves no row in the inbox, so it gets none in the attempt log either.
     if is_new_attempt and not is_unrecorded(envelope.kind):
-        if number == 1:
+        if number == 1:  # The first delivery was not counted, so log that there was one.
             await attempt_log.add(tx, envelope.key, "redelivered", now)
         await attempt_log.begin(tx, envelope.key, now)
     await inbox.set_attempts(tx, envelope, number)

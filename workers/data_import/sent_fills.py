@@ -70,6 +70,7 @@ class SentFills:
     def comparison(self, *, before_seq: int) -> ImportComparison:
         """Return the message that asks which fills the database already had for the same pharmacies and dates."""
         return ImportComparison(
+            # Batches without an extract time are identified by ``batch_seqs`` and the time that was assigned to the last one.
             extracted_at=max(self._times) if self._untimed_seqs else min(self._times),
             periods=self.periods,
             dispensers=tuple(sorted(self._dispensers)),

@@ -202,6 +202,7 @@ class BundleBuilder:
 
     def _dispense(self, fill: Fill) -> Json:
         """Return the MedicationDispense of a fill."""
+        # All fills of a prescription share one MedicationRequest, which has the number of one of them.
         prescription_fill = self._prescriptions[fill.pharmacy, fill.prescription_number]
         rx_identifier: Json = {"value": fill.prescription_number}
         prescription = self._reference("MedicationRequest", prescription_fill.no) | {"identifier": rx_identifier}
@@ -244,6 +245,7 @@ class BundleBuilder:
         """Return what is unusual about a fill, and its daily dose."""
         # ``remarks`` yields the notes that the portal shows in the fill's row.
         notes = list(remarks(fill, self.report))
+        # ``daily_doses`` has the daily amount of each ingredient. The note reads, for example, "40 mg/day".
         if fill.daily_doses and fill.mme_per_day:
             notes.append(describe_daily_dose([fill]))
         if has_mme(self.report) and has_unknown_mme(fill):
@@ -257,6 +259,7 @@ class BundleBuilder:
             position,
             status="final",
             code={"coding": [build_coding(f"{PMIX_CODES}PatientAlertCatCode", code)], "text": text},
+            # An indicator concerns the whole patient, so it refers to the first of the patient's identities.
             patient=self._reference("Patient", 1),
             identifiedPeriod=build_period(indicator.day, indicator.last_day),
             implicated=[self._reference("MedicationDispense", fill_no) for fill_no in indicator.fills],

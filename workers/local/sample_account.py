@@ -64,6 +64,7 @@ async def open_approved_account(
         role=message.role,
         state="administrator",  # It awaits an administrator's decision, which follows below.
         password_hash=password_hash,
+        # No link is sent to verify the email address, so there is no secret to store.
         verification_hash="",
         verification_ends_at=now,
         now=now,

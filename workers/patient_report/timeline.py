@@ -93,6 +93,7 @@ class Scale:
         """Return "today", the years, and below them the months."""
         top_line = []
         if today <= self.last:
+            # ``inside`` changes the anchor if the text would stick out of the chart.
             top_line.append(Label("today", share=self.at(today + DAY), anchor="end", y=_YEAR_LABEL_Y).inside())
         # Earlier labels win if space is short, so the partial first year and month come last.
         first_day, *new_years_days = self.years(self.last)
@@ -192,6 +193,7 @@ def find_overlaps(fills: Sequence[Fill], today: date) -> list[DayRange]:
     """Return the days until today with an opioid and a benzodiazepine."""
     days: dict[str, set[date]] = {"opioid": set(), "benzodiazepine": set()}
     for fill in fills:
+        # A record is superseded if a revision with another quantity counts instead of it.
         if fill.drug_class in days and not is_superseded(fill):
             days[fill.drug_class].update(_list_days(fill.starts_on, min(fill.ends_on, today)))
     runs: list[DayRange] = []

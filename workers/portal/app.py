@@ -12,6 +12,9 @@ belong to the portal.
 ``site`` holds what all requests share: the settings, the RabbitMQ connection and the clock. ``context.visitor`` is the
 signed-in user or None, ``context.secret`` is the secret in the session cookie, and ``context.posted.texts`` are the
 posted text inputs.
+
+``context.identity`` identifies the user across sessions. ``context.form_author`` is the identity to which the posted form was
+shown, and is empty if it was not shown in this browser. The error page shows the inputs in ``kept`` again.
 """
 
 from __future__ import annotations
@@ -246,7 +249,7 @@ async def _restore_unsent_form(context: RequestContext, page: Page) -> Response:
     is_restored = has_form and any(form.errors for form in context.forms)  # A restored form shows a "not sent" error.
     if not is_restored:
         context.status = 422
-        context.forms = []
+        context.forms = []  # Otherwise the error page would list the errors of the page's forms.
         inputs = [("_token", context.form_token), *context.unsent.without_secrets()]
         response = context.render("problem.html", "Your form was not submitted", text=NOT_SENT, kept=inputs)
     await unsent_forms.delete_form(context)
@@ -285,6 +288,6 @@ def _render_error(context: RequestContext, status: int, title_and_text: tuple[st
     """Return an error page. After a temporary failure it carries the form's input, so that the user can try again."""
     title, text = title_and_text or _ERROR_TEXTS.get(status, _ERROR_TEXTS[400])
     context.status = status
-    context.forms = []
+    context.forms = []  # Otherwise the error page would list the errors of the page's forms.
     inputs = context.posted.without_secrets() if status in (429, 503) else []
     return context.render("problem.html", title, text=text, kept=inputs)

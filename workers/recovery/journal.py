@@ -79,8 +79,10 @@ class JournalSurvey:
         """Read everything since the given time, or the whole journal. Return False if there is no journal."""
 
         async def handle(batch: Sequence[Delivered]) -> None:
-            # The end mark was just set. Later, the queues would also hold messages that this survey never sees.
+            # Count the queued messages at the first batch, right after the end marker was published. Later, the queues would
+            # also hold messages that this survey never sees. ``note_id`` is the ID of the backup's newest change record, if any.
             if self._depths is None and self.chain.backup.note_id:
+                # Without a client for RabbitMQ's management API, the messages are counted over AMQP.
                 self._depths = {queue.name: queue.depth or 0 for queue in await depths(amqp_url, management=None)}
             await self._handle(batch)
 
@@ -350,8 +352,10 @@ async def _read(
     settings = ConsumerSettings(
         JOURNAL,
         arguments=consumer_arguments,
-        watch_seconds=86_400,  # RabbitMQ counts no consumers of a stream
-        refusals_max=15,  # each connection may reach another node, and only one with a replica can deliver
+        # RabbitMQ counts no consumers of a stream, so the periodic check that it still knows this one is put off for a day.
+        watch_seconds=86_400,
+        # This many connections may fail in a row. Each may reach another node, and only one with a replica can deliver.
+        refusals_max=15,
         # A change record has a header and encryption overhead on top of its rows.
         body_bytes_max=lambda properties, routing_key: (
             2 * ROWS_BYTES_MAX

@@ -42,6 +42,7 @@ async def inspect_host(amqp_url: str) -> HostState:
         owner = await marker.read()
     if owner is not None:
         return HostState(owner)
+    # Without a client for RabbitMQ's management API, the messages are counted over AMQP.
     return HostState(None, sum(queue.depth or 0 for queue in await depths(amqp_url, management=None)))
 
 

@@ -299,6 +299,7 @@ class MailSender:
         rows = await self.store.read(lambda tx: outbox.list_in_doubt(tx, limit=_LEASED_MAX))
         for row in rows:
             template = self._find_template(row["name"])
+            # The column counts how often this email's result has been unknown before.
             is_first_time = row["unknowns"] == 0
             should_resend = template is not None and template.on_unknown == "resend" and is_first_time
             set_state = partial(
@@ -386,8 +387,10 @@ class MailSender:
         elif isinstance(sent, Temporary) and sent.code is None:  # The server did not respond.
             self._pace.record_refusal(self.clock())
         elif isinstance(sent, Temporary | Refused):
+            # ``judge`` returns None if the refusal concerns only this email.
             site_refusal = self._refusals.judge(notices, sent)
             if site_refusal is not None:  # The server refuses all our mail, so this email is not at fault.
+                # These earlier emails met the same refusal before it was recognized as site-wide, so their results are corrected.
                 wrongly_blamed = site_refusal.charged
                 corrections = [self._build_site_refusal_outcome(notice, sent, notice.no) for notice in wrongly_blamed]
                 for notice in notices:

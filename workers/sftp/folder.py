@@ -96,6 +96,7 @@ class UploadFolder(asyncssh.SFTPServer):
         appends_to_submitted = pflags & asyncssh.FXF_APPEND and name in self._submitted
         if not pflags & asyncssh.FXF_TRUNC and (earlier or appends_to_submitted):
             raise SFTPFailure("Uploads cannot be resumed. Please upload the entire file again.")
+        # The upload starts with the size limit for uncompressed files. ``write`` lowers it for an archive.
         upload = self._spool.begin(self._owner, name)
         self._size_limits[upload] = self._services.limits.file_unpacked_bytes_max
         self._submitted.pop(name, None)

@@ -47,7 +47,9 @@ async def run_portal(settings: Settings, on_ready: Callable[[], None]) -> None:
     with stop_signals(asyncio.Event()) as stopping:
         async with serving_portal(settings):
             await refuse_wrong_login(settings.amqp_url.get_secret_value())
+            # This logs a warning if RabbitMQ would refuse the portal's health reports.
             await warn_of_missing_permission(settings.amqp_url.get_secret_value())
+            # This tells systemd and the caller that the portal is ready, and returns when the process stops.
             await stay_ready(stopping, on_ready)
 
 

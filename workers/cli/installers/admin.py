@@ -137,6 +137,7 @@ def _build_approval_messages(
         administrator=approver,
         decision="approve",
         reason=reason,
+        # The approval is rejected if the applicant has changed the form since it was read.
         form_version=registration.form_version,
     )
     # ``needs`` lists what the registration still lacks. "not_authorised" is the program manager's authorization.

@@ -6,6 +6,8 @@ family of a kind is the part before the dot, as ``ticket`` in ``ticket.opened``.
 
 ``settings.speaks_for`` names the groups of people on whose behalf each publisher may act. ``plan()`` returns the required
 topology, and ``added_kinds()`` returns the kinds that every pharmacy's login may send.
+
+In an option's ``Parameter``, ``negative=""`` keeps cyclopts from adding a negated form such as ``--no-NAME``.
 """
 
 from __future__ import annotations

@@ -35,7 +35,7 @@ async def claim(*, why: ReasonOption, json: AsJson = False) -> int:
     from workers.local.up import with_broker  # noqa: PLC0415 - it loads every role
 
     settings = load_site_settings()
-    broker_folder = LOCAL / "rabbitmq"
+    broker_folder = LOCAL / "rabbitmq"  # It exists only on a local development site, which runs its own broker.
     operator_decision = build_decision(settings, why)
     # If `pmp up` refused to start, its local broker stopped with it and must be started again.
     broker = (
@@ -47,6 +47,7 @@ async def claim(*, why: ReasonOption, json: AsJson = False) -> int:
 
 async def _assign_virtual_host(settings: Settings, operator_decision: Decision, *, json: bool) -> int:
     url = require_broker_url(settings)
+    # Without a client for RabbitMQ's management API, the messages are counted over AMQP.
     queues = await depths(url, management=None)  # Each queue's numbers of messages (``depth``) and consumers.
     if any(queue.consumers for queue in queues):
         print_notice("Workers are still consuming messages from this virtual host. Stop all processes first.")

@@ -8,6 +8,8 @@ repeating it finishes the work. Each change is recorded in the audit trail with 
 operator's identity, their reason (``why``) and the clock, for the audit trail. ``store_to_change`` opens the database, and
 afterward publishes the changes to the recovery journal. A pharmacy is identified by its DEA number, its National Provider
 Identifier (NPI), or its number from the National Council for Prescription Drug Programs (NCPDP).
+
+In an option's ``Parameter``, ``negative=""`` keeps cyclopts from adding a negated form such as ``--no-NAME``.
 """
 
 from __future__ import annotations

@@ -5,6 +5,8 @@ it may already have arrived, so that an operator decides whether to send it agai
 
 An email is "claimed" when a relay has taken it, and "handed_over" while the mail server is receiving it. The channel "answer"
 is for replies. ``choice_to_filter`` turns "any" into the empty string, which matches everything.
+
+In an option's ``Parameter``, ``negative=""`` keeps cyclopts from adding a negated form such as ``--no-NAME``.
 """
 
 from __future__ import annotations
@@ -77,6 +79,7 @@ async def outbox_list(
         return await outbox.list_unsent(tx, channel=choice_to_filter(channel), name=name, limit=most)
 
     async with open_existing_store(load_site_settings()) as store:
+        # The queries return the newest rows first, so that the limit cuts off the oldest.
         rows = list(reversed(await store.read(read_rows)))
     current_time = now()
     listed_states = {row["state"] for row in rows}
@@ -95,6 +98,7 @@ async def outbox_list(
             "last reply": lambda row: None if row["state"] == "sent" else row["reply"],
         },
         json=json,
+        # These are the keys of the --json output.
         fields=_FIELDS,
         next_steps=next_steps,
     )

@@ -57,6 +57,7 @@ async def list_(
             "state": "state",
         },
         json=json,
+        # These are the keys of the --json output.
         fields=_FIELDS,
         next_steps=[
             "Run `pmp alerts show ALERT --why …` to see the patient and the text. Your access will be recorded."

@@ -58,7 +58,8 @@ def check(
     Exit code 1: some or all of the file would be rejected.
     """
     settings = load_site_settings()
-    body = pack_file(file, use_gzip=None, bytes_max=settings.file_bytes_max)  # what `pmp submit` would send
+    # These are the bytes that `pmp submit` would send. With ``use_gzip=None``, only a large file is compressed.
+    body = pack_file(file, use_gzip=None, bytes_max=settings.file_bytes_max)
     envelope = Envelope(
         message_id="check",
         kind=DispensationFileSubmitted.kind,

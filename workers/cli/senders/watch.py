@@ -74,6 +74,7 @@ async def _send(version: FileVersion, publisher: Publisher, *, bytes_max: int, t
     file = version.file
     name = _replace_control_characters(file.name)
     try:
+        # With ``use_gzip=None``, only a large file is compressed.
         body = pack_file(file, use_gzip=None, bytes_max=bytes_max)
         if not version.is_current():
             return  # It is being written again, and a later scan finds it.

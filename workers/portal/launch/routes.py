@@ -130,6 +130,7 @@ async def _handle_callback(site: Site, client: EhrClient, request: Request) -> R
         answer = await context.send(
             HistoryRequested,
             on_behalf_of=launched.on_behalf_of,
+            # The user came from this patient's chart, so the portal does not ask them to confirm this (rule 94).
             is_current_patient=True,
             patient=question.patient,
             other_names=question.other_names or None,
@@ -197,6 +198,7 @@ async def _show_request_status(context: LaunchContext) -> Response:
         request=request,
         asked=describe_search_subject(request),
         choose=choice_form if is_choosing else None,
+        # This is the URL of the report, if it is still in the page cache.
         report=await cached_pages.find_bookmarked_url(context, f"report {request.request_id}"),
     )
 

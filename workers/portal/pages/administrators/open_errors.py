@@ -6,6 +6,9 @@ file's ID, and its ``number`` is the pharmacy's DEA, NPI or NCPDP number.
 
 ``form.send`` returns the back end's reply if the form was posted and took effect, and otherwise None. NCPDP is the
 National Council for Prescription Drug Programs, which issues pharmacy IDs.
+
+A field's ``errors`` argument has its error messages by code. The field named "errors" has the open errors that are selected.
+``is_dangerous`` styles a form's button as a destructive action.
 """
 
 from __future__ import annotations
@@ -79,6 +82,7 @@ async def nothing_dispensed(context: RequestContext) -> Response:
     for key in form.values.get("errors") or ():
         first_gap = gaps_by_error[key][0]  # All gaps under one key have the same file and number.
         chosen.append(first_gap.model_dump(include={"file", "number"}))
+    # ``nothing_dispensed`` records a zero report for these days, instead of only stopping the reminders.
     if await form.send(DispenserErrorsClosed, errors=chosen, nothing_dispensed=True):
         return context.redirect(pharmacy_path, "We recorded that nothing was dispensed on those days.")
     return context.render(

@@ -66,6 +66,7 @@ async def make_copy(context: RequestContext) -> Response:
         ),
         button="Create report",
         initial=get_search_values(await read_request(context, earlier_request_id)) if earlier_request_id else None,
+        # These are the error messages for the back end's rejection codes.
         errors={"too_old": "The search timed out. Please try again."},
     )
     # This is the report's date range, or None for the default. An invalid range adds an error to the form.
@@ -94,7 +95,7 @@ async def choose_patient(context: RequestContext) -> Response:
     form = build_patient_choice_form(context, request)
     if answer := await form.send(HistoryPersonChosen, request_id=request.request_id):
         return _show_copy(context, answer)
-    if request.report_ids:
+    if request.report_ids:  # A copy was already made for this request.
         return context.redirect(f"/requests/{request.request_id}")
     return context.render(
         "patients/copy.html",

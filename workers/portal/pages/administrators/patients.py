@@ -174,6 +174,7 @@ async def compare_records(context: RequestContext) -> Response:
         facts=compare_persons(proposal),
         evidence=_describe_evidence,
         reported=await _load_reporting_requests(context, proposal),
+        # Each form appears under its conclusion, such as "These are the same patient".
         choices=[(_DECISIONS[name].finding, form) for name, form in forms.items()],
         back=(_TITLE, "/admin/patients"),
     )
@@ -237,6 +238,7 @@ def _build_decision_form(context: RequestContext, name: str, proposal: Proposal)
             for position, person in enumerate(proposal.persons, start=1)
             if person.patient_id
         }
+        # ``is_sent=False`` keeps the ZIP codes out of the message. ``_identify_patients`` turns them into patient IDs.
         fields.insert(
             0,
             Choice(
