@@ -162,7 +162,10 @@ async def test_rule_63_a_site_names_whom_it_trusts_and_how_it_greets(tmp_path: P
     [
         ({"smtp_ca_file": "ca.pem"}, "smtp_ca_file has no effect without TLS"),
         ({"smtp_ca_file": "nowhere.pem", "smtp_tls": "tls"}, "smtp_ca_file nowhere.pem cannot be read"),
-        ({"smtp_ca_file": "empty.pem", "smtp_tls": "starttls"}, "smtp_ca_file empty.pem holds no certificate"),
+        (
+            {"smtp_ca_file": "empty.pem", "smtp_tls": "starttls"},
+            "smtp_ca_file empty.pem does not contain a certificate",
+        ),
         ({"smtp_local_hostname": "pmp\r\nMAIL FROM:<x@example.org>"}, "smtp_local_hostname must be"),
         ({"smtp_local_hostname": "-"}, "smtp_local_hostname must be"),
     ],

@@ -78,7 +78,7 @@ async def test_an_officer_brings_documents_for_a_role_that_needs_them(portal):
         await own.press("Add document", {"File": PDF})
     await from_today(staff, officer)
     await staff.press("Request replacement", {"What is wrong with the document?": ["The document is not legible"]})
-    assert "cannot be read" in (await portal.mail(officer.email, "account.change_incomplete")).text
+    assert "not legible" in (await portal.mail(officer.email, "account.change_incomplete")).text
     await own.open("/account/changes")
     await own.press("Add document", {"File": PDF})
     await from_today(staff, officer)
@@ -220,4 +220,4 @@ async def test_the_pages_of_a_role_request_show_the_license_that_the_licensing_s
     await own.press("Submit request", numbers)
     await portal.does(CredentialChanged, **license_report, number="1070707")
     staff = await from_today(await portal.browser(await portal.person(ADMIN)), resident)
-    assert "License number 1070707 stays" in staff.text
+    assert "License number 1070707 will be kept" in staff.text

@@ -170,4 +170,4 @@ async def test_a_check_without_a_login_keeps_its_limit_if_the_content_is_gzip(po
     app = HttpApi("", portal.store, portal.processor.programme, Limits()).app()
     async with httpx2.AsyncClient(transport=httpx2.ASGITransport(app), base_url="http://pmp") as client:
         reply = await client.post(f"/messages/{KIND}?check", content=MEBIBYTE * 2, headers={"content-type": ASAP})
-    assert "more than 1,000,000 bytes" in reply.text
+    assert "larger than 1,000,000 bytes" in reply.text

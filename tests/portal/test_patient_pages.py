@@ -206,7 +206,7 @@ async def test_a_list_of_cards_is_loaded_and_ends_none_unnoticed(portal, monkeyp
         "3 valid, 0 expired or revoked. These .* ignored: Name.* File cards.csv Uploaded .* Cards 3", admin.text
     )
     assert "I have checked" not in admin.text
-    assert "Nothing was loaded. This list would deactivate or change the date of birth on 2 of 2" in await load(
+    assert "No cards were imported. This list would deactivate or change the date of birth on 2 of 2" in await load(
         past, past, past
     )
     assert "Only the first 2 cards" in await load(future, future, past)

@@ -87,7 +87,7 @@ async def test_rule_127_numbers_and_supervisors_are_checked_after_the_address_is
     await confirm(portal)
     await portal.mail(doctor.email, "supervisor_asked")
     assert "typo@example.org" in (await portal.mail(NEW, "supervisors_unknown")).text
-    assert "Another account has the NPI" in (await own.open(await portal.link(NEW, "information_wanted"))).text
+    assert "Another account already has the NPI" in (await own.open(await portal.link(NEW, "information_wanted"))).text
     await own.follow("edit your information")
     assert "already associated with an account" in (await own.press("Save changes")).error_at("NPI")
     assert "Response needed" not in (await own.press("Save changes", {"NPI": ""})).text

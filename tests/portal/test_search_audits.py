@@ -24,7 +24,7 @@ async def test_a_report_of_misuse_is_investigated_and_leaves_today(portal):
     await search(portal, doctor, "R-1", "Toby", is_current_patient=True)
     await portal.does(ConductReported, case_id="1", what="suspected_misuse", text="Snoops.", account_id=doctor.id)
     admin = await portal.browser(administrator)
-    case = (await (await admin.open("/admin/today")).follow("Report C2")).path
+    case = (await (await admin.open("/admin/today")).follow("Complaint C2")).path
 
     await admin.follow("Audit this user’s searches")
     assert "Quill" not in admin.text
@@ -63,7 +63,7 @@ async def test_the_printouts_of_a_case_have_what_decides_it(portal):
         await search(portal, doctor, name, name, is_current_patient=True)
     await portal.does(ConductReported, case_id="1", what="suspected_misuse", text="Snoops.", account_id=doctor.id)
     admin = await portal.browser(await portal.person(ADMIN))
-    case = (await (await admin.open("/admin/today")).follow("Report C2")).path
+    case = (await (await admin.open("/admin/today")).follow("Complaint C2")).path
     assert "data-print" in admin.response.text
     assert "ask the agency to call" in admin.text
 

@@ -112,7 +112,7 @@ async def test_a_cause_that_lasts_is_back_after_30_days(portal):
     admin = await (await portal.browser(person)).open("/admin/today")
     assert "Some background processes are failing" in admin.text
     await (await admin.follow("Mark as done")).press(
-        "Mark as done", {"Which tasks have you completed?": "sweep retention"}
+        "Mark as done", {"Which tasks have you completed?": "scheduled job retention"}
     )
     portal.clock.later(days=29)
     assert "retention" not in await needs_you(await portal.browser(person))

@@ -112,7 +112,7 @@ async def test_the_range_of_expiring_passwords_includes_both_ends(bench, first_d
 async def test_rules_22_26_profile_address_and_terms(bench: Bench) -> None:
     await bench.open_account()
     await _done(bench, AccountProfileChanged(account_id="REG-1", job="Chief", employment="ended"))
-    assert await listed(bench, ELIGIBILITY) == ["REG-1: employment ended, reported today"]
+    assert await listed(bench, ELIGIBILITY) == ["REG-1: no longer employed, reported today"]
     await _done(bench, AccountEligibilityKept(account_id="REG-1", administrator=ADMIN))
     await _done(bench, AccountEmailChangeRequested(account_id="REG-1", new_email="lee@example.org"))
     change_id, secret = secret_link(bench)

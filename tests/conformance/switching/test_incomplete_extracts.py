@@ -21,15 +21,15 @@ def printed_lines(operator):
         (month_of_fills(4, 3, OTHER), f"{OTHER} in 2026-04: 3 of 3"),
         (
             month_of_fills(5, 1, day=20),
-            f"{DEA}: this extract ends on 2026-05-15, but an older one has fills through 2026-05-20",
+            f"{DEA}: this extract ends on May 15, 2026, but an older extract has fills through May 20, 2026",
         ),
         (
             month_of_fills(5, 1, OTHER, day=16),
-            f"{OTHER}: this extract ends on 2026-05-15, but an older one has fills through 2026-05-16",
+            f"{OTHER}: this extract ends on May 15, 2026, but an older extract has fills through May 16, 2026",
         ),
         (
             month_of_fills(1, 1, "AB1234563"),
-            "AB1234563: this extract has none of its fills, but an older one has fills through 2026-01-15",
+            "AB1234563: this extract has none of its fills, but an older extract has fills through January 15, 2026",
         ),
     ],
     ids=["month", "month of one pharmacy", "newest day", "newest day of one pharmacy", "whole pharmacy"],

@@ -164,7 +164,7 @@ async def _misuse(site, page, come_in, doctor):
     await press(page, "Submit complaint")
 
     await come_in()
-    await _from_today(page, "Report C")
+    await _from_today(page, "Complaint C")
     case = page.url
     await press(page, "Audit this user’s searches")
     await check_as_shown(page)

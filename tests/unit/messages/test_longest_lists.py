@@ -41,5 +41,5 @@ def test_a_list_of_records_has_limits_after_unpacking(body, code):
 
 def test_json_never_unpacks_to_the_size_of_a_file():
     envelope = Envelope("m1", RECORDS, "portal", gzip.compress(b" " * 3001), content_encoding="gzip")
-    with pytest.raises(Malformed, match="more than 3000 bytes"):
+    with pytest.raises(Malformed, match="larger than 3000 bytes"):
         decode(envelope, Limits(json_bytes_max=2000, file_bytes_max=3000))

@@ -14,7 +14,7 @@ NOBODY = "amqp://guest:guest@127.0.0.1:1/"
 async def test_an_id_of_more_than_255_bytes_is_refused_before_anything_is_sent(message_id: str) -> None:
     """The broker is not even asked."""
     publisher = Publisher(NOBODY, app_id="portal")
-    with pytest.raises(Invalid, match=r"at most 255 bytes in UTF-8; this one has 256\.") as caught:
+    with pytest.raises(Invalid, match=r"cannot exceed 255 bytes in UTF-8; this one has 256\.") as caught:
         await publisher.publish_body("ticket.closed", b"{}", content_type="application/json", message_id=message_id)
     assert caught.value.field == "message_id"
 

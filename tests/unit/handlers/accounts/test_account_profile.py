@@ -47,7 +47,7 @@ async def test_rule_22_a_report_changes_only_the_given_fields(bench: Bench) -> N
 @pytest.mark.parametrize(
     ("change", "why"),
     [
-        ({"employment": "ended"}, "employment ended"),
+        ({"employment": "ended"}, "no longer employed"),
         ({"employment": "retired", "job": "None"}, "employment retired"),
         ({"role": "given_up"}, "role given up"),
     ],

@@ -127,7 +127,7 @@ async def test_a_veterinarian_finds_animals_only(office: Office) -> None:
 async def test_rule_87_no_data_repeats_the_criteria(office: Office) -> None:
     answer = await office.ask("ADA", "Noel", "Na", "1980-01-31", zip="06103")
     assert (answer.outcome, answer.criteria.last_name, answer.criteria.zip) == ("no-data", "Na", "06103")
-    assert "Another spelling" in answer.text
+    assert "different spelling" in answer.text
 
 
 async def test_rule_84_the_list_and_the_choice_are_stored(office: Office) -> None:

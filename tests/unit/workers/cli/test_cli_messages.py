@@ -20,4 +20,4 @@ def test_a_wrong_filter_is_wrong_use(store, pmp):
 
 
 def test_trace_shows_the_attempts(store, pmp):
-    assert "UTC  1. Refused: The address is taken." in pmp("trace", "no")[1]
+    assert "UTC  1. Rejected: The address is taken." in pmp("trace", "no")[1]

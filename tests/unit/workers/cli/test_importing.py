@@ -282,7 +282,7 @@ async def test_an_invited_user_sets_a_password_and_passes_both_gates(state):
     assert (await browser.open("/account")).path == "/account"
     told = ["account.invited", "account.password_reset", "account.password_changed", "account.factor_added"]
     assert state.mails() == [(name, address) for name in told]
-    assert "If you set it" in (await portal.mail(address, "Your password is set")).text
+    assert "If you set it" in (await portal.mail(address, "Your password has been set")).text
 
 
 async def test_a_user_without_a_phone_is_asked_for_it_after_accepting_the_terms(state):
@@ -314,8 +314,8 @@ async def test_the_pattern_for_everything_does_not_allow_an_import(state):
 @pytest.mark.parametrize(
     ("text", "told"),
     [
-        ('date_format = "%m/%d/%y"', "four digits"),
-        ('date_format = "%Y%Y"', "four digits"),
+        ('date_format = "%m/%d/%y"', "four-digit year"),
+        ('date_format = "%Y%Y"', "four-digit year"),
         ('[columns]\nsurname = "LNAME"', "no column of accounts"),
         ("[columns]\nlast_name = 3", "a text"),
         ('[columns]\ntrained_on = "Trained"', "is missing Trained"),

@@ -22,7 +22,7 @@ def test_only_a_disk_that_will_soon_be_full_is_named(tmp_path, monkeypatch, size
     disk = SimpleNamespace(f_frsize=4096, f_blocks=size // 4096, f_bavail=free // 4096, f_flag=flag)
     monkeypatch.setattr("os.statvfs", lambda _: disk)
     folder = tmp_path / "not" / "yet"
-    assert describe_low_space(folder, "mail") == (f"The disk of mail is nearly full: {folder}" if is_short else None)
+    assert describe_low_space(folder, "mail") == (f"The disk for mail is nearly full: {folder}" if is_short else None)
     assert list(tmp_path.iterdir()) == []
 
 
@@ -32,4 +32,4 @@ def test_a_folder_that_takes_no_file_is_full_only_for_lack_of_space(tmp_path, mo
         raise OSError(number, os.strerror(number))
 
     monkeypatch.setattr("tempfile.TemporaryFile", refuse)
-    assert describe_low_space(tmp_path, "mail") == (f"The disk of mail is full: {tmp_path}" if is_full else None)
+    assert describe_low_space(tmp_path, "mail") == (f"The disk for mail is full: {tmp_path}" if is_full else None)

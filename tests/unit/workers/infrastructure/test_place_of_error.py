@@ -13,4 +13,4 @@ def test_the_innermost_line_of_our_code_is_named() -> None:
     with pytest.raises(TypeError) as raised:
         sanitize_kind([])  # type: ignore[arg-type]
     assert find_code_location(raised.value).startswith("handlers/operations/operator_alerts.py:")
-    assert find_code_location(raised.value).endswith(" shown_kind")
+    assert find_code_location(raised.value).endswith(" sanitize_kind")
