@@ -213,6 +213,7 @@ def follow_up_section(
 
 async def filter_open_tasks(context: Context, follow_up: str, tasks: Iterable[DigestEntry]) -> SectionRows:
     """Return the tasks that nobody has marked as done, or that have had a newer event since then."""
+    # This maps each finished task to the ``newest`` value that it had when it was marked as done.
     done_through = await follow_ups.list_done(context.tx, follow_up, since=context.now - _DONE_FLAG_LIFETIME)
     pending = [entry for entry in tasks if entry.task not in done_through or done_through[entry.task] < entry.newest]
     return first_rows(pending, number=sum(entry.number for entry in pending))
@@ -221,7 +222,7 @@ async def filter_open_tasks(context: Context, follow_up: str, tasks: Iterable[Di
 @cache
 def sections() -> tuple[Section, ...]:
     """Return all sections, the most urgent first."""
-    list(feature_modules("digest"))
+    list(feature_modules("digest"))  # Importing each feature's ``digest.py`` registers its sections.
     return tuple(sorted(_registered, key=lambda section: section.place))
 
 

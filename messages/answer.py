@@ -57,6 +57,7 @@ class Answer(BaseModel):
 
     status: Status
     message_id: str
+    # The type of the original message. The HTTP API leaves it empty in the replies that it builds itself.
     kind: str
     code: str | None = None
     field: str | None = None

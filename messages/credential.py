@@ -3,9 +3,10 @@
 A credential is a CSP registration (the state's controlled substance registration for practitioners), a DEA number or a
 professional license. An account is suspended while a credential that it needs is not valid.
 
-Class attributes describe each message type (see ``Message``). ``rights`` is the role that the acting user must have;
-``builds_on`` is the field whose record must already exist; ``refusals`` lists the handler's error codes; ``events`` lists
-the events that it publishes; ``returns`` is the type of the reply's result.
+Class attributes describe each message type (see ``Message``). ``rights`` is the role that the acting user must have, and an
+empty ``allow()`` means that the sender acts on its own behalf; ``builds_on`` is the field whose record must already exist;
+``refusals`` lists the handler's error codes; ``events`` lists the events that it publishes; ``returns`` is the type of
+the reply's result.
 """
 
 from __future__ import annotations
@@ -122,6 +123,7 @@ def _drop_invalid_fields(raw_holder: object) -> object:
         holder = CspHolder.model_validate(cleaned)
     except ValidationError:
         return raw_holder
+    # Whether an active registration is valid depends on its expiration date, so that date cannot be dropped.
     if "expires_on" in left_out and holder.status == "active":
         return raw_holder
     name = "" if "name" in left_out else raw_holder["name"].strip()

@@ -62,4 +62,5 @@ async def is_roster_unconfirmed(tx: Transaction, account_id: str, today: date, p
     confirmed_at = await delegates.get_roster_period_start(tx, account_id)
     if account is None or account.state != "active" or confirmed_at is None:
         return False
+    # ``roster_days`` is how often a supervisor must confirm the list.
     return policy.local_date(confirmed_at) + timedelta(days=policy.roster_days) <= today

@@ -34,6 +34,7 @@ _NUMBER_FIELDS = ("PHA01", "PHA02", "PHA03")  # The ASAP fields of the NPI, NCPD
 def prepare_file_uploaded(message: DispensationFileUploaded, context: PrepareContext) -> ParsedSubmission:
     """Read and check the file before any lock is taken."""
     policy = context.programme.policy
+    # The portal generates a file from its web form. Such a file counts as created on receipt, whatever time its header states.
     return read_file(message.content, context.received_at, policy, is_made_now=bool(message.is_from_form))
 
 

@@ -1,4 +1,9 @@
-"""Decide which missing days a submission covers, and which ones it skips (rules 41, 42)."""
+"""Decide which missing days a submission covers, and which ones it skips (rules 41, 42).
+
+A submission is a dispenser's report of its fills, or a zero report, which states that nothing was dispensed. A period is a
+first and a last day. ``covered_to`` is the last day that the dispenser has reported. A pharmacy must report each day by the end
+of the next business day, and a veterinarian reports weekly.
+"""
 
 from __future__ import annotations
 
@@ -93,8 +98,8 @@ def list_owed_periods(duty: Duty, period: Period, *, also_excused: Collection[Pe
 
     Excused days are left out. So is a part without a business day, or for a veterinarian one that is shorter than a week.
 
-    A period is a first and a last day. ``due_on`` returns the reporting deadline for a day, so for the day before a part it
-    returns the first day of that part on which a submission is needed.
+    ``due_on`` returns the reporting deadline for a day, so for the day before a part it returns the first day of that part on
+    which a submission is needed.
     """
     parts = _subtract(period, [*duty.excused, *also_excused])
     return [part for part in parts if due_on(duty.kind, part[0] - _DAY, duty.policy) <= part[1]]
@@ -129,6 +134,7 @@ def _find_span(duty: Duty, reported: ReportedDays, first_day: date) -> Period | 
 def _is_on_time(duty: Duty, covered_to: date, today: date) -> bool:
     """Return whether the dispenser is not overdue on a day."""
     excused = [(begins_on, min(ends_on, today)) for begins_on, ends_on in duty.excused]
+    # This moves the last reported day forward over the excused periods that follow it without a gap.
     reached = extend_coverage(duty.kind, covered_to, excused, duty.policy)
     return compute_next_deadline(duty.kind, reached, duty.policy) >= today
 

@@ -36,7 +36,7 @@ async def update_deadlines(
     """Record which days each pharmacy has reported now. Failed files, tests and voids of a transaction cover none."""
     if submission.report.form not in ("records", "zero_report"):
         return
-    # Both are indexed by the position of a pharmacy's block in the submission.
+    # Both are indexed by place, which is the position of a pharmacy's block in the submission. A pharmacy may have several.
     dispensed_on = _collect_dispensing_days(submission)
     zero_periods = _collect_zero_periods(submission)
 
@@ -151,6 +151,7 @@ def _list_arrivals(
     for pharmacy, source in zip(read.pharmacies, sources, strict=True):
         if not (source.is_foreign and pharmacy.index in checked.barred):
             numbers = source.known.numbers if source.known else (pharmacy.dispenser,)
+            # A rejected record without a valid pharmacy number may belong to any pharmacy in the submission.
             records = rejected_records[pharmacy.dispenser] | rejected_records[""]
             arrivals[pharmacy.index] = Arrival(sender, numbers, records)
     for run in checked.runs:
@@ -179,6 +180,7 @@ async def _drop_corrected_errors(
     stored_times = await submissions.load_record_times(context.tx, prescriptions)
 
     newer_records = defaultdict(list)
+    # ``said_at`` is when the sender created the stored record's transaction. The unused part of the key is the quantity.
     for (dispenser, prescription_number, filled_on, fill_number, _, partial_fill), said_at in stored_times.items():
         if said_at > created_at:
             key = [str(value) for value in (dispenser, prescription_number, filled_on, fill_number, partial_fill)]

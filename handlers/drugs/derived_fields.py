@@ -134,6 +134,7 @@ def derive_fields(entry: Drug, route: str, is_extended: bool) -> Drug:
     amounts = tuple(strength.amount(name) for name, strength in strengths.items())  # mg per unit, mL, gram or hour
     # Normalize the wording, unless the label says more than the parsed strengths do.
     # A strength's ``measure`` is the text after its value, such as "mg/5 mL".
+    # ``read_strength`` returns each strength in the label's text, and there should be one for each ingredient.
     if strengths and len(read_strength(strength_text)) == len(names):
         names = list(strengths)
         strength_text = format_strength([(strength.value, strength.measure) for strength in strengths.values()])
@@ -218,6 +219,7 @@ def _validate_strengths(strengths: Mapping[str, LabelStrength], form: str, route
             # What a patch contains is not what it releases, so only an hourly rate is of use.
             if not strength.is_hourly and not _is_fentanyl_patch_rate(name, strength):
                 return {}
+            # ``size`` is the number in the denominator, so this makes the strength a rate per one hour.
             validated[name] = strength._replace(size=Decimal(1), of="h")
         amount = validated[name].amount(name)
         if allowed_units and amount.per not in allowed_units:

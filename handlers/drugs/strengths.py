@@ -74,6 +74,7 @@ def _merge_compositions(old: Composition, new: Composition) -> Composition:
         if old_mme == new_mme:
             return old
     strength = new.strength
+    # The table gives a bare number of milligrams. For a liquid, that is the amount in one milliliter.
     if infer_quantity_unit(old.form) == "mL" and strength.endswith("mg"):
         strength += "/mL"
     return Composition(new.ingredient, strength, old.form)

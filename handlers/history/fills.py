@@ -196,4 +196,4 @@ def _find_strictest_schedule(fill: Dispensed) -> str:
     schedules = {drug.schedule for drug in fill.drugs if drug.schedule}
     if fill.supply.is_unknown or fill.supply.kind == "cannabis":
         schedules |= read_reported_schedules(fill.record, fill.row["original"], fill.original, fill.known)
-    return min(schedules, default="")
+    return min(schedules, default="")  # "II", "III", "IV" and "V" sort from the strictest to the least strict.

@@ -172,8 +172,10 @@ async def _load_visible_fills(tx: Transaction, request: ReportRequest, policy: P
         with_earlier=not is_investigator,
         rows=request.records,
     )
+    # Some drugs are collected, but their fills are shown only to administrators (rule 88).
     in_period = filter_visible_fills(history.supplies, is_administrator=is_administrator)
     if is_investigator:
+        # Investigators never see the records of licensed opioid treatment programs.
         protected_dispensers = await find_treatment_programs(tx, in_period)
         in_period = [fill for fill in in_period if fill.record.dispenser not in protected_dispensers]
     earlier = history.earlier
@@ -190,12 +192,14 @@ def _assess_risk(request: ReportRequest, history: PatientFills, policy: Policy, 
     is_animal = any(map(is_for_animal, newest_fills))
     period = request.period
     span = Span(first_on=period.from_on, last_on=min(period.to_on, today), is_today=period.to_on >= today)
+    # A report assesses every rule, even one for which the site has turned off the emailed alerts.
     risk_policy = report_policy(policy)
     gaps: list[Caution] = []
     results: list[RuleAssessment] = []
     if request.audience in _CLINICAL_AUDIENCES:
         gaps = cautions.about_missing(history, request.similar)
         rules = _RULES_FOR_ANIMALS if is_animal else _RULES
+        # ``is_whole`` is False if the patient may have other fills than these.
         results = [assess(rule, supplies, span, risk_policy, is_whole=not gaps) for rule in rules]
     return _RiskAssessment(
         supplies=supplies, span=span, policy=risk_policy, results=results, gaps=gaps, is_animal=is_animal
@@ -306,6 +310,7 @@ async def _build_base_report(
         )
         for number, fill in enumerate(fills, start=1)
     )
+    # ``coverage.is_doubtful`` means that the newest records may still be missing.
     general_cautions = (
         *cautions.about_fills(lines, is_pending=coverage.is_doubtful),
         *cautions.about_animals(fills),

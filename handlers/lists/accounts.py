@@ -4,6 +4,9 @@ A list is a paged, read-only query that a portal requests by name. Its decorator
 statement loads the rows, and the function converts the rows to response models. In a request, ``only`` selects one item
 by ID, ``state`` filters, and ``reader`` is the requesting account. An account has the same ID as the registration that
 it began as.
+
+In a decorator, ``page`` is the page size, and ``values`` returns additional parameters for the statement. A list that
+``is_slow`` is read outside the write transaction.
 """
 
 from __future__ import annotations

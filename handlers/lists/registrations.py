@@ -4,6 +4,9 @@ A list is a paged, read-only query that a portal requests by name. In a request,
 ``state`` and ``search`` filter. A registration is an application for an account. It is pending until it is approved,
 rejected, withdrawn or expired, and its role determines the requirements: documents, a supervisor, a law enforcement
 agency's list, or training.
+
+A list's decorator takes a function of ``owners`` that says who may read it, the page size, and the SQL statement that loads the
+rows. A list that ``is_slow`` is read outside the write transaction.
 """
 
 from __future__ import annotations
@@ -72,15 +75,16 @@ async def _describe_registration(context: AnyContext, row: Row, *, is_for_admini
     role = get_requested_role(context, application)
 
     unmet: Sequence[Requirement] = ()
-    listing_agencies = None
+    other_agencies = None
     warnings = None
     if application.state in PENDING_STATES:
         # The progress is the facts that decide the state, such as the documents and approvals received so far.
         progress = await load_progress(tx, application)
         unmet = list_unmet_requirements(progress, role)
         if role.agency_list:
-            # These agencies list the applicant, although the form names another one.
-            listing_agencies = progress.listed_by or None
+            # Each agency sends a roster of its staff. ``listed_by`` has the agencies whose roster includes the applicant, but
+            # only if the form names none of them.
+            other_agencies = progress.listed_by or None
         if is_for_administrator:
             warnings = [warning async for warning in find_form_warnings(context, application)]
     # ``STEP_VERDICTS`` says which steps are possible in which state, and ``time_is_up`` is the step of expiring.
@@ -95,7 +99,7 @@ async def _describe_registration(context: AnyContext, row: Row, *, is_for_admini
         missing=[requirement.text for requirement in unmet],
         needs=[Need(field=requirement.field, code=requirement.code, text=requirement.text) for requirement in unmet],
         warnings=warnings,
-        listed_by=listing_agencies,
+        listed_by=other_agencies,
         trained=await agencies.is_trained(tx, registration_id) if role.training else None,
         decided_by=row["decided_by"] if is_for_administrator else None,
         expires_on=compute_registration_expiry(application.state_since, context.policy) if can_expire else None,

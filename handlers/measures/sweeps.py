@@ -2,6 +2,9 @@
 
 A job is an async generator that yields after each piece of work. It reads through ``context.tx``, and ``change`` runs a
 function in a write transaction.
+
+A job that ``is_for_staff`` serves the program's staff, who get its emails even before the program goes live. One that
+``waits_for_reports`` is due only after the pharmacy submissions that arrived before its time have been processed.
 """
 
 from __future__ import annotations
@@ -35,6 +38,7 @@ async def quarter_figures(context: Context) -> AsyncIterator[None]:
     if quarter is None:
         return
     try:
+        # ``publish`` only formats the statistics, and hides the small counts.
         published = publish(await _measure_quarter(context, quarter), context.now)
     except NotMeasurable as error:
         if error.code == "not_ready":  # this is temporary, and the earlier statistics stay in the meantime
@@ -89,12 +93,12 @@ async def prescriber_figures(context: Context) -> AsyncIterator[None]:
         for recipient in page
         if recipient.account_id in by_account
     ]
-    # ``may_lack_reviews`` is set if imported prescriptions count, whose reviews may be in the previous system.
     period = f"{quarter.first_on:%B} to {quarter.last_on:%B %Y}"
     for recipient, template_context in compare_with_peers(prescribers):
         context.notify(
             "review.quarter_figures",
             recipient.email,
+            # ``may_lack_reviews`` is set if imported prescriptions count, whose reviews may be in the previous system.
             template_context | {"period": period, "caveat": _CAVEAT if statistics.may_lack_reviews else None},
             occasion=f"{recipient.account_id}:{quarter}",  # the deduplication key
             is_per_address=False,  # A changed email address does not get a second copy.

@@ -58,6 +58,7 @@ async def merged(context: HandlerContext[PatientMerged]) -> Done:
         target_id
     }
     keys_by_source = await patients.load_keys(context.tx, source_ids)
+    # Each move is a patient key, with the ID of the patient that it leaves.
     moves = [(key, source_id) for source_id, keys in keys_by_source.items() for key in keys]
     if not moves:
         return Done({"patient_id": target_id, "merged": 0})
@@ -170,10 +171,10 @@ async def told_apart(context: HandlerContext[PatientToldApart]) -> Done:
     # This returns False if the key is already separated.
     if not await patients.split_key(context.tx, key, _build_decision(context)):
         raise Refuse("told_apart", "The records under this patient ID have already been separated.", field="patient_id")
-    await _queue_recount(context, key, "told_apart")
+    await _queue_recount(context, key, mix_up_state="told_apart")
     # The lookup says which of the separated people each record now belongs to.
     lookup = await load_patient_lookup(context.tx, [key])
-    records = await treatments.load_patient_records(context.tx, {key: 0})  # Starting from 0 selects all of them.
+    records = await treatments.load_patient_records(context.tx, {key: 0})  # Starting from month 0 selects them all.
     owners = {lookup.owner_of(record) for record in records}
     patient_ids: list[JsonValue] = [*sorted(owner for owner in owners if owner)]
     return Done({"patient_ids": patient_ids})
@@ -186,14 +187,17 @@ async def rejoined(context: HandlerContext[PatientRejoined]) -> Done:
     await _check_not_merged(context, context.message)
     if not await patients.rejoin(context.tx, key, _build_decision(context)):
         raise Refuse("not_told_apart", "The records under this patient ID have not been separated.", field="patient_id")
-    await _queue_recount(context, key, "declined")
+    await _queue_recount(context, key, mix_up_state="declined")
     return Done({"patient_id": key})
 
 
-async def _queue_recount(context: HandlerContext[Any], key: str, state: State) -> None:
-    """Count the records of a key again, and compare its persons with others again."""
+async def _queue_recount(context: HandlerContext[Any], key: str, mix_up_state: State) -> None:
+    """Count the records of a key again, and compare its persons with others again.
+
+    The open proposals about the key end, and its possible mix-up, if it has one, gets ``mix_up_state``.
+    """
     await treatments.mark_for_recount(context.tx, [key])
-    await proposals.end_key_proposals(context.tx, key, state, _build_decision(context))
+    await proposals.end_key_proposals(context.tx, key, mix_up_state, _build_decision(context))
     await identities.compare_again(context.tx, key)
 
 

@@ -158,6 +158,7 @@ def plan_writes(result: Comparison, *, now: datetime) -> Iterator[Callable[[Tran
     pending = [*merge_proposals, *split_proposals]
     for start in range(0, len(pending), _PROPOSALS_MAX):
         yield partial(_store_proposals, batch=pending[start : start + _PROPOSALS_MAX], scores=result.bits, now=now)
+    # These are the names, streets and phones that must still be added to the frequency counts.
     uncounted = sorted(result.noticed.uncounted.items())
     for start in range(0, len(uncounted), _VALUES_MAX):
         yield partial(value_counts.add, uncounted=dict(uncounted[start : start + _VALUES_MAX]))
@@ -177,6 +178,7 @@ async def _store_proposals(
 
 
 async def _store_progress(tx: Transaction, result: Comparison) -> None:
+    # ``clues`` are the blocking keys that are not stored yet.
     await blocking_keys.add_blocking_keys(tx, result.noticed.clues)
     await identities.mark_compared(tx, result.sounds)
     await spans.save_position(tx, "proposals", result.end or Position(result.upto + 1))
@@ -233,6 +235,7 @@ async def _select_probable_pairs(
 
 
 def _describe_evidence(verdict: ComparisonResult) -> set[str]:
+    # ``agrees`` names the fields that are equal, and ``resembles`` those that are only similar.
     same = {f"same {field_name}" for field_name in verdict.agrees if field_name in _EVIDENCE}
     return same | {f"similar {field_name}" for field_name in verdict.resembles}
 

@@ -147,7 +147,7 @@ async def _store_request(context: Context, account: Account, request: ChangeRequ
         context,
         account.account_id,
         change_type="change_asked",
-        ground="reported",
+        ground="reported",  # The reason code of a change that the user reported.
         actor="user",
         reason=describe_request(request),
     )
@@ -188,6 +188,7 @@ async def as_registration(context: Context, account: Account, request: ChangeReq
     if request.form is not None:
         role = request.value if request.what == "role" else registration.role
         return replace(registration, role=role, applicant=request.form)
+    # The copy keeps only the name, the birth date and the requested number, so that no other value can fail a check.
     return copy_with_only_values(registration, {"dea_number": request.value} if request.what == "dea_number" else {})
 
 
@@ -200,7 +201,8 @@ async def list_request_requirements(
     if request.what != "role":
         return ()
     role = context.programme.roles.named(request.value)
-    if context.programme.roles.named(account.role).documents:  # they were accepted, perhaps in an earlier system
+    # A role's ``documents`` says that it requires identity documents. If the current role did too, they are not needed again.
+    if context.programme.roles.named(account.role).documents:
         role = role.model_copy(update={"documents": False})
     progress = await load_progress(context.tx, await as_registration(context, account, request))
     # An existing user's address is already verified, and questions belong to the original registration.
@@ -227,6 +229,7 @@ async def may_approve(context: Context, administrator: str, request: ChangeReque
     """
     if await is_same_person(context, administrator, account_id=request.account_id, account_email=None):
         return False
+    # Two administrators are independent if no single person can act with both of their addresses.
     return request.started_by is None or await are_independent(context, request.started_by, administrator)
 
 

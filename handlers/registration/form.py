@@ -174,6 +174,7 @@ async def find_form_warnings(context: Context, registration: Registration) -> As
     form = registration.applicant
     for name, text in find_impossible_values(form, context.today):
         yield FormWarning(field=name, code="not_valid", text=f"This value {text}.")
+    # ``identity.is_same`` tells whether another holder appears to be this same person.
     identity = PersonDetails(name=registration.name, email=registration.email, born_on=form.date_of_birth)
     for name, number in numbers.list_personal_numbers(form).items():
         for other in await numbers.find_holders(context.tx, number):

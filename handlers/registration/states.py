@@ -30,6 +30,8 @@ WAITS_ON_PROGRAMME: frozenset[Pending] = frozenset({"authorisation", "administra
 
 PENDING_STATES = frozenset(get_args(Pending))
 _STATES = cast("tuple[State, ...]", (*get_args(Pending), *get_args(Closed)))
+# "nothing_wanted" means that no question is open, and "not_ready" that an earlier requirement is unmet. "in_time" means that
+# the registration cannot expire, because it waits for the program's staff.
 _VERDICT_BY_SYMBOL: Mapping[str, Verdict] = {
     "+": "possible", "v": "already_verified", "?": "nothing_wanted", "!": "not_ready", "x": "not_pending", "-": "in_time",
 }  # fmt: skip
@@ -127,6 +129,7 @@ class Requirement:
 
 def compute_registration_expiry(state_since: datetime, policy: Policy) -> date:
     """Return the day on which a registration expires if its state stays the same (rule 12)."""
+    # ``first_day`` is the cutover from a previous system. No deadline runs before it.
     return max(policy.local_date(state_since), policy.first_day) + timedelta(days=policy.registration_expiry_days)
 
 

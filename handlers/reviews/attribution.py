@@ -40,7 +40,7 @@ class ReportedPrescriber(NamedTuple):
 
 
 def read_prescriber(original: Original) -> ReportedPrescriber:
-    """Return the prescriber in the fields of a record."""
+    """Return the prescriber in a record. ``original`` returns a submitted field by its code in the ASAP reporting format."""
     return ReportedPrescriber(npi=original("PRE01"), last_name=original("PRE05"), first_name=original("PRE06"))
 
 
@@ -70,6 +70,7 @@ async def attribute_rows(
     tx: Transaction, records: Sequence[PatientRecord], rows: Sequence[Row]
 ) -> Sequence[PatientRecord]:
     """Return the records of these rows like ``attribute_records``, also if the projection has not read them yet."""
+    # Only a record with both a DEA number and an NPI can link the two.
     pairs = {pair for pair in map(read_number_pair, rows) if all(pair)}
     matches = await prescriber_numbers.load_npi_matches(tx, {record.prescriber for record in records})
     if pairs:

@@ -1,7 +1,9 @@
 """Decide on which days a patient uses each supply, so that an early refill does not look like a double dose (rule 93).
 
-A supply is one fill together with the days that it covers. A fill that arrives while an earlier supply of the same medicine
-is still running is treated in one of three ways:
+A supply is one fill together with the days that it covers. Its ``days_supply`` is the duration that the pharmacy reported, or
+0 if unknown. Its ``days`` is the duration that is believed, before any cut: the same, or 30 if that is implausibly long.
+
+A fill that arrives while an earlier supply of the same medicine is still running is treated in one of three ways:
 
 1. An ordinary refill has the same prescriber and strength, and arrives in the last quarter of the earlier supply. It is
    deferred: it starts on the day after that supply ends.
@@ -138,7 +140,7 @@ class _RunningSupplies:
 class _Timeline:
     """Place the supplies of one patient on their days. The supplies must be in the order received.
 
-    A supply's ``same_medicine`` is its ingredient, form and release. Its ``same_drug`` adds the prescriber and strength.
+    A supply's ``medicine_key`` is its ingredient, form and release. Its ``same_drug`` adds the prescriber and strength.
     """
 
     def __init__(self, supplies: Sequence[Supply]) -> None:
@@ -187,6 +189,7 @@ class _Timeline:
             _append_to_chain(first_to_end, link, self._count_gained_days(first_to_end, link))
         elif continued := self._find_continued_supply(with_same_medicine.list_running(fill.received_on), link):
             _place_continuation(continued, link, self._count_gained_days(continued, link))
+        # A fill that was received on the same day as the earlier one is not marked as early.
         elif refillable and last_to_end.supply.received_on < fill.received_on:
             days_left = _days_left(last_to_end.supply, fill.received_on)
             link.supply = _place_overlap(last_to_end.supply, fill, days_left)
@@ -281,6 +284,7 @@ def _append_to_chain(earlier: _Link, link: _Link, gained_days: int) -> None:
 
     ``Supply.placed`` returns a copy that is used on other days. Its ``days_cut`` shortens the supply. ``days_early`` and
     ``days_saved`` tell the reader of a report what was left of the previous supply, and of all earlier supplies together.
+    ``days_early`` is None for a fill that does not count as early, so that the report shows no early refill.
     """
     previous = earlier.supply
     fill = link.supply
@@ -306,6 +310,8 @@ def _append_to_chain(earlier: _Link, link: _Link, gained_days: int) -> None:
         )
     else:
         excess_days = days_left - previous.days // WAITING_SHARE
+        # The cut removes the saved days beyond a quarter of a supply. A fill loses no more days than it was itself early, and
+        # keeps at least one.
         days_cut = max(min(excess_days, days_early, fill.days - 1), 0)
         link.supply = fill.placed(
             starts_on=previous.ends_on + DAY, days_early=days_early or None, days_cut=days_cut, days_saved=days_left

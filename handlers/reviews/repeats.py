@@ -38,7 +38,7 @@ def flag_repeats(supplies: list[Supply]) -> list[Supply]:
     """
     keys = [supply.key for supply in supplies]
     fill_numbers = {(prescription_number, fill_number) for _, prescription_number, _, fill_number, _, _ in keys}
-    if len(fill_numbers) == len(supplies):
+    if len(fill_numbers) == len(supplies):  # No prescription and fill number occurs twice, so there are no duplicates.
         return supplies
     # This has the records of each fill that a pharmacy revised, oldest first.
     revised_fills = find_revised_fills(supplies)
@@ -74,7 +74,7 @@ def _group_alike(
         newest = newest_by_key.get(supply.key, supply)
         _, prescription_number, _, fill_number, _, partial_fill = newest.key
         if not partial_fill:
-            # ``same_medicine`` is the ingredient, form and release.
+            # ``medicine_key`` is the ingredient, form and release.
             groups[prescription_number, fill_number, newest.prescriber, newest.medicine_key].append(index)
         elif supply.key in newest_by_key:
             groups[newest.key].append(index)
@@ -103,6 +103,8 @@ def _split_into_fills(alike: Sequence[Supply]) -> Sequence[Sequence[Supply]]:
         current_fill = fills[-1]
         first_record = current_fill[0]
         interval_days = (record.received_on - first_record.received_on).days
+        # A record begins a new fill if it comes when a refill is due or a week later, whichever is sooner, but not on the same
+        # day.
         new_fill_after_days = max(min(first_record.days * _DUE_SHARE, _REUSE_DAYS_MIN), 1)
         if interval_days >= new_fill_after_days:
             fills.append([record])

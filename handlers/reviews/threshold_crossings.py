@@ -131,6 +131,7 @@ async def find_crossings_with_evidence(
     groups = await _group_fills(tx, fills)
     groups = await _separate_shared_numbers(tx, groups)
     groups = [_drop_superseded(group) for group in groups]
+    # This is the threshold for the daily dose. Without one, the site sends no dose alerts.
     if policy.alert_daily_mme:
         # A group with questionable fills is counted a second time, at the higher dose.
         worst_cases = [_build_worst_case(group) for group in groups]
@@ -177,6 +178,7 @@ async def _load_fills(
     # This gives all records of one prescriber's account the same prescriber number.
     for record in await attribute_records(tx, records):
         patient_id = lookup.owner_of(record)
+        # ``may_count`` rules out a record whose supply and alert window both end before the patient's first day.
         if patient_id is not None and may_count(record, first_days[patient_id], window_days):
             relevant[record.key] = (patient_id, record)
 
@@ -189,7 +191,7 @@ async def _load_fills(
         row = original_rows.get(key)
         if row is None:
             continue
-        reported_at = row["said_at"]
+        reported_at = row["said_at"]  # When the sender created the transaction. It also shows whether it was an import.
         # This returns None for a record that alerts ignore, such as an animal's.
         supply = build_alert_supply(record, row, drug_table, time_zone, reported_at=reported_at)
         if supply is None:
@@ -321,10 +323,13 @@ def _is_repetition(alert: _GroupAlert, earlier: Risk) -> bool:
         return False
     if not is_short_gap(earlier.last_on, date.fromisoformat(alert.crossing.raised_on)):
         return False
+    # An alert is news if the risk has become certain, or if the daily dose (in tenths of an MME) has risen by half.
     return not is_news(alert.risk, notified_mme_tenths=earlier.mme_tenths, was_certain=earlier.is_certain)
 
 
 def _extend_risk(risk: Risk, repetition: Risk) -> Risk:
+    # ``last_on`` is the last day at the threshold, and ``continued_on`` the last day on which a fill began to count.
+    # ``new_fill_on`` is the same for fills that were neither imported nor received before the last upgrade.
     new_fill_days = [day for day in (risk.new_fill_on, repetition.new_fill_on) if day is not None]
     return replace(
         risk,
@@ -336,7 +341,11 @@ def _extend_risk(risk: Risk, repetition: Risk) -> Risk:
 
 
 def _build_basis(alert: _GroupAlert) -> AlertEvidence:
-    """Return the evidence for an alert. Its ``fills`` says whether they are new, from before the last upgrade, or both."""
+    """Return the evidence for an alert.
+
+    Its ``fills`` is "new", "earlier" if the alert was raised only by imported fills or those from before the last upgrade, or
+    "continued" if a new fill has since joined those.
+    """
     basis = AlertEvidence(
         is_doubtful=alert.group.is_doubtful, fills="new", has_doubted_fill=alert.group.has_doubted_fill, risk=alert.risk
     )

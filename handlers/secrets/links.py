@@ -34,6 +34,7 @@ def new_link(vault: Vault, page: str, link_id: str = "") -> Link:
     """Make a link to a page of the portal. The secret is in the fragment of the address, which no server logs."""
     link_id = link_id or secrets.token_hex(12)
     secret = secrets.token_urlsafe(_SECRET_BYTES)
+    # The prefix ``LINK_MARK`` keeps anyone from replaying this encrypted value as the secret in a message.
     sealed = vault.sealing_key.encrypt(LINK_MARK + secret)
     return Link(link_id, {"path": f"{page}/{link_id}", "sealed": sealed}, hash_link_secret(secret))
 

@@ -61,6 +61,7 @@ _ACCOUNT_COLUMNS: Final = (
 )
 """The columns of an account that take precedence over its registration form."""
 _NO_EXEMPTION: Final = ("", "", "")
+"""An exemption's reason, first day and last day, all empty."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -119,6 +120,7 @@ async def _export_licenses(_: Transaction, rows: Sequence[Row], __: Policy) -> L
             npi=row["npi"],
             status=row["status"],
             expires_on=_format_end_date(row["lapses_on"]),
+            # ``UNDATED`` is the placeholder time of an imported row that had none.
             as_of="" if parse_timestamp(row["as_of"]) == UNDATED else row["as_of"],
         )
         for row in rows
@@ -261,6 +263,7 @@ TABLES: Mapping[str, Table] = MappingProxyType(
             [exports.MERGES],
             _export_merges,
         ),
+        # A lookup is a patient report that was released to a user, or a recorded query about a patient.
         "lookups": Table(
             [*_LOOKUP_COLUMNS, *_list_patient_headings("patient")], [exports.RELEASES, exports.QUERIES], _export_lookups
         ),

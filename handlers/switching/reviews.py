@@ -71,6 +71,7 @@ async def _find_prescriber_id(context: AnyContext, row: ImportedReview) -> str:
     """Return the account for which a review counts: the reviewer's own, or the supervisor's if the reviewer is a delegate."""
     role = await load_account_role(context, row.reviewer, field="reviewer")
     if not role.is_delegate:
+        # "yes" means that the role looks up patients in its own right, and not only for a supervisor, a case or the registry.
         if role.queries != "yes":
             raise RowRefused("reviewer", "has a role that does not perform PMP reviews")
         if row.on_behalf_of not in (None, row.reviewer):

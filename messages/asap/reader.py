@@ -37,7 +37,9 @@ class FileReader:
         self.header: Header | None = None
         self.content_digest = ""  # Recognizes a file that is sent again.
         if len(body) > rules.body_bytes_max:
-            too_large = Finding("F15", field="", expected=f"{rules.body_bytes_max} bytes")
+            too_large = Finding(
+                "F15", field="", expected=f"{rules.body_bytes_max} bytes"
+            )  # It concerns no single field.
             self._ledger.note(too_large, line=0)  # Line 0 means the whole file.
             return
         frame = _unpack_and_open(body, rules)
@@ -121,6 +123,7 @@ def _unpack_and_open(body: bytes, rules: CheckRules) -> Frame | Finding:
         unpacked = unpack_single_file(body, ArchiveLimits(rules.body_bytes_max))
         return open_frame(convert_utf16_to_utf8(unpacked))
     except Malformed as error:
+        # This check fails a file that cannot be unpacked or decoded. Its message quotes ``found`` as the reason.
         return Finding("F01.packed", field="", found=error.text.removesuffix("."))
 
 

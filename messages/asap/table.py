@@ -46,7 +46,7 @@ def get_segment_fields(version: str) -> Mapping[str, tuple[Field, ...]]:
 def get_field(field_name: str) -> Field | None:
     """Return a field by its ID, such as ``PAT07``. The definition in 4.2B is preferred."""
     for version in ("4.2B", "5.0", "4.2A", "4.2"):
-        for field in get_segment_fields(version).get(field_name[:-2], ()):
+        for field in get_segment_fields(version).get(field_name[:-2], ()):  # "PAT07" is in the segment "PAT".
             if field.name == field_name:
                 return field
     return None

@@ -36,7 +36,10 @@ class FailedFile:
     transaction_control: str
     """The sender's number for the transaction (from the file's header), or an empty text if it could not be read."""
     number: str
-    """The pharmacy's number. It is empty if the file names no pharmacy for which the sender may report."""
+    """The pharmacy's DEA number or, without one, its NPI or its pharmacy ID (NCPDP number).
+
+    It is empty if the file names no pharmacy for which the sender may report.
+    """
     reported_on: date
     """The day on which the file first failed."""
     checks: str
@@ -58,7 +61,10 @@ async def insert(
     file_digest: str,
     awaited_records: Collection[AwaitedRecord],
 ) -> None:
-    """Open an error for the pharmacy with this number in the failed file that message ``seq`` contained."""
+    """Open an error for the pharmacy with this number in the failed file that message ``seq`` contained.
+
+    ``FailedFile`` describes the other arguments.
+    """
     await tx.run(
         "failed_files.insert",
         seq=seq,

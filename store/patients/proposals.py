@@ -86,6 +86,7 @@ async def propose_match(
     stored_evidence = {item for proposal in existing for item in proposal.evidence}
     new_evidence = set(evidence) - stored_evidence
     stored_text = existing[0].text if existing else ""
+    # An empty text is never new, because every string contains it.
     has_new_text = text not in stored_text
     if not new_evidence and not has_new_text:
         return
@@ -107,6 +108,7 @@ async def propose_match(
         found_at=format_db_timestamp(now),
     )
     if bits is not None:
+        # A new proposal takes this weight in any case. An existing one takes it only if it is higher.
         await tx.run("proposals.weigh", patient_id=first_id, other_id=second_id, bits=bits, is_first=int(not existing))
 
 

@@ -36,6 +36,7 @@ class RecoveryFinding:
 
 async def head(tx: Transaction, *, lock: bool = False) -> JournalHead:
     """Return the newest change record. A backup of release 0.1.0 has none."""
+    # Such a backup lacks the table itself, so a plain read looks for the table first.
     if not lock and await tx.row("age.has_table", name="journal_head") is None:
         return JournalHead()
     (row,) = await tx.rows("journal.lock_head" if lock else "journal.head")

@@ -12,6 +12,7 @@ from typing import Literal, NamedTuple
 from store.contract import Transaction, Value
 
 _Job = Literal["proposals", "patient_keys"]
+"""The search for duplicate patients, and the job that updates the patient keys of stored records."""
 
 
 class Position(NamedTuple):

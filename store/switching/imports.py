@@ -57,7 +57,7 @@ class FillVersion:
 
 
 async def load_fill_versions(tx: Transaction, content: Content) -> list[FillVersion]:
-    """Return all versions of the stored fill that has the same record key, beginning with the current one."""
+    """Return all versions of the stored fill that has the key of the record ``content``, beginning with the current one."""
     rows = await tx.rows("dispensations.said", **build_key_parameters(content))
     return [build_from_row(FillVersion, row) for row in rows]
 

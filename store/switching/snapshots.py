@@ -46,6 +46,7 @@ async def compare_extract(tx: Transaction, request: ImportComparison, *, seq: in
 
     Active fills that only older extracts contained are the missing ones. ``seq`` is the request's own message.
     """
+    # Only messages before ``before_seq`` are compared. By default, those are all messages before this request.
     page = await _find_page(tx, request.after_seq, request.before_seq or seq)
     rows = await tx.rows(
         "snapshots.imported",
@@ -75,6 +76,7 @@ async def compare_extract(tx: Transaction, request: ImportComparison, *, seq: in
 
 def _classify_age(row: Row, extract: MessageStamp, batch_seqs: set[int]) -> str:
     """Return whether the last extract that contained some fills is the ``same`` as this one, ``older`` or ``newer``."""
+    # A fill is stamped by the message that stored it (``said_at``), and again by the last one that repeated it unchanged.
     stored_by = MessageStamp(row["said_at"], row["seq"])
     repeated_by = MessageStamp(row["confirmed_at"], row["confirmed_seq"])
     last_message = max(stored_by, repeated_by)

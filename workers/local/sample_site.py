@@ -109,11 +109,12 @@ def sample_user_address(name: str) -> str:
 
 async def is_new_store(store: Store) -> bool:
     """Return whether no site has ever run on this store. Any other may have real patients."""
+    # Each local site gets the test account, unless it was started with ``--no-samples``.
     has_test_account = await store.read(lambda tx: accounts.get(tx, TEST_ACCOUNT)) is not None
     if has_test_account or await is_without_samples(store):
         return False
     newest_message = await store.read(projection_progress.horizon)
-    return not newest_message.seq
+    return not newest_message.seq  # The sequence number is 0 until the first message arrives.
 
 
 async def add_sample_users(store: Store, programme: Programme, now: datetime, file: Path) -> None:
@@ -146,7 +147,8 @@ def allow_unregistered_pharmacies(policy: Policy) -> Policy:
     # The site has decided if it defers the records of unknown pharmacies, or has set the severity of the check.
     if policy.unknown_dispenser_holds or "R21" in policy.check_severities:
         return policy
-    # R21 is the validation check that a record's dispenser is registered.
+    # R21 is the validation check that a record's dispenser is registered. R21.numbers checks that its DEA, NPI and other
+    # numbers match the register, and keeps its usual severity.
     severities = {"R21": "off", "R21.numbers": "warning"} | policy.check_severities
     return policy.model_copy(update={"check_severities": severities})
 

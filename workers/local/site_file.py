@@ -30,7 +30,10 @@ _HEADER = """\
 
 
 def with_running_site_settings(settings: Settings, local: Path = LOCAL, *, is_portal: bool = False) -> Settings:
-    """Return the settings for a command that runs beside ``pmp up``. Missing values come from its files."""
+    """Return the settings for a command that runs beside ``pmp up``. Missing values come from its files.
+
+    With ``is_portal``, the command connects to RabbitMQ as the portal's own user.
+    """
     updates: dict[str, object] = {}
     if not settings.amqp_url.get_secret_value() and (local / SITE_FILE).is_file():
         variables = _read_variables(local / SITE_FILE)
@@ -46,6 +49,7 @@ def with_running_site_settings(settings: Settings, local: Path = LOCAL, *, is_po
             updates = {}
     if not settings.sealing_keys and (local / SEALING_KEY).is_file():
         updates["sealing_keys"] = {KEY_ID: SecretStr(read_sealing_key(local / SEALING_KEY))}
+    # ``with_store_keys`` adds the folder's audit and report keys.
     return with_store_keys(settings, local).model_copy(update=updates)
 
 
@@ -71,7 +75,11 @@ def write_site_file(
     logins: Mapping[str, str] | None = None,
     has_test_account: bool = True,
 ) -> Iterator[Path]:
-    """Write the file while the site runs. Each line is ``NAME=value``, so that every shell and language can read it."""
+    """Write the file while the site runs. Each line is ``NAME=value``, so that every shell and language can read it.
+
+    ``public_key`` is the ID and the public half of the sealing key. ``portal_login`` is the portal's own AMQP URL, and
+    ``logins`` has the password of each sample user.
+    """
     url = site.amqp_url.get_secret_value()
     login = urlsplit(url)
     key_id, key_base64 = public_key

@@ -200,6 +200,7 @@ class ChangeRecordWriter(Journal):
         try:
             head = await self.store.read(journal.head)
             is_capturing_changes = bool(head.format)
+            # Sending an empty box publishes nothing. It only asks whether the stream exists.
             has_journal = is_capturing_changes or await self.send(b"")
         except BrokerAway:  # no rows are captured yet, so nothing needs to wait for the answer
             return
@@ -275,6 +276,7 @@ class ChangeRecordWriter(Journal):
             await changes.stop_capturing(tx)
             await journal.delete_records(tx, head.note_no)
             await journal.move_head(tx, replace(head, note_id="", format=0))
+            # From now on, only a backup that already contains the next record can be recovered.
             await coverage.record_loss(tx, head.note_no + 1)
 
         log.error("journal_without_notes", reason="the journal was deleted")

@@ -17,6 +17,7 @@ _FIRST_REST_SHARE = 0.7
 """The first rest is this share of the last wait. A server with a rate limit makes us wait about as long each time."""
 _HISTORY_DURATION = timedelta(minutes=2)
 _ROUNDS_BEFORE_ONE_MORE = 3
+"""While the window grows slowly, it gains one send after this many full windows of accepted emails."""
 _GOLDEN_RATIO_FRACTION = 0.6180339887498949
 
 

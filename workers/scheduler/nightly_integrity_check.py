@@ -112,6 +112,7 @@ class NightlyIntegrityCheck:
     async def _is_due(self, tx: Transaction) -> bool:
         now = self.clock()
         last = await integrity_checks.last(tx, now)
+        # ``last`` is None only while no message has arrived, and then there is nothing to check.
         return last is not None and last.ended_at < self._latest_scheduled_time(now)
 
     def _latest_scheduled_time(self, now: datetime) -> datetime:

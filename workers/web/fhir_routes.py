@@ -113,6 +113,7 @@ async def _answer_history_request(
         return _fhir_response(outcome)
     if reply.report and policy:
         reply = reply.model_copy(update={"report": with_time_zone(reply.report, policy.zone)})
+    # ``link`` is the request's page in the portal. ``lists_persons`` says that the client can show a list of possible patients.
     link = page_url("request", reference=reply.request_id) if page_url else ""
     return _fhir_response(
         build_parameters_response(reply, _base_url(request), lists_persons=query.lists_persons, link=link)
@@ -142,6 +143,7 @@ def explain_rejection(rejection: NotAnswered) -> Json:
     outcome = (rejection.answer.result or {}).get("outcome")
     if rejection.answer.status == "failed" and rejection.code != "not_authorised":
         return build_outcome_response("error", "The question could not be answered. Ask the program office.")
+    # A rejection without an outcome, or one about a patient field, means that the request itself is invalid.
     if outcome is None or (rejection.field or "").startswith("patient."):
         raise rejection
     return build_outcome_response(_TEMPORARY_OUTCOMES.get(rejection.code, str(outcome)), rejection.text)

@@ -109,6 +109,7 @@ class HttpApi:
         # ``posted`` holds the request with any plaintext passwords. Its methods return an envelope with them sealed
         # (encrypted).
         if "check" in request.query_params:
+            # Validation needs no login and publishes nothing, so the sender and the key are placeholders.
             posted = await self._read_request(request, model, sender="", key="check", bytes_max=_CHECK_BYTES_MAX)
             async with self._check_slots:
                 return JSONResponse(await asyncio.to_thread(self._validate, posted.seal_for_validation()))
@@ -164,7 +165,7 @@ class HttpApi:
     ) -> RequestSecrets:
         """Read the request into an envelope. It may have plaintext passwords, because the connection is encrypted or local."""
         content_type = request.headers.get("content-type", "")
-        if content_type.lower().startswith(BYTES):
+        if content_type.lower().startswith(BYTES):  # The generic binary type stands for any content type.
             content_type = model.content_type
         envelope = Envelope(
             message_id=key,

@@ -81,6 +81,8 @@ def openapi() -> Document:
 
 def _portal_pages() -> Document:
     """Describe the pages that emails link to. A portal must serve those with a path."""
+    # ``PAGES`` has the address of each page. ``SECRET_PAGES`` has those whose link carries a secret, each with the kind of
+    # message in which the portal sends that secret back.
     secrets = {name: {"secret_in_fragment_for": kind} for name, kind in SECRET_PAGES.items()}
     return {name: {"address": address, **secrets.get(name, {})} for name, address in PAGES.items()}
 
@@ -127,6 +129,7 @@ def sealed_content(model: type[Message]) -> type[BaseModel] | None:
     """Return the type of what is encrypted in the answers to a kind, or None if they are not encrypted."""
     if "answer_key" not in model.model_fields:
         return None
+    # A kind's family is the part before the dot. Without a declared type, the reply is a list's page or a patient history.
     return model.returns or (ListPage if model.family == "list" else HistoryAnswer)
 
 

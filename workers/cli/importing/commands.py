@@ -171,6 +171,7 @@ async def invite(
 
 async def _invite_in_steps(publisher: Publisher, per_day: int, timeout_seconds: float) -> PlannedInvitations:
     """Queue the imported users, then send today's invitations in steps, so that each database transaction stays short."""
+    # The step "line_up" fills the queue. Each step "send" then invites some users, until it reports that it sent none.
     await send_import_message(publisher, ImportInvitations(per_day=per_day, step="line_up"), timeout_seconds)
     sent = 0
     while True:

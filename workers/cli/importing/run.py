@@ -209,7 +209,7 @@ def _choose_repair_advice(job: ImportJob) -> str:
 
 
 def _print_dry_run_counts(job: ImportJob) -> None:
-    counts = job.counts
+    counts = job.counts  # In a dry run, ``stored`` counts the rows that passed validation.
     warned_count = job.profile.warned_rows
     accepted = f"{counts.stored - warned_count:,} valid"
     if warned_count:

@@ -50,7 +50,8 @@ app = App(name="submissions", help="List pharmacy submissions, and view their fi
 Outcome = Literal["any", "accepted", "partly_accepted", "refused"]
 Verdict = Literal["any", "accepted", "partly_accepted", "refused", "failed", "zero_report", "test", "void"]
 Number = Annotated[int, Parameter(help="The number from `pmp submissions list`.", validator=POSITIVE)]
-_FIELDS = (
+# These are the keys of a submission in the ``--json`` output. `pmp submissions show` also prints them as text.
+_JSON_FIELDS = (
     "no sender transaction_control status verdict version file_name body_bytes received_at seq open_errors".split()
 )
 _TEST_COUNT_TITLES = {
@@ -75,6 +76,7 @@ async def list_(
     json: AsJson = False,
 ) -> None:
     """List submissions, newest first, with the number of records that still need to be corrected."""
+    # ``choice_to_filter`` turns "any" into an empty filter, which matches every submission.
     filters = {"sender": sender, "status": choice_to_filter(status), "verdict": choice_to_filter(verdict)}
     async with open_existing_store(load_site_settings()) as store:
         rows = await store.read(lambda tx: submissions.load_page(tx, **filters, before=before, limit=most))
@@ -91,7 +93,7 @@ async def list_(
             "file": "file_name",
         },
         json=json,
-        fields=_FIELDS,
+        fields=_JSON_FIELDS,
         next_steps=["Run `pmp submissions report NO` to see a submission's errors and warnings"],
     )
 
@@ -102,7 +104,7 @@ async def show(no: Number, /, *, json: AsJson = False) -> None:
     row = await _load_submission(no)
     report = jsonlib.loads(row["report"])
     pharmacies = report["pharmacies"]
-    details = {name: row[name] for name in (*_FIELDS, "created_at")}
+    details = {name: row[name] for name in (*_JSON_FIELDS, "created_at")}
     if json:
         print_json(details | {"pharmacies": pharmacies})
         return

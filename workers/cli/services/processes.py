@@ -176,7 +176,7 @@ async def _run_projection(projection: TreatmentsProjection, store: Store, bar: P
         if not await projection.run_once():
             await asyncio.sleep(_POLL_SECONDS)
         percent = (await store.read(projection_progress.progress)).rebuild_percent
-        bar.move_to(100 if percent is None else percent)
+        bar.move_to(100 if percent is None else percent)  # It is None when no rebuild is in progress.
 
 
 async def sweep(

@@ -93,6 +93,7 @@ class Failure(Exception):
         self.code = code
         self.detail = detail
         self.title = NOT_SEARCHED
+        # Any other code is a rejection by the back end. ``_convert_to_failure`` fills in its text.
         self.status, self.text = _REASONS.get(code, (403, ""))
 
 

@@ -40,10 +40,12 @@ async def broker_page(context: ConsoleContext) -> Response:
         title = "RabbitMQ is unavailable" if url else "RabbitMQ is not configured"
 
     # A paused component that is neither a relay nor a scheduled job is a queue. It can be resumed while RabbitMQ is down.
+    # ``RELAYS`` has the sending services that can be paused, and ``sweeps()`` has the scheduled jobs, both by name.
     paused_queues = set(pauses_by_component) - RELAYS.keys() - sweeps().keys()
     queue_names = sorted({queue.name for queue in queues} | paused_queues)
     last_check = context.site.examined  # The result of the last `check_broker`, or None.
     problems = [finding for finding in last_check.findings if finding.severity != "good"] if last_check else []
+    # ``remedy`` is the advice to run `pmp topology declare` if a problem calls for that, and is otherwise empty.
     advice = remedy(problems).removeprefix("→ ").replace("`", "")  # Remove the formatting for terminals.
     return await context.page(
         "broker",

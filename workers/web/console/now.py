@@ -50,7 +50,7 @@ async def now_page(context: ConsoleContext) -> Response:
     snapshot = await context.site.snapshots.latest()
     alerts = snapshot.needs
     status = snapshot.status
-    traffic = status.passed
+    traffic = status.passed  # The message counts of the last 24 hours, in five-minute slots.
     recent_processes = [
         process for process in status.processes if status.seen_at - process.seen_at < timedelta(hours=1)
     ]
@@ -59,7 +59,7 @@ async def now_page(context: ConsoleContext) -> Response:
         _format_title(len(alerts)),
         needs=alerts,
         goes_to=_alert_button,
-        checks=len(HELP),
+        checks=len(HELP),  # Each type of alert has one help text, so this is the number of conditions that are checked.
         overview=status,
         passed=sum_by_outcome(traffic),
         backlog_address=backlog_url,

@@ -27,7 +27,7 @@ _STATES: Mapping[str, tuple[str, str]] = {
     "dead": ("act", "■ Failed"),
     "discarded": ("look", "▲ Discarded"),
 }
-"""The CSS class and the label of each message state."""
+"""The CSS class and the label of each message state. The class "look" is a warning, and "act" is an error."""
 
 
 class SafeText(str):

@@ -2,6 +2,8 @@
 
 ``form.send`` returns the back end's reply if the form was posted and took effect, and otherwise None. A field with
 ``is_sent=False`` stays out of the message. ``agency.agency`` is an agency's name.
+
+The arguments of ``@page`` after the path say who may open it: "administer" is the administrators' permission.
 """
 
 from __future__ import annotations
@@ -130,6 +132,7 @@ async def _record_list(context: RequestContext, current_agency: ListedAgency | N
             Text("official_title", "Official's title"),
             Date("sent_on", "Roster date"),
         ),
+        # The user must check this box to submit the form.
         Checkbox("is_whole", "This is the complete roster, and it replaces any previous roster", is_sent=False),
         button="Save roster",
         initial={"sent_on": context.today} | (_get_initial_values(current_agency) if current_agency else {}),

@@ -6,6 +6,8 @@ it, and ``newest``, which identifies its latest event.
 
 ``form.send`` returns the back end's reply if the form was posted and took effect, and otherwise None. A field with
 ``is_sent=False`` stays out of the message.
+
+The arguments of ``@page`` after the path say who may open it: "administer" is the administrators' permission.
 """
 
 from __future__ import annotations
@@ -56,7 +58,7 @@ async def follow_up(context: RequestContext) -> Response:
     """Mark the tasks of one section as done."""
     try:
         sections = (await context.read_list("today", only=context.path["section"])).items
-    except Invalid:
+    except Invalid:  # The path does not name a section.
         sections = ()
     # ``needs_you`` distinguishes sections that require action from those that only inform.
     section = next((item for item in sections if isinstance(item, TodaySection) and item.needs_you), None)
@@ -91,7 +93,7 @@ async def follow_up(context: RequestContext) -> Response:
 
 def _format_row(section: TodaySection, row: TodayRow) -> str:
     """Return a row's text. A row about searches begins with the code in its task's key, which is replaced by a description."""
-    code = row.task.key.partition(" ")[2] if row.task else ""
+    code = row.task.key.partition(" ")[2] if row.task else ""  # The key is the account ID, a space and the code.
     description = _SEARCH_SECTION_TEXTS.get(section.follow_up or "", {}).get(code)
     return description + row.text.removeprefix(code.replace("_", " ")) if description else row.text
 

@@ -2,6 +2,8 @@
 
 ``form.send`` returns the back end's reply if the form was posted and took effect, and otherwise None. A field with
 ``is_sent=False`` stays out of the message.
+
+The arguments of ``@page`` after the path say who may open it: "account" is any user with an approved account.
 """
 
 from __future__ import annotations
@@ -80,6 +82,7 @@ async def change_employment(context: RequestContext) -> Response:
         context, Choice("now", "Current employment status", options=options, is_sent=False), button="Submit change"
     )
     chosen = form.values.get("now")
+    # The message has one field for giving up the role, and another for the employment status.
     change = {"role": chosen} if chosen == "given_up" else {"employment": chosen}
     if answer := await form.send(AccountProfileChanged, **change):
         is_under_review = (answer.result or {}).get("before_administrators")
@@ -120,6 +123,7 @@ async def confirm_address(context: RequestContext) -> Response:
     too_old = "This link has expired or has already been used. Request a new one under “My account”, or contact us."
     form = Form(
         context,
+        # This field carries the secret from the emailed link.
         LinkSecret("token"),
         button="Confirm email address",
         errors={

@@ -6,6 +6,9 @@ and random for each replacement.
 
 ``form.send`` returns the back end's reply if the form was posted and took effect, and otherwise None. A field with
 ``is_sent=False`` stays out of the message. TOTP is the time-based one-time password that the app shows.
+
+The arguments of ``@page`` after the path say who may open it: "account" is any user with an approved account. With
+``is_gated=False``, the page opens even before the user has set up a required MFA or accepted the terms of use.
 """
 
 from __future__ import annotations

@@ -7,6 +7,9 @@ user acts.
 
 ``form.send`` returns the back end's reply if the form was posted and took effect, and otherwise None. A user's
 ``rights`` are permissions.
+
+The arguments of ``@page`` after the path say who may open it: users with the permission "supervise" or "delegate". A field with
+``is_sent=False`` stays out of the message.
 """
 
 from __future__ import annotations
@@ -53,7 +56,7 @@ async def load_supervisor_names(context: RequestContext) -> dict[str, str]:
 
 def render_no_supervisor(context: RequestContext) -> Response:
     """Tell a delegate why no patient can be looked up."""
-    context.status = 403 if context.posted.texts else 200
+    context.status = 403 if context.posted.texts else 200  # A submitted form is refused. A plain visit is no error.
     reason = (
         "To search for patients, you need a supervisor who has approved you and has an active account. You do not "
         "currently have one."
@@ -132,6 +135,7 @@ async def end_link(context: RequestContext) -> Response:
     form = Form(
         context, *([_REASON] if own_side == "supervisor" else []), button=f"Remove {other_side}", is_dangerous=True
     )
+    # ``linked_id`` is the other person's ID, which selects the link even if two people have the same email address.
     if await form.send(DelegateUnlinked, acting=own_side, linked_id=person.id, **{other_side: person.email}):
         return context.redirect("/delegates", f"{person.name} is no longer your {other_side}.")
     if own_side == "supervisor":

@@ -57,6 +57,7 @@ async def read_request(context: RequestContext, request_id: str, *, is_deciding:
 
     An administrator gets the patient of somebody else's request only to decide on it.
     """
+    # ``hides_others`` removes the patient from the requests of other users, except from pending ones if ``is_waiting`` is set.
     answer = await context.read(
         HistoryRequestsListed, HistoryAnswer, only=request_id, hides_others=True, is_waiting=is_deciding
     )
@@ -82,7 +83,7 @@ def describe_search_subject(request: ListedRequest) -> str:
 @page("/requests", *SEARCH_RIGHTS)
 async def earlier_requests(context: RequestContext) -> Response:
     """List the user's requests and those of the user's delegates, the newest first."""
-    cursor = context.posted.get("_after")
+    cursor = context.posted.get("_after")  # The button "Next page" posts the last request number of the page.
     before = int(cursor) if cursor.isdecimal() and len(cursor) < 19 else None  # It must fit into 64 bits.
     # With ``hides_others``, an administrator does not see the patients of other users' requests.
     answer = await context.read(HistoryRequestsListed, HistoryAnswer, before=before, hides_others=True)
@@ -161,6 +162,7 @@ def _describe_candidate(person: ListedPerson, request: ListedRequest) -> str:
         comparison = "The name and date of birth match your search."
     else:
         comparison = f"Differs from your search: {describe_differences(person, request.patient)}."
+    # ``among_listed`` adds a sentence if this candidate resembles another one in the list.
     return f"Record {person.no}. {', '.join(filter(None, details))}. {comparison} {words.among_listed(person)}".rstrip()
 
 

@@ -112,6 +112,7 @@ def build_fill_groups(typed: Mapping[str, str], *, is_correction: bool) -> tuple
 
     In the browser, ``static/fill.js`` follows these answers as they change.
     """
+    # ``typed`` has the text that the user has entered in each field.
     species = typed.get("PAT20")
     state = typed.get("PAT15")
     return (
