@@ -182,7 +182,7 @@ class Publisher:
                         file_name=file_name,
                         reply_to=DIRECT_REPLY,
                     )
-                    timeout_error = Unanswered
+                    timeout_error = Unanswered  # The message is queued, so only the workers' reply is missing.
                     while answer is None or (is_final and not answer.is_final):
                         answer = await answers.get()
                     return answer
@@ -228,7 +228,8 @@ class Publisher:
             text = f"A message_id cannot exceed {MESSAGE_ID_BYTES_MAX} bytes in UTF-8; this one has {size}."
             raise Invalid(text, field="message_id")
         headers: HeadersType = {"file_name": _sanitize_file_name(file_name)} if file_name else {}
-        if self._sealing_key is not None and has_encrypted_reply(kind):  # Queries about patients are encrypted.
+        # Kinds with an encrypted reply, such as queries about patients, get an encrypted body too. The header names the key.
+        if self._sealing_key is not None and has_encrypted_reply(kind):
             headers["sealed_with"] = self._sealing_key.key_id
             body = self._sealing_key.seal_bytes(body)
         message = aio_pika.Message(

@@ -107,6 +107,7 @@ def build_programme(settings: Settings) -> Programme:
         publishers=Publishers(
             allowed=settings.publishers, speaks_for=settings.speaks_for, legacy=settings.legacy_publishers
         ),
+        # These keys protect the audit trail, and encrypt the stored copies of patient reports.
         audit_keys=settings.keys_of_audit(),
         report_keys=settings.keys_of_reports(),
         support_staff=settings.support_staff,

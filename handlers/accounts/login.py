@@ -8,6 +8,9 @@ The "owner" of an address is an account, or the registration of an applicant who
 the password is compared before the transaction, and the handler finds the result in ``context.prepared``. The
 ``session`` of a message is the hash of a secret that the portal chose for the new session. A refusal with ``is_kept``
 still commits its writes.
+
+In ``@handles``, ``read_first`` loads what ``prepare`` needs from the database, and ``check_repeat`` can refuse a duplicate of an
+accepted message.
 """
 
 from __future__ import annotations
@@ -69,8 +72,8 @@ class LoginCredentials:
 async def _find_owner(tx: Transaction, message: AccountLoginAttempted) -> Account | Registration | None:
     """Return the account or registration that has the address.
 
-    Without a session, only open accounts are found, because such a portal may treat any accepted login as an approved
-    user's.
+    If the message has no ``session``, the portal manages its own sessions and may treat any accepted login as an approved
+    user's. So only open accounts are found then.
     """
     account = await accounts.find_by_address(tx, message.address)
     if message.session is None:
@@ -111,7 +114,7 @@ async def check_repeated_login(context: AnyContext, first_result: Mapping[str, J
     locked_until = await logins.locked_until(context.tx, message.address)
     if locked_until is not None and locked_until > context.now:
         raise lockout_refusal(locked_until)
-    if isinstance(prepared, Refuse):  # the password cannot be compared any more
+    if isinstance(prepared, Refuse):  # For example, the password could not be decrypted.
         raise prepared
     if isinstance(prepared, LoginCredentials) and not prepared.password.is_right:
         raise _WRONG_LOGIN
@@ -161,7 +164,8 @@ async def _lock_owner(tx: Transaction, owner: Account | Registration | None) -> 
     """Read the owner again with a row lock, so that a new password or a suspension cannot miss a session that is starting."""
     if isinstance(owner, Registration):
         return await applicants.get_for_update(tx, owner.registration_id)
-    return await accounts.get_for_update(tx, owner.account_id if owner else "")  # also if unknown (rule 36)
+    # The query also runs for an unknown address, so that the timing does not reveal who has an account (rule 36).
+    return await accounts.get_for_update(tx, owner.account_id if owner else "")
 
 
 def prepare_code(message: AccountLoginSucceeded | SessionCodeEntered, context: PrepareContext) -> str | None:
@@ -179,7 +183,7 @@ async def accept_portal_login(context: HandlerContext[AccountLoginSucceeded, str
     await check_not_locked(context, address)
     if account is None:
         raise await count_login_failure(context, address, None, _WRONG_LOGIN)
-    return await _check_account_and_code(context, account, context.prepared, None)
+    return await _check_account_and_code(context, account, code=context.prepared, session_hash=None)
 
 
 @handles(AccountLoginFailed)
@@ -214,7 +218,7 @@ async def _check_account_and_code(
             raise _CODE_REQUIRED
         await consume_mfa_code(context, account, factor, code)
     if session_hash is None:
-        return await _complete_login(context, account, None)
+        return await _complete_login(context, account, session=None)
     session = await start_session(
         context, session_hash, holder="account", holder_id=account.account_id, address=account.email
     )

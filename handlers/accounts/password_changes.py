@@ -158,8 +158,8 @@ class PasswordChange:
 def prepare_change(message: AccountPasswordSet, context: PrepareContext) -> PasswordChange:
     """Compare the current password, and hash the new one.
 
-    A refusal of the new password is held back until the current one is verified, because "unchanged" would reveal the
-    password.
+    A refusal of the new password is held back until the current one is verified, because a refusal for being the same
+    as the current password would reveal that password.
     """
     current = compare_current_password(message.current_password, context)
     try:
@@ -189,6 +189,7 @@ async def set_password(context: HandlerContext[AccountPasswordSet, PasswordChang
 
 
 def _check_unchanged(owner: Account | Registration, new_password: NewPassword) -> None:
+    # ``compared_with`` is the hash of the current password as it was read before the transaction.
     if owner.password_hash != new_password.compared_with:
         raise Conflict("The password was changed by another request while the new password was being saved.")
 

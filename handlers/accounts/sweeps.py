@@ -2,7 +2,8 @@
 
 A job reads one page of rows at a time, outside the write transaction. ``change`` queues a function to run in the next
 write transaction, and ``yield`` lets the scheduler commit. An email's ``occasion`` is its deduplication key, and
-``is_per_address=False`` means that it is not sent again after the user's address changes.
+``is_per_address=False`` means that it is not sent again after the user's address changes. A job with ``catches_up``
+also covers the days on which it did not run. Emails that are due at ``context.reminders_due_at`` are combined for each person.
 """
 
 from __future__ import annotations
@@ -96,6 +97,7 @@ def _warn_of_expiry(context: Context, holder: CredentialHolder, lapses_on: date)
 async def delegate_roster(context: Context) -> AsyncIterator[None]:
     """Ask supervisors to confirm their delegates every 180 days, and remind them monthly until they do (rule 23)."""
     policy = context.policy
+    # A roster is due if it was last confirmed on a day at least ``roster_days`` ago.
     before = policy.day_begins(context.today - timedelta(days=policy.roster_days - 1))
     async for page in delegates.rosters_unconfirmed(context.tx, before=before):
         for roster in page:
@@ -115,6 +117,7 @@ def _ask_to_confirm(context: Context, roster: Roster) -> None:
     context.notify(
         "delegate.roster_due",
         roster.email,
+        # The deadline that the email states is the date of the next reminder.
         {"name": roster.name, "due_on": (due_on + interval).isoformat(), "delegates": roster.delegates},
         occasion=f"{roster.supervisor_id}:{due_on.isoformat()}",
         is_per_address=False,
@@ -153,12 +156,12 @@ async def factor_seeds(context: Context) -> AsyncIterator[None]:
 
 
 _DELETE_BATCH_SIZE = 500
-_RETENTION = timedelta(days=7)  # for questions about last week
+_RETENTION = timedelta(days=7)  # This is long enough to answer questions about the past week.
 
 
 async def _old_failures(context: Context) -> int:
     """Delete failed sign-in attempts after a week (rule 37)."""
-    # Each lock lasts twice as long as the last one. So locks are kept for as long as a password is valid.
+    # Each lockout lasts twice as long as the previous one, so lockouts are remembered for the lifetime of a password.
     locked_before = context.now - timedelta(days=context.policy.password_days)
     return await logins.delete_old(
         context.tx, context.now - _RETENTION, locked_before=locked_before, page=_DELETE_BATCH_SIZE
@@ -180,4 +183,5 @@ async def _old_sessions(context: Context) -> int:
     return await sessions.delete_expired(context.tx, context.now, page=_DELETE_BATCH_SIZE)
 
 
+# This job runs at 3:40 AM, and calls each function until it has nothing left to delete.
 LOGIN_TRACES = ChoreSweep("login_traces", time(3, 40), (_old_failures, _old_links, _old_entry_links, _old_sessions))

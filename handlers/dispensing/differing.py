@@ -21,7 +21,7 @@ _SLICE_ROWS = 5000  # bounds the memory for a large file of duplicates
 async def find_differing_duplicates(tx: Transaction, contents: Sequence[Content]) -> Mapping[Content, Finding]:
     """Return those of these new records that differ from the stored one. Call it after storing, if any was a duplicate.
 
-    A record that was revised or reported anew since is rightly different.
+    A stored record that has been revised, or is newer than the duplicate, is expected to differ and is skipped.
     """
     findings = {}
     for start in range(0, len(contents), _SLICE_ROWS):
@@ -42,11 +42,11 @@ def _differing_field(new: Content, stored: UnrevisedRecord) -> str:
     """Return the first field that differs. Case, accents, punctuation and a number that only one of the two has do not count."""
     has_both_deas = bool(new.prescriber_dea and stored.prescriber_dea)
     has_both_npis = bool(new.prescriber_npi and stored.prescriber_npi)
+    stored_products = stored.ingredients.split() or [stored.product_id]  # A compound's ingredients, or else the drug.
     # The keys are the ASAP fields that hold these values, in the dispensing (DSP), prescriber (PRE) and patient (PAT)
     # segments.
     differences = {
-        "DSP08": set(new.products)
-        != set(stored.ingredients.split() or [stored.product_id]),  # the drug, or its ingredients
+        "DSP08": set(new.products) != set(stored_products),
         "DSP10": new.days_supply != stored.days_supply,
         "PRE02": has_both_deas and new.prescriber_dea != stored.prescriber_dea,
         "PRE01": has_both_npis and new.prescriber_npi != stored.prescriber_npi,

@@ -154,13 +154,14 @@ async def _split_by_pharmacy(
     foreign_may_send = read.rules.severity("R21.submitter") != "error"
     parts: dict[str, _FailedPart] = defaultdict(_FailedPart)
     for pharmacy in salvaged.pharmacies:
+        # ``declared_type`` is the type of pharmacy that a file states. It does not matter here.
         source = register.source(pharmacy.numbers, declared_type="", sender=context.envelope.sender)
         dispenser = source.known  # None if the pharmacy is not registered.
         if dispenser is not None and (foreign_may_send or not source.is_foreign) and _may_upload(contact, dispenser):
             part = parts[dispenser.dispenser]
             part.dispenser = dispenser
         else:
-            part = parts[""]
+            part = parts[""]  # This part has the rest of the file.
         part.records.update(pharmacy.records)
     return list(parts.values()) or [_FailedPart()]
 
@@ -207,6 +208,7 @@ async def _has_arrived_before(context: AnyContext, read: ParsedSubmission, part:
     }
     stored_times = await submissions.load_record_times(context.tx, prescriptions)
     arrived = set()
+    # Each key identifies a stored record, and ``said_at`` is when the submission that reported it was created.
     for (_, prescription_number, filled_on, *_), said_at in stored_times.items():
         if said_at > read.created_at:
             arrived.add((prescription_number, filled_on))

@@ -59,6 +59,7 @@ class SettledPharmacies:
         return replace(
             read,
             report=self._with_earlier_errors(read),
+            # ``fields`` are a pharmacy's details in the file. Without them, its stored details are not updated again.
             pharmacies=tuple(
                 replace(pharmacy, fields=()) if pharmacy.index in self.places else pharmacy
                 for pharmacy in read.pharmacies
@@ -91,10 +92,10 @@ class SettledPharmacies:
                 with_warnings=earlier_counts["with_warnings"],
                 with_errors=earlier_counts["with_errors"],
             )
+        # A ``label`` is the text by which faults name a pharmacy.
         labels = {read.pharmacies[index].label for index in self.places}
         listed = {(fault.check, fault.line) for fault in report.faults}
-        # A stored ``message`` already includes its closing sentence, so ``ending`` is empty. A ``label`` is a pharmacy's name
-        # in faults.
+        # A fault's ``ending`` is the closing sentence of its message. A stored message already includes it, so it stays empty.
         earlier = tuple(
             Fault(**fault, ending="")
             for fault in self.report["faults"]

@@ -197,6 +197,7 @@ class DrugFiles:
             assert drug is not None  # every valid row of a CSV is a monitored drug
             notes: list[tuple[str, str]] = [(note.kind, _format_sentence(note.text)) for note in classification.notes]
             ndc_text, *_ = row.cells
+            # Digits without hyphens were read as a product code, but may be a package code that has lost its leading zeros.
             if is_digits(ndc_text) and len(drug.ndc) < self.ndc_digits:
                 product = f"{drug.ndc[:-_PRODUCT_WIDTH]}-{drug.ndc[-_PRODUCT_WIDTH:]}"
                 text = (

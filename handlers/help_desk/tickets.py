@@ -68,6 +68,7 @@ async def open_ticket(context: HandlerContext[TicketOpened]) -> Done:
         template_vars | ({"next_opening": format_local_datetime(opening, context.policy)} if opening else {}),
         occasion=ticket.number,
     )
+    # ``_begin_targets`` has already emailed the person on call if the ticket is critical.
     if ticket.category == "high":
         for administrator in await list_administrator_addresses(context):
             requester_vars = {"requester_name": message.requester_name}
@@ -261,6 +262,6 @@ def _notify_requester(email_type: str, context: HandlerContext[Any], ticket: Tic
         email_type,
         ticket.requester_email,
         {"number": ticket.number, **template_vars},
-        occasion=f"{ticket.number}:{ticket.revision}",
+        occasion=f"{ticket.number}:{ticket.revision}",  # ``revision`` is the number of steps so far.
         due_at=context.now + time_to_next_batch,
     )

@@ -49,6 +49,7 @@ class _NewestFills(NamedTuple):
     """If this is set, records that were received after it may be missing."""
 
 
+# ``sealed_answer`` encrypts the reply to the client's key after the commit. It is sent directly, not through the outbox.
 @handles(HistoryActivityRequested, reply=ReplyPolicy.private(sealed_answer))
 async def activity_requested(context: HandlerContext[HistoryActivityRequested]) -> Done:
     """Return the newest fills of the period. If there are too many, the answer says for which days to ask next."""
@@ -64,6 +65,7 @@ async def activity_requested(context: HandlerContext[HistoryActivityRequested]) 
             return await release_again(context, asker, existing)
         newest = await _read_newest_fills(context, numbers, asker.period)
         all_fills = await build_fills_from_rows(context.tx, newest.rows, context.policy, context.today)
+        # Some drugs are collected, but shown only to administrators (rule 88).
         visible_fills = filter_visible_fills(all_fills, is_administrator=asker.sees == "administrator")
         if asker.sees != "administrator":
             await _check_own_numbers(context, visible_fills)
@@ -75,7 +77,7 @@ async def activity_requested(context: HandlerContext[HistoryActivityRequested]) 
         too_many = f"There are more than {FILLS_MAX:,} fills on a single day, which exceeds the limit for one report."
         # This stores the outcome of the request.
         await requests.settle(context.tx, request.request_id, "error", now=context.now)
-        # ``answer`` stores the reply, which is encrypted and sent after the commit.
+        # The stored reply is encrypted and sent after the commit.
         return await store_reply(context, request.request_id, "error", text=too_many)
     advice = None
     if newest.first_day > asker.period.from_on:
@@ -118,7 +120,7 @@ async def _check_may_list(context: HandlerContext[HistoryActivityRequested]) -> 
                 field="prescriber",
             )
         numbers = set()
-        if access_level in ("treating", "animals"):
+        if access_level in ("treating", "animals"):  # Users who treat people, and veterinarians.
             numbers = set(await reviews.load_prescriber_numbers(context.tx, actor.account_id))
         if not numbers:
             raise Refuse(

@@ -106,6 +106,7 @@ async def validity(context: HandlerContext[CardChecked]) -> Mapping[str, JsonVal
     return {"request_id": message.request_id, "sealed": sealed}
 
 
+# A private reply is built by ``validity`` after the commit, is sent directly, and is never stored.
 @handles(CardChecked, reply=ReplyPolicy.private(validity))
 async def checked(context: HandlerContext[CardChecked]) -> Done:
     """Check that the answer can be sent. The answer is made after the commit."""
@@ -116,4 +117,4 @@ async def checked(context: HandlerContext[CardChecked]) -> Done:
 
 def _hash_card(number: str, born_on: date) -> Card:
     normalized = "".join(character for character in number.upper() if character.isalnum())
-    return Card(keyed_hash("card", normalized), keyed_hash("card", normalized, born_on.isoformat()))
+    return Card(card=keyed_hash("card", normalized), holder=keyed_hash("card", normalized, born_on.isoformat()))

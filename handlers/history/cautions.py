@@ -186,6 +186,7 @@ def _warn_of_unknown_doses(
     lines = tuple(sorted(line_numbers[key] for key in unexplained if key in line_numbers))
     affects_overlap = any(result.rule == "opioid_with_benzodiazepine" and result.unassessed for result in results)
     affected_values = "The daily MME and the number of overlap days" if affects_overlap else "The daily MME"
+    # ``days_supply`` is 0 if it was not reported. Otherwise it must be the dose that is unknown.
     unknown_values = sorted({"dose" if supply.days_supply else "days' supply" for supply in unexplained.values()})
     text = (
         f"The {' or '.join(unknown_values)} is unknown for {_format_lines(lines)}. "

@@ -3,6 +3,9 @@
 A search that matches one person exactly releases that person's fills (dispensations) in a report. Otherwise the reply is a
 numbered list of candidates, from which the user chooses in a second message. ``asker.sees`` is the user's access level, such
 as "treating" or "investigator". A review is the record that a prescriber checked a patient, as the law requires.
+
+With ``ReplyPolicy.private(sealed_answer)``, the reply is encrypted to the client's key after the commit, and is sent directly
+instead of through the outbox. ``check_repeat`` runs for a duplicate of an accepted message, and can refuse it.
 """
 
 from __future__ import annotations
@@ -118,6 +121,7 @@ async def search_and_reply(context: HandlerContext[Any], asker: Asker, request: 
     matches = await search.find_by_names(names, animal)
     await _propose_namesakes(context, search, matches)
     exact = [match for match in matches if match.is_exact]
+    # Two exact matches count as one patient if they are separate only because one of them lacks the sex.
     if len(exact) == 1 or (asker.sees != "investigator" and search.differ_only_in_sex(exact)):
         return await _answer_with_report(context, asker, request, search, [match.patient_id for match in exact])
     if animal is None:
@@ -241,8 +245,10 @@ def _read_requested_animal(request: Request, asker: Asker) -> Animal | None:
 async def _propose_namesakes(context: HandlerContext[Any], search: Search, matches: Iterable[Match]) -> None:
     """Ask the administrators to review patients whose records contradict each other, and may be two people's (rule 82)."""
     persons = [search.known[match.patient_id] for match in matches]  # The search keeps each person that it has loaded.
+    # ``decided_id`` is the patient ID that such namesakes share, and ``evidence`` says why they may be several people.
     evidence_by_patient = {person.decided_id: person.evidence for person in persons if person.evidence}
     for patient_id, evidence in sorted(evidence_by_patient.items()):
+        # An empty ``other_patient`` proposes that this one patient is two people.
         await proposals.propose_match(context.tx, patient_id, other_patient="", evidence=evidence, now=context.now)
 
 

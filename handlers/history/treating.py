@@ -89,7 +89,7 @@ async def numbers_in_fills(tx: Transaction, account_id: str) -> Numbers:
 
 async def has_many_looks(context: DigestContext) -> bool:
     """Return whether there are too many requests to compare them while somebody waits."""
-    digest_start, _ = context.since_last
+    digest_start, _ = context.since_last  # The start of the period since the administrators' last daily email.
     since = min(context.now - timedelta(days=_LOOKS_DAYS), digest_start)
     return await requests.count_since(context.tx, since, limit=_QUICK_MAX + 1) > _QUICK_MAX
 

@@ -2,7 +2,8 @@
 
 A list is a paged, read-only query. Each list names one of the functions in this module. The function refuses a reader
 of the wrong type, and returns the reader's "owner keys", such as an account ID or DEA numbers. The list's query then
-runs once for each key. Lists whose rows have no owner use the single key ``""``.
+runs once for each key. Lists whose rows have no owner use the single key ``""``. An ``OtherOwner`` is a key of another
+type (``sort``), for which the list has a separate query.
 
 A sender is the broker user that delivers a pharmacy's submissions. A contact is a person who is responsible for a
 pharmacy.

@@ -118,7 +118,10 @@ class Prescribers:
         return len(prescribers)
 
     def figures(self, *, has_reviews: bool) -> Iterator[PrescriberFigures]:
-        """Yield the statistics of each prescriber. Every number is in one row, even if two accounts list it."""
+        """Yield the statistics of each prescriber. Every number is in one row, even if two accounts list it.
+
+        ``has_reviews`` is False if the quarter ended before the program went live. The review counts are then None.
+        """
         unassigned_numbers = set(self._counts_by_number)
         for number in sorted(unassigned_numbers):
             if number not in unassigned_numbers:

@@ -3,7 +3,7 @@
 The console, `pmp status`, `pmp health`, the email to the operators on call and the metrics all use this list. Each
 check takes a ``Status`` (the state of the database at the time ``seen_at``) and yields its alerts. A pause is a queue,
 relay service or scheduled job (sweep) that an operator has stopped on purpose. A relay is the process that sends the
-outbox and runs retries.
+outbox and runs retries. A failure's or pause's ``part`` names its component, and ``status.troubles`` lists the current failures.
 
 No text here contains personal data: there are only message kinds, codes, numbers and the names of our own components.
 """
@@ -42,6 +42,7 @@ class OperatorAlert:
     name: str
     """A stable identifier, which also names the help page."""
     urgency: Urgency
+    """When an operator must act: ``now`` or ``today``."""
     text: str
     """The headline."""
     detail: str
@@ -163,6 +164,7 @@ def _check_consumers(status: Status, pauses: Sequence[Pause], _: Policy) -> Iter
     queues = workers[0].queues  # The newest worker comes first, and it knows the queues of the current release.
     idle_since = {}
     for queue in queues:
+        # ``worker.queues`` has the last time at which the worker was consuming from each queue.
         consumed_at = max(worker.queues[queue] for worker in workers if queue in worker.queues)
         if status.seen_at - consumed_at > PROCESS_GONE_AFTER and queue not in explained_queues:
             idle_since[queue] = consumed_at
@@ -228,8 +230,10 @@ def _check_intake(status: Status, _: Sequence[Pause], __: Policy) -> Iterator[Op
 
 def _check_outbox(status: Status, pauses: Sequence[Pause], _: Policy) -> Iterator[OperatorAlert]:
     """Alert if emails, events or replies are due but are not being sent."""
-    # The relay services whose standstill is intended or has its own alert.
+    # The relay services that are paused or have their own alert. "mail" sends emails, and "publish" events and replies.
     explained_services = _list_paused_components(pauses)
+    # ``last_reply`` is the mail server's reply to an email that it has not accepted. It begins with the SMTP code, and
+    # gets this suffix when the server refuses other recipients in the same way.
     is_all_mail_refused = status.last_reply.endswith(ALL_RECIPIENTS_SUFFIX)
     if is_all_mail_refused and "mail" not in explained_services:
         smtp_code = status.last_reply[:3]
@@ -261,6 +265,7 @@ def _is_stalled(group: OutboxCount, status: Status) -> bool:
     cutoff = status.seen_at - _NOT_SENT_MAX
     if group.state != "due" or group.oldest_at is None or group.oldest_at >= cutoff:
         return False
+    # ``status.passed`` has message counts in five-minute slots, each with its start time.
     recent_traffic = [traffic for traffic in status.passed if traffic.slot > cutoff]
     has_sent = any(traffic.kind == group.channel and traffic.outcome == "sent" for traffic in recent_traffic)
     is_temporary_refusal = status.last_reply.startswith("4")  # an SMTP reply of the class 4xx
@@ -280,7 +285,7 @@ def _explain_stalled_outbox(status: Status, channel: str) -> str:
 
 def _check_retries(status: Status, pauses: Sequence[Pause], _: Policy) -> Iterator[OperatorAlert]:
     since = status.overdue_since
-    are_retries_paused = "waiting" in _list_paused_components(pauses)
+    are_retries_paused = "waiting" in _list_paused_components(pauses)  # This is the relay service that runs retries.
     if since is not None and status.seen_at - since > _RETRY_LATE and not are_retries_paused:
         text = f"Message retries are {format_age(since, status.seen_at)} overdue"
         yield OperatorAlert(
@@ -395,6 +400,7 @@ def _check_failed_messages(status: Status, _: Sequence[Pause], __: Policy) -> It
 
     Messages that failed for the same reason form a group, whose field ``cause`` is the ID of that reason.
     """
+    # ``status.waiting`` has the groups of deferred messages, and ``status.causes`` those of open dead letters.
     retried_by_cause = {group.cause: group for group in status.waiting if group.is_retried}
     dead_by_cause = {group.cause: group for group in status.causes}
     other_dead = []

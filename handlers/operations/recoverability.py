@@ -38,6 +38,8 @@ def find_worst_risk(coverage: Coverage, now: datetime) -> Risk | None:
     """Return the worst risk. One is enough, because each ends with a new backup."""
     if coverage.is_given_up:  # The operator has chosen to run without a journal.
         return None
+    # ``head.format`` is the schema version for which changes are captured, or 0 if they are not.
+    # ``has_gap`` means that the journal has lost a change record that the last backup lacks.
     is_capturing_changes = bool(coverage.head.format)
     if coverage.has_gap and not is_capturing_changes:
         return DELETED

@@ -3,7 +3,8 @@
 A registration is an application for an account, and its ``applicant`` is the completed form. Approval opens an account
 with the same ID. A delegate has a link to each supervisor they named, and the link is open while it is requested or
 approved. ``has_new_request`` says that the applicant was just asked for something, which restarts the time until the
-registration expires. ``notices`` sends the emails.
+registration expires. ``notices`` sends the emails. ``load_for_step`` returns the registration, or refuses the message if the
+registration's state does not allow that step.
 """
 
 from __future__ import annotations
@@ -106,6 +107,7 @@ async def _approve(context: HandlerContext[ApprovalAdministratorDecided], regist
             field="form_version",
         )
     # ``agency_confirmed`` names the law enforcement agency that lists the applicant, if the form has another name for it.
+    # A role has ``agency_list`` if its applicants must be on their law enforcement agency's list (rule 8).
     if message.agency_confirmed and get_requested_role(context, registration).agency_list:
         form = registration.applicant.model_copy(update={"agency_name": message.agency_confirmed})
         registration = replace(registration, applicant=form)

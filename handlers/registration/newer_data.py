@@ -71,6 +71,7 @@ async def find_newer_data(context: Context, request: ChangeRequest, approved_for
 async def find_reassigned_credentials(context: Context, request: ChangeRequest) -> set[Kind]:
     """Return the credentials for which the licensing system gave the account another number after the request."""
     changes = await _load_later_changes(context, request)
+    # An entry of the type "number" has a ground that identifies the credential, as in ``CREDENTIAL_CAUSES``.
     grounds = {change.ground for change in changes if change.what == "number"}
     return {kind for kind, cause in CREDENTIAL_CAUSES.items() if cause in grounds}
 
@@ -84,7 +85,7 @@ async def _find_changed_profile_fields(context: Context, request: ChangeRequest)
     fields: set[str] = set()
     for change in await _load_later_changes(context, request):
         if change.what == "profile" and change.reason:
-            fields.update(change.reason.split(", "))
+            fields.update(change.reason.split(", "))  # The details list the names of the changed fields.
     return frozenset(fields & _PROFILE_LABELS.keys())
 
 

@@ -5,6 +5,9 @@ opioid dose in morphine milligram equivalents (MME). A supply is a fill with the
 over consecutive days, and a run is a series of levels that reach the threshold.
 
 Incomplete data can prove that a threshold was reached. To say that it was not reached, every supply must be known.
+
+A supply's ``may_end_on`` is the last day on which it may still be in use. That is later than ``ends_on`` if its days' supply is
+unknown or questionable. ``supply.holds`` says whether it contains a drug of a class.
 """
 
 from __future__ import annotations

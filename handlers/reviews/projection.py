@@ -133,7 +133,7 @@ def read_patient_record(row: Row) -> PatientRecord:
         min(written_on, filled_on),  # A date written after the date filled is a mistake.
         days_supply,
         ingredients or product_id,
-        # This says whether the record creates a duty to review. Exempt records and those for animals do not.
+        # This says whether the prescriber had to review the patient. Exempt records and those for animals need no review.
         compute_duty(flags, is_animal=is_animal(species)),
     )
 
@@ -183,7 +183,10 @@ async def write_new(
     today: date,
     may_exist: bool,
 ) -> None:
-    """Store new records and the result of counting them. ``found`` has the new reviews that were counted too."""
+    """Store new records and the result of counting them. ``found`` has the new reviews that were counted too.
+
+    ``may_exist`` is False if the caller guarantees that none of the records is stored yet, which allows a faster insert.
+    """
     if await treatments.add_records(tx, records, may_exist=may_exist):
         await write(tx, counted, today=today)
     else:  # A process died after it had stored some of the records, so their patients need a full recount.
@@ -213,6 +216,7 @@ async def recount_marked_patients(tx: Transaction, marks: Iterable[RecountMark],
     stored_courses = await treatments.load_by_patients(tx, recount_from)
     controlled_fills = await _load_fills_to_recount(tx, lookup, recount_from, stored_courses)
 
+    # Reviews are stored by patient key. ``lookup`` translates patient IDs to keys, and each review back to its patients.
     first_review_days = _find_first_review_days(controlled_fills, policy)
     stored_reviews = await reviews.load_reviews_by_start_day(tx, lookup.by_key(first_review_days))
     review_days = _group_review_days(
@@ -222,6 +226,7 @@ async def recount_marked_patients(tx: Transaction, marks: Iterable[RecountMark],
     courses += [course for course in stored_courses if course.ends_on < recount_from[course.patient_id]]
 
     # Alerts may need an earlier start than courses do, because an ongoing alert is counted from the first record.
+    # A crossing is a clinical alert: a day on which the patient's fills crossed a threshold.
     alerts_since = await find_recount_days(tx, recount_from, policy, possible_matches)
     evidence_by_alert = await find_crossings_with_evidence(
         tx, lookup, alerts_since, stored_courses, policy, possible_matches

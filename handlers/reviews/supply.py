@@ -340,6 +340,7 @@ def build_supply(
     is_from_program = _TREATMENT_MARK in flags
     if is_from_program and _is_methadone(drugs):
         # The CDC's factors do not apply to addiction treatment. The dose is given in milligrams, as for buprenorphine.
+        # Dividing the MME by the factor gives the milligrams back. The field for milligrams is named after buprenorphine.
         methadone_mg = dose.mme and dose.mme / load_mme_factors()["methadone"]
         dose = Dose(mme=Decimal(0), buprenorphine_mg=methadone_mg)
 
@@ -406,6 +407,7 @@ def find_report_date(row: Row, zone: tzinfo = UTC) -> date:
     if not row["said_at"]:
         return date.max
     received_on = date.fromisoformat(row["received_on"])
+    # The time of an imported record is stored shifted into the past, which ``restore_real_time`` undoes.
     revised_at = parse_timestamp(restore_real_time(row["said_at"]))
     return max(received_on, revised_at.astimezone(zone).date())
 

@@ -150,7 +150,7 @@ class RecordReader:
         }
         self._air_dates = tuple(field.position for field in get_segment_fields(version)["AIR"] if field.type == "DT")
         self._prescribers = Memo(partial(_read_prescriber, self.segments["PRE"], self.checks))
-        self._numbers = Memo(lambda text: parse_small_number(text, 999) or 0)
+        self._numbers = Memo(lambda text: parse_small_number(text, 999) or 0)  # It is 0 if invalid or above 999.
         self._today = rules.today.strftime("%Y%m%d")
         self._birth_date_cutoff = date(rules.today.year - 120, 12, 31).strftime("%Y%m%d")
 

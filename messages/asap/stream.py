@@ -123,6 +123,7 @@ class _RecordSplitter:
         if name == "PAT":
             self._pat, self._pat_fault = segment, ""
         elif name == "DSP" or name in _FOLLOWS_DSP:
+            # An empty segment stands in for a missing PHA or PAT.
             self._record = [self._pha or f"PHA{self._separator}", self._pat or f"PAT{self._separator}", segment]
             self._record_line, self._fault = self.line, self._pha_fault or self._pat_fault
             if name != "DSP":
@@ -132,7 +133,7 @@ class _RecordSplitter:
             self._pat = self._pha_fault = self._pat_fault = ""
             if name == "TT":
                 self.transaction = None
-        elif self._pat:
+        elif self._pat:  # The segment is unknown, so it damages the patient or the pharmacy that it follows.
             self._pat_fault = self._describe_unknown_segment()
         elif self._pha:
             self._pha_fault = self._describe_unknown_segment()
@@ -140,9 +141,9 @@ class _RecordSplitter:
     def _build_record(self) -> RawRecord:
         assert self.transaction is not None
         text = self._terminator.join(self._record)
-        text = (
-            self._escapes.restore_escape_sequences(text) if PLACEHOLDER_PREFIX in text else text
-        )  # Restore escaped delimiters.
+        # Turn the placeholders of escaped delimiters back into the sender's escape sequences.
+        if PLACEHOLDER_PREFIX in text:
+            text = self._escapes.restore_escape_sequences(text)
         return RawRecord(self.transaction, self._record_line, text, self._fault)
 
     def _describe_unknown_segment(self) -> str:
@@ -163,7 +164,7 @@ def _read_header(text: str, separator: str, line: int) -> Header:
         control_number=control_number,
         created_on=created_on,
         created_time=created_time,
-        voids=transaction_type.zfill(2) == "04",
+        voids=transaction_type.zfill(2) == "04",  # This type voids an earlier transaction as a whole.
         is_test=file_type.upper() == "T",
     )
     if header.version not in IMPORTED_VERSIONS:

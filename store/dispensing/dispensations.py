@@ -6,7 +6,7 @@ filled, fill number, quantity and partial fill. A pharmacy sends a record as new
 Messages can arrive out of order, so each version is stored with ``said_at``, the time at which the sender created the
 transaction, and ``seq``, the sequence number of the message. A ``MessageStamp`` is that pair. When an identical record is sent
 again, the stored one is "confirmed": it keeps the time and the message of the repetition, so that an older void no longer
-affects it.
+affects it. When a version is added to a record's history, ``by_seq`` is the message that is recorded as superseding it.
 
 An extract is a file of fills exported from the state's previous system. Anything that a pharmacy sends overrides it.
 
@@ -146,6 +146,7 @@ class _StoredRecord:
     last_message: MessageStamp
     """The last message that contained the record, even if it only repeated it."""
     original: str
+    """The record's text as it was sent."""
     is_older: bool = True
     """Whether all of its versions certainly take effect before the message that is being processed (rule 49)."""
 
@@ -244,8 +245,8 @@ async def store_imported(
             await _replace(tx, content, "new", now=now, seq=seq)
         else:
             await _void(tx, name_key_columns(key), content.said_at, now=now, seq=seq)
-        stored_by_key[key] = _StoredRecord(is_active, seq, this_message, content.original)
-        if effect != "repeats_void":
+        stored_by_key[key] = _StoredRecord(is_active, seq, last_message=this_message, original=content.original)
+        if effect != "repeats_void":  # A repeated void stores its newer time, but does not count as a change.
             changed_count += 1
     if confirmed_times:
         await tx.run("dispensations.confirm", identities=_encode_confirmations(confirmed_times, seq))

@@ -127,13 +127,14 @@ async def replay(
     """Queue an open dead letter to be handled again. Return False if it is no longer open.
 
     It becomes a deferred message in the same transaction, so it is neither lost nor duplicated. That message is due
-    now, or at ``due_at``, which lets the caller spread many replays over time. It may wait for a prerequisite until
-    ``gives_up_at``.
+    now, or at ``due_at``, which lets the caller spread many replays over time. If it needs something that another message
+    must create first, such as an account, it may wait for that until ``gives_up_at``.
     """
     row = await get(tx, row_number)
     if row is None or not await _resolve(tx, row_number, "replayed", operator=operator, reason=reason, now=now):
         return False
     envelope = read_envelope(row)
+    # This reopens the message's row in the inbox, and erases the stored reply that reported the failure.
     await inbox.settle(tx, row["seq"], state="waiting", answer=None, now=now)
     await put_deferred(  # ``code`` and ``text`` tell operators why the message waits.
         tx,
@@ -155,8 +156,8 @@ async def discard(tx: Transaction, row_number: int, *, operator: Operator, reaso
     if row is None or not await _resolve(tx, row_number, "discarded", operator=operator, reason=reason, now=now):
         return False
     inbox_entry = await inbox.find_message(tx, row["sender"], row["message_id"])
-    # A duplicate gets the same answer.
-    await inbox.settle(tx, row["seq"], "discarded", inbox_entry.answer if inbox_entry else None, now)
+    # The inbox row keeps its stored reply, so that a duplicate of the message still gets it.
+    await inbox.settle(tx, row["seq"], state="discarded", answer=inbox_entry.answer if inbox_entry else None, now=now)
     return True
 
 

@@ -95,7 +95,7 @@ async def find(tx: Transaction, search: Search, *, before: int | None = None, li
         next_before = rows[limit - 1]["no"] if len(rows) > limit else None
         return SearchPage(messages, next_before, is_cut_short=False)
     page = await _search_inbox(tx, search, before=before, limit=limit)
-    if search.state in ("", "waiting"):
+    if search.state in ("", "waiting"):  # Messages in the backlog are waiting too, so say how many there are.
         backlog_rows = await _search_backlog(tx, search, before=None, limit=1)
         if backlog_rows:
             return replace(page, in_backlog=backlog_rows[0]["number"])
@@ -126,7 +126,7 @@ async def _search_inbox(tx: Transaction, search: Search, *, before: int | None, 
     if search == Search():  # no filter
         rows = await message_history.newest(tx, before=before or _AFTER_ALL_ROWS, limit=limit + 1)
         return _build_page(rows, limit, is_cut_short=False)
-    # The page ends before this time of receipt and sequence number.
+    # The page has only messages that sort before this pair of a time of receipt and a sequence number.
     end = (format_db_timestamp(search.until) if search.until else _END_OF_TIME, 0)
     if before is not None:
         last_shown = await message_history.get(tx, seq=before)  # The inbox row that ended the previous page.

@@ -74,7 +74,7 @@ async def lease_mails(
         outcomes += await withhold_outdated_alerts(tx, leased, now)
         # If both withhold an email, the second outcome counts.
         withheld = {outcome.no: outcome for outcome in outcomes}
-        # Stores their states and ends their leases.
+        # This stores their new states and ends their leases.
         await outbox.settle_all(tx, list(withheld.values()), leased_by, now)
         sendable = [mail for mail in leased if mail.no not in withheld]
         if sendable or not leased:

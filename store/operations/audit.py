@@ -239,7 +239,7 @@ async def verifies_any_row(tx: Transaction, key: bytes, first: KeyStart | ChainH
     """Return whether the key verifies at least one of ``rows`` rows, beginning at ``first``."""
     last_hash = ""
     hasher = _build_hasher(key)
-    # Start one row early, because each row's hash depends on the previous one.
+    # Start one row early, because each row's hash depends on the previous one. ``after`` is exclusive, hence the 2.
     for row in await tx.rows("audit.page", chain=first.chain, after=first.place - 2, most=rows + 1):
         fields = [row[name] for name in _HASHED_FIELDS]
         if row["hash"] == _chain_hash(last_hash, first.chain, row["place"], fields, hasher):

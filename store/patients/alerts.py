@@ -2,7 +2,8 @@
 
 A clinical alert is also called a crossing, because the patient's fills crossed a threshold, such as a high daily opioid
 dose. Its ``NotificationState`` is the stored state of the email to the prescriber. A series is all clinical alerts of one
-patient, rule and prescriber. A ``Risk`` is the period and the dose of an alert, as just calculated.
+patient, rule and prescriber, where ``rule`` is the type of alert. A ``Risk`` is the period and the dose of an alert, as just
+calculated. An alert is raised on the day of the crossing, and noticed on the day on which we first found it.
 
 A patient key is a hash of the patient's identifying details. If two people share a key, ``part`` is the suffix that says
 which of them is meant.
@@ -55,7 +56,8 @@ class AlertEvidence(NamedTuple):
 
     Args:
         is_doubtful: It holds only if records that are probably one person's are counted together.
-        fills: ``earlier`` if only fills from before the upgrade count, and ``continued`` if a later fill has joined them.
+        fills: ``earlier`` if it rests only on fills that an earlier release has already evaluated, ``continued`` if a later
+            fill has joined those, and otherwise ``new``.
         has_doubted_fill: It holds only if an implausible days' supply means a month, or if two records with one prescription
             number are two fills.
         risk: The period and the dose of the alert. Without it, the alert concerns only the day on which it is raised.
@@ -151,6 +153,7 @@ async def find_ongoing(tx: Transaction, since: Mapping[str, str]) -> set[str]:
     stored = await _load_notices(tx, since)
     for crossing, notice in stored.items():
         changed_on = since[crossing.patient_id]
+        # ``last_on`` is the last day on which the threshold was reached. It is empty if an earlier release stored the alert.
         are_days_known = changed_on and notice.last_on
         if not are_days_known or is_short_gap(date.fromisoformat(notice.last_on), date.fromisoformat(changed_on)):
             ongoing.add(crossing.patient_id)

@@ -71,6 +71,7 @@ class RefusalCount:
     queries: int
     """The number of refused queries."""
     last_at: str = field(default="", compare=False)
+    """The time of the last of them."""
 
 
 async def load_prescriber_numbers(tx: Transaction, account_id: str) -> Numbers:

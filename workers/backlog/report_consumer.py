@@ -80,6 +80,7 @@ class ReportConsumer(QueueConsumer):
         self._reads_alone = reads_alone
         self._has_work = WakeSignal()
         if turns is not None:
+            # Both call ``wake`` when the backlog has new work.
             reception.wake = turns.wake = self._has_work.send
             # The base class sets ``_halted`` during a pause or a shutdown. Its ``turns`` and ``deliveries`` track the progress
             # of the backlog and of the queue, for the check that detects stalls.
@@ -120,6 +121,7 @@ class ReportConsumer(QueueConsumer):
             return 0
         checkpoint = self._checkpoint
         if checkpoint is not None and self._is_worth_storing(checkpoint):
+            # The database calls a checkpoint a watermark.
             await self._intake.processor.store.write(lambda tx: unprocessed.set_watermark(tx, self.queue, checkpoint))
             self._stored_checkpoint = checkpoint
         return 0
@@ -215,6 +217,7 @@ class ReportConsumer(QueueConsumer):
                 self.other_readers = 0
                 return
             self.other_readers = consumer_count
+            # Standing by is healthy, so it counts as progress for the stall check, and as being connected.
             self.deliveries.advance()
             self.consuming.set()
             await wait_for_any(self._halted, seconds=_add_jitter(_LOOK_SECONDS))

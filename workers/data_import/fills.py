@@ -5,7 +5,8 @@ the workers as ASAP text, so the rows of a spreadsheet are converted first. An e
 exported at one time. That time decides which of two versions of a fill wins.
 
 In an opened ``Table``, ``absent`` names the expected columns that the file lacks, and ``unknown`` names its other columns.
-``REFUSAL_COLUMNS`` are those that an import adds to its file of refused rows.
+``REFUSAL_COLUMNS`` are those that an import adds to its file of refused rows. A row ``is_whole`` unless it is cut off or has the
+wrong number of cells.
 """
 
 from __future__ import annotations
@@ -60,7 +61,7 @@ _TOO_LONG: Final = f"The row has more than {FILL_CHARS_MAX:,} characters"
 _ASAP_ARCHIVE_LIMITS: Final = replace(LIMITS, members_max=10_000)
 """An archive may have the daily files of many years."""
 _ALL_BATCHES: Final = (BatchRange(first_seq=0, last_seq=SEQ_MAX),)
-"""A file of refused rows continues an earlier import. Without a time, any stored batch may belong to its extract."""
+"""A file of refused rows continues an earlier import. Without an extract time, any stored batch may belong to its extract."""
 _EXEMPTION_INDEX: Final = COLUMNS.index(EXEMPTION)
 _EXTRACTED_AT_INDEX: Final = COLUMNS.index(EXTRACTED_AT)
 
@@ -179,7 +180,8 @@ class FillReader:
         layout, columns = self.column_map.build_layout(FILLS)
         quantity_index = [column.name for column in columns].index("quantity")
         with open_for_reading(file) as stream, open_table(stream, [layout], LIMITS) as opened:
-            # Semicolons go with decimal commas, and a file of refused rows lacks the rows that showed them.
+            # Files that are separated by semicolons usually have decimal commas. A file of refused rows may have them too,
+            # although the rows that proved it are no longer in it.
             is_likely = opened.table.separator == ";" or REFUSAL_COLUMNS[0] in opened.table.unknown
             return shows_decimal_commas(
                 (row.cells[quantity_index] for row in opened.table if row.is_whole), is_likely=is_likely
@@ -222,6 +224,7 @@ class FillReader:
         """Return a copy of the empty ``template`` batch with these fills, validated as the workers will validate them."""
         sendable = [fill for fill in fills if not fill.reason]
         errors = [(fill.origin, FieldFault(fill.column, "not_valid", fill.reason)) for fill in fills if fill.reason]
+        # ``origins`` has the source row of each row in the message, and ``faults`` has the errors of the refused rows.
         batch = replace(template, origins=[fill.origin for fill in sendable], faults=errors)
         if sendable:
             exemptions = tuple(fill.exemption for fill in sendable)
@@ -235,6 +238,7 @@ class FillReader:
             errors = list(batch.faults)
             # ``batch.fills`` has the valid records, and a record's "line" is its index in the message.
             batch.origins = [batch.origins[record.line] for record in batch.fills]
+        # ``batch.reason`` formats an error for the file of refused rows.
         batch.refused = [(origin, batch.reason(error.field, error.text)) for origin, error in errors]
         return batch
 

@@ -154,6 +154,7 @@ def parse_request(body: bytes, policy: Policy | None = None) -> FhirRequest:
 
     practitioner = _identify_user(parse_parameter(Practitioner, _PRACTITIONER), _PRACTITIONER)
     delegate = _identify_user(parse_parameter(Practitioner, _DELEGATE), _DELEGATE) if _DELEGATE in resources else None
+    # ``is_true`` is the parameter's ``valueBoolean``, which may hold any JSON value.
     lists_persons = any(parameter.name == "list-persons" and parameter.is_true is True for parameter in parameters)
     return FhirRequest(
         patient=criteria,

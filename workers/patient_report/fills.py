@@ -126,7 +126,7 @@ def describe_daily_dose(fills: Sequence[Fill], *, per: str = "/day") -> str:
         name = lowercase_drug_name(readable(ingredient)) if is_mixture else ""
         digits = 3 if total < 1 else 2
         doses.append(f"{name} {format_number(total, digits=digits)}\u00a0{unit}".lstrip())
-    is_hourly_rate = any(unit.endswith("/h") for _, unit in totals)
+    is_hourly_rate = any(unit.endswith("/h") for _, unit in totals)  # A patch is dosed by the hour, not by the day.
     suffix = "" if is_hourly_rate or not doses else per
     return join_with_and(doses) + suffix
 
@@ -201,7 +201,7 @@ def _describe_flags(fill: Fill, report: HistoryReport) -> Iterator[str]:
     if is_treatment_methadone(fill):
         # "Exempt" is about the clinic's duty to report. Next to methadone, it would seem to describe the drug.
         omitted_flags += ("treatment_program", "exempt")
-    if report.is_patients_copy:
+    if report.is_patients_copy:  # A report made for the patient omits the flags about the pharmacy's duty to report.
         omitted_flags += _REPORTING_FLAGS
     for flag in fill.marks:
         if flag not in omitted_flags:

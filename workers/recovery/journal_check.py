@@ -90,7 +90,7 @@ class JournalCheck:
             await self._verify_journal(checkpoints)
         except NoJournal:
             await self.close()
-            await self.notes.stop()
+            await self.notes.stop()  # The journal was deleted, so stop capturing changes and record the loss.
         except BrokerAway as error:
             await self.close()  # the next connection may reach another node
             if await self._is_broker_blocked():

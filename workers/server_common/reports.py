@@ -59,6 +59,7 @@ class HealthReporter:
         server = re.sub(r"[^A-Za-z0-9._-]", "-", f"{host}{suffix}")[-255:]
         self._healthy = DispensationUploadsDelayed(server=server, complete_files=0, unfinished_files=0)
         self._state = self._healthy
+        # None differs from every state, so the first result is sent and clears the earlier process's alert.
         self._last_sent = None if is_reported else self._healthy
         self._sent_at = now()
 

@@ -68,7 +68,7 @@ async def _check_intake(process: Process) -> None:
 
 def _check_recoverability(process: Process) -> None:
     """Check periodically what recovery from a failure depends on: the journal of changes, and the broker's replicas."""
-    journal_writer = process.notes
+    journal_writer = process.notes  # It publishes a change record to the journal for each commit.
     check = JournalCheck(process.settings.amqp_url.get_secret_value(), journal_writer, process.failures)
     process.stack.push_async_callback(check.close)
     if journal_writer.is_on is not False:  # None means that it is not known yet whether the broker has a journal.

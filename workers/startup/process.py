@@ -160,6 +160,7 @@ async def open_process(settings: Settings, *, machine: str | None = None) -> Asy
         processor = build_processor(settings, store, threads)
         yield Process(
             settings=settings,
+            # After a commit, the processor calls ``wake`` to signal new work, and publishes change records through ``notes``.
             processor=replace(processor, wake=new_work.send, send_privately=private_replies.send, notes=journal_writer),
             notes=journal_writer,
             watchdog=stack.enter_context(Watchdog(settings.handler_seconds)),
@@ -202,6 +203,7 @@ async def _open_journal_writer(settings: Settings, store: Store) -> AsyncIterato
     url = settings.amqp_url.get_secret_value()
     journal = JournalPublisher(url)
     try:
+        # ``is_on=None`` means that it is not known yet whether the broker has a journal. Without a broker, there is none.
         writer = ChangeRecordWriter(
             store=store, keys=settings.private_keys(), clock=now, send=journal.send, is_on=None if url else False
         )

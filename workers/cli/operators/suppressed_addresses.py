@@ -148,6 +148,6 @@ def _print_addresses(
             "cause": describe_bounce_cause,
         },
         json=json,
-        fields=("address", "status", "bounced_at"),
+        fields=("address", "status", "bounced_at"),  # The keys of the JSON output.
         next_steps=next_steps,
     )

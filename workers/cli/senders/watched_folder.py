@@ -29,7 +29,7 @@ _REFUSED_STATUS: Final = re.compile(rb":\s+(refused|partly\s+accepted)\.")
 _FIRST_LINE_BYTES: Final = 300
 """Enough for the longest file name and the status."""
 _MARKER: Final = ".pmp-sent"
-"""The ending of a file's marker. As a whole name, it says that the folder has markers; release 0.4.0 made none."""
+"""The suffix of a file's marker. A file with just this name shows that the folder has markers, which release 0.4.0 lacked."""
 
 
 @dataclass(slots=True)
@@ -140,8 +140,7 @@ def begin_attempt(file: Path) -> str:
     """Return a string that distinguishes this attempt to send a file from earlier ones.
 
     It stays the same until the report is written. It is empty if the file was found at the first start, or if no
-    marker can be
-    written. The message ID then depends only on the file's name and content.
+    marker can be written. The message ID then depends only on the file's name and content.
     """
     marker = _get_marker_path(file)
     try:

@@ -202,8 +202,8 @@ class ConsoleContext:
             at=self.at,
             ago=self.ago,
             zone=zone,
-            may_act=self.may("act"),
-            may_reveal=self.may("reveal"),
+            may_act=self.may("act"),  # The permission to change something.
+            may_reveal=self.may("reveal"),  # The permission to see the content of a failed message.
             **facts,
         )
         return HTMLResponse(text, status)

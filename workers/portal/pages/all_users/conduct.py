@@ -4,7 +4,8 @@ A complaint opens a *conduct case*. A ``Step`` is one action on a case, with its
 ``next_acts`` names the steps that its state allows.
 
 ``form.send`` returns the back end's reply if the form was posted and took effect, and otherwise None. PMP is the
-prescription monitoring program.
+prescription monitoring program. A field with ``is_sent=False`` is validated, but left out of the message. The second
+argument of ``@page`` says who may open the page: anyone, or users with that permission.
 """
 
 from __future__ import annotations
@@ -148,6 +149,7 @@ async def work_on_case(context: RequestContext) -> Response:
         back = ("Complaints", "/admin/conduct")
         return context.render("message.html", "You cannot view this complaint", paragraphs=paragraphs, back=back)
     steps = Steps(context, _STEPS, case.next_acts)
+    # This sends the form of the step that was posted, if any, and returns the step's confirmation text if it took effect.
     if notice := await steps.send(case_id=case.case_id):
         return context.redirect(f"/admin/conduct/{case.reference}", notice)
     return context.render(

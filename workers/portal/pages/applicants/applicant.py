@@ -4,7 +4,8 @@ A *registration* is an application for an account. The applicant can sign in whi
 requirements that are still unmet. The *programme* holds the monitoring program's public settings, such as its roles.
 
 ``form.send`` returns the back end's reply if the form was posted and took effect, and otherwise None. ``parts`` has the
-registration's questions and documents, which the administrators' pages share.
+registration's questions and documents, which the administrators' pages share. The second argument of ``@page`` says who may
+open the page.
 """
 
 from __future__ import annotations
@@ -30,6 +31,7 @@ from workers.portal.routing import page
 async def _load_own_registration(context: RequestContext) -> ListedRegistration:
     if context.user.id != context.path["reference"]:
         raise NotAllowed
+    # ``acting`` selects the field of the request that names the signed-in user.
     return await context.read_one("registration", ListedRegistration, acting="applicant")
 
 

@@ -6,7 +6,8 @@ The *programme* holds the monitoring program's public settings: roles, password 
 
 ``form.send`` returns the back end's reply if the form was posted and took effect, and otherwise None. After a
 rejection, ``form.refusal`` holds the reply. ``form.check`` only validates, and returns whether there are no errors.
-Each form posts its name in the hidden input ``_form``.
+Each form posts its name in the hidden input ``_form``. A field with ``is_sent=False`` is validated, but left out of the
+message. The second argument of ``@page`` says who may open the page.
 """
 
 from __future__ import annotations
@@ -105,7 +106,7 @@ async def _handle_review_step(
     """Show the answers, and submit them with the password. Return None if an answer must be corrected."""
     terms = await context.read_one("terms", ListedTerms, programme.terms_version) if programme.terms_version else None
     form = _build_review_form(context, programme, has_terms=terms is not None)
-    detail_fields = details.message_fields()
+    detail_fields = details.message_fields()  # The previous step's answers, nested as in the message.
     consent = {"terms_version": form.values.get("terms"), "agreed_at": context.sent_at}
     if await form.send(
         RegistrationSubmitted,

@@ -7,6 +7,9 @@ form's mode: "new", "correct" or "withdraw". The back end replies with a status 
 errors and warnings.
 
 No page reads more of a stored fill than its key. Answers reach the next form by POST, never in a URL or a cookie.
+Each form posts its name in the hidden input ``_form``, and the main form has the default name "form".
+
+The second argument of ``@page`` says who may open the page.
 """
 
 from __future__ import annotations
@@ -97,7 +100,8 @@ async def submit_fill_form(context: RequestContext) -> Response:
         return context.redirect("/reports/how")
     pharmacy_page = await context.read_list("pharmacies")
     pharmacies = [row for row in pharmacy_page.items if isinstance(row, OwnPharmacy)]
-    portal_pharmacies = [pharmacy for pharmacy in pharmacies if pharmacy.allows_sender]  # They may report by portal.
+    # These are the pharmacies for which the portal's broker user may report.
+    portal_pharmacies = [pharmacy for pharmacy in pharmacies if pharmacy.allows_sender]
     form = await _build_form(context, state, portal_pharmacies)
     _check_patient(form)
     if form.is_valid and state == "correct":
@@ -147,6 +151,7 @@ def prefill_from_fill(fill: OwnFill) -> dict[str, str]:
 
 async def _build_form(context: RequestContext, state: str, pharmacies: Sequence[OwnPharmacy]) -> Form:
     """Return the form with what the user sent, or else with the answers that are already known."""
+    # ``unsent`` is input that was saved because the session had ended before it could be sent.
     submitted = context.posted if context.posted.get("_form") == "form" else context.unsent
     is_submitted = submitted.get("_form") == "form"
     answers = dict(submitted.texts) if is_submitted else await _load_initial_answers(context, state, pharmacies)
@@ -155,7 +160,7 @@ async def _build_form(context: RequestContext, state: str, pharmacies: Sequence[
         context, *map(_exclude_from_message, parts), button=_MODES[state].button, is_dangerous=state == "withdraw"
     )
     if not is_submitted:
-        form.typed = ImmutableMultiDict(answers)
+        form.typed = ImmutableMultiDict(answers)  # The text that the inputs display.
     return form
 
 
@@ -218,6 +223,7 @@ async def _submit_fill(context: RequestContext, form: Form, mode: _Mode) -> Subm
     records = build_records(reported, values)
     file = write_file(dispenser, records, number=context.new_id()[:16], made_at=context.shown_at)
     content = base64.b64encode(file).decode()
+    # With ``is_from_form``, the file is dated when it is received, and is accepted or rejected as a whole.
     answer = await form.send(DispensationFileUploaded, content=content, file_name=mode.file_name, is_from_form=True)
     answer = answer or form.refusal
     if answer is None or answer.result is None:

@@ -8,6 +8,8 @@ pharmacy's ``dispenser`` is its DEA, NPI or NCPDP number.
 rejection, ``form.refusal`` holds the reply. ``form.is_unanswered`` means that the message is queued, but the reply did
 not arrive in time. ASAP is the pharmacy reporting standard, and NCPDP is the National Council for Prescription Drug
 Programs, which issues pharmacy IDs.
+
+The second argument of ``@page`` is the permission that the page requires.
 """
 
 from __future__ import annotations
@@ -143,7 +145,7 @@ async def zero_report(context: RequestContext) -> Response:
     options = {
         pharmacy.dispenser: f"{pharmacy.name} ({pharmacy.dispenser})"
         for pharmacy in pharmacies
-        if pharmacy.allows_sender  # It may report through the portal.
+        if pharmacy.allows_sender  # The portal's broker user may report for this pharmacy.
     }
     example = f"For example, {context.today.month} {context.today.day} {context.today.year}"
     form = Form(
@@ -151,10 +153,12 @@ async def zero_report(context: RequestContext) -> Response:
         Choice("dispenser", "Pharmacy or practice", options=options),
         Date("from_on", "Start date", hint=example),
         Date("to_on", "End date", hint="To report a single day, enter the same date as the start date."),
+        # The box must be checked, but ``is_sent=False`` leaves its value out of the message.
         Checkbox("is_confirmed", "No controlled substances were dispensed during this period", is_sent=False),
         button="Submit zero report",
         initial={"dispenser": next(iter(options))} if len(options) == 1 else {},
     )
+    # With ``is_from_form``, the back end rejects the report if it has a record that was filled within the period.
     if await form.send(DispensationZeroReported, is_from_form=True):
         first_day = wording.format_date(form.values["from_on"])
         last_day = wording.format_date(form.values["to_on"])
@@ -184,7 +188,7 @@ async def _load_pharmacies(context: RequestContext) -> Sequence[OwnPharmacy]:
 def _render_queued(context: RequestContext) -> Response:
     """Say that a submission is queued but not processed yet. This page makes no query, because the back end may be down."""
     context.status = 202
-    context.forms.clear()
+    context.forms.clear()  # Otherwise the page would list the form's errors.
     return context.render("pharmacy/waits.html", "Submission received, validation pending", back=_BACK)
 
 
@@ -196,6 +200,7 @@ def _describe_submission(submission: Submission) -> Outcome:
             fault.model_copy(update={"message": format_form_error(fault), "for_vendor": ""}) for fault in report.faults
         ]
         outcome = _describe_report(report.model_copy(update={"faults": tuple(faults)}))
+        # ``submission.fill`` is the key of the fill that was entered. Its warnings no longer matter once it is voided.
         is_in_doubt = outcome.warnings and submission.fill is not None and submission.fill.is_active
         return replace(outcome, tag="Accepted with a warning", tone="look") if is_in_doubt else outcome
     return _describe_report(report)

@@ -5,6 +5,8 @@ each request.
 
 ``form.send`` returns the back end's reply if the form was posted and took effect, and otherwise None. A field named
 ``period.from_on`` is nested in the message.
+
+The second argument of ``@page`` is the permission that the page requires.
 """
 
 from __future__ import annotations
@@ -78,6 +80,7 @@ async def list_pending_requests(context: RequestContext) -> Response:
 @page("/admin/requests/{request}", "administer")
 async def decide_request(context: RequestContext) -> Response:
     """Show a request, and approve or deny it."""
+    # An administrator sees the patient of another user's request only with ``is_deciding``, and only while it is pending.
     request = await read_request(context, context.path["request"], is_deciding=True)
     form = Form(
         context,
