@@ -84,6 +84,7 @@ class _RegistryChange(Message):
     """A change to the list of dispensers. A portal must set ``administrator``; otherwise the sender itself acts."""
 
     rights = allow(administrator="administrator")
+    # The broker user may omit ``administrator`` and act on its own behalf.
     sender_may_act = True
     refusals = codes("not_an_administrator")
 
@@ -210,6 +211,7 @@ class DispenserErrorsClosed(_RegistryChange):
     stopped.
     """
 
+    # An empty name means that the audit trail names no single record.
     about = ""
     refusals = codes("no_open_errors")
     sample = (

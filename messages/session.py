@@ -106,6 +106,8 @@ class SessionChecked(Message):
     The session of an EHR launch requires its ``request_id``, and no other session accepts one (rule 123).
     """
 
+    # An empty ``about`` means that no record is audited. ``allow()`` without arguments means that the message names no acting
+    # user, so only the broker user needs permission.
     about = ""
     rights = allow()
     refusals = codes(session_over=("The session is invalid or has expired.", "Ask the user to sign in again."))

@@ -31,7 +31,7 @@ from workers.web.console.safe_text import SafeText
 def consumers_of(settings: Settings, processor: Processor, watchdog: Watchdog) -> list[QueueConsumer]:
     """Return a consumer for each queue, also for dead letters of the broker and for unrouted messages."""
     build = ConsumerBuilder(settings, processor, watchdog)
-    others = [consumer for consumer in build.interactive(lambda: None) if consumer.queue != RECORDS_QUEUE]
+    others = [consumer for consumer in build.interactive(wake_backlog=lambda: None) if consumer.queue != RECORDS_QUEUE]
     return [*build.bulk(), build.build_submission_consumer(RECORDS_QUEUE, build.turns(RECORDS_QUEUE)), *others]
 
 

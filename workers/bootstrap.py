@@ -159,6 +159,7 @@ async def _start_relay(process: Process, renderer: Renderer) -> None:
         leased_by=settings.machine,
         lease_seconds=settings.lease_seconds,
         rules=RecipientRules(per_hour=settings.programme.mails_per_recipient_hour, urgent=renderer.urgent),
+        # The secret links in an email, such as a password reset link, are stored encrypted.
         open_links=partial(decrypt_links, vault=processor.programme.vault),
         connections=settings.smtp_connections,
         policy=settings.programme,  # This setting has the program's deadlines, thresholds and time zone.
@@ -174,9 +175,11 @@ async def _start_relay(process: Process, renderer: Renderer) -> None:
         legacy=settings.legacy_publishers,
     )
     process.stack.push_async_callback(publisher.close)
+    # ``limit`` is a context manager that ends the process if a handler takes too long.
     deferred_processor = DeferredProcessor(
         processor, lease_seconds=settings.lease_seconds, limit=process.watchdog.limit
     )
+    # Operators pause a loop by these names. With ``on_new_work``, a commit that creates work wakes it before its next poll.
     services = {"mail": mail_sender.run_once, "publish": publisher.run_once, "waiting": deferred_processor.run_once}
     for name, run_once in services.items():
         process.serve(name, process.pauses.unless_paused(name, run_once), on_new_work=True)

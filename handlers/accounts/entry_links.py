@@ -68,6 +68,7 @@ def hash_token(message: SessionLinkOpened | RegistrationEmailVerified, context: 
     return hash_link_secret(decrypt_secret(message.token, field="token", context=context).secret)
 
 
+# A duplicate of the message gets the same reply again, unless ``check_repeat`` refuses it.
 @handles(SessionLinkOpened, prepare=hash_token, check_repeat=check_session_still_active)
 async def open_link(context: HandlerContext[SessionLinkOpened, str]) -> Done:
     """Use up the link, and begin a session for its address (rule 121)."""
@@ -85,5 +86,6 @@ async def open_link(context: HandlerContext[SessionLinkOpened, str]) -> Done:
     await check_session_unused(context, message.session)
     if not await entry_links.use(context.tx, message.link_id):
         raise Conflict("This link was just used or replaced by another request.")
+    # A link's user has no account ID, and is identified only by the normalized email address.
     session = await start_session(context, message.session, holder="link", holder_id="", address=link.address_key)
     return Done((await describe_new_session_user(context, session)).as_json())

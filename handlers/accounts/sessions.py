@@ -77,10 +77,12 @@ async def describe_new_session_user(context: Context, session: Session) -> Signe
 async def check_session_still_active(context: AnyContext, _: object) -> None:
     """Refuse a repeated message that began a session, if that session is over."""
     session = await load_active_session(context, context.message.session)
+    # Only whether there is a user matters here, so the remaining time is a dummy value.
     if await describe_session_user(context, session, seconds_left=0) is None:
         raise SESSION_OVER
 
 
+# The portal sends this before every page. An unrecorded message leaves no trace in the inbox or the audit trail.
 @handles(SessionChecked, reply=ReplyPolicy.unrecorded())
 async def check_session(context: HandlerContext[SessionChecked]) -> Done:
     """Return the user of a session, and record the activity (rule 120)."""
@@ -90,7 +92,8 @@ async def check_session(context: HandlerContext[SessionChecked]) -> Done:
         session = replace(session, seen_at=context.now)
     user = await describe_session_user(context, session, seconds_left(context, session))
     if user is None or (should_record_activity and not await sessions.save(context.tx, session)):
-        # ``is_kept`` lets a handler refuse after it has attempted a write.
+        # ``save`` returns False if the session has just ended. A handler that has attempted a write may refuse only with
+        # ``is_kept``, which says that its writes are to be committed.
         raise replace(SESSION_OVER, is_kept=True)
     return Done(user.as_json())
 

@@ -74,7 +74,7 @@ def _mfa_status(*, is_enrolled: bool, is_required: bool) -> Literal["enrolled", 
 def _describe_launch_user(context: Context, account: Account, seconds_left: int) -> SignedIn:
     """Describe a user who came from an EHR: no permissions, and nothing about their password or MFA (rule 123)."""
     return SignedIn(
-        holder="account",
+        holder="account",  # The reply has no separate value for a launch.
         id=account.account_id,
         name=account.name,
         address=account.email,

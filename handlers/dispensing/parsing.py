@@ -65,7 +65,7 @@ class Run:
 class ParsedSubmission:
     """A submission, read and checked; nothing of it is stored yet.
 
-    ``created_at`` is when its transaction was made (rule 49). ``content_digest`` recognises equal content (check F11).
+    ``created_at`` is when its transaction was made (rule 49). ``content_digest`` recognizes equal content (check F11).
     A failed submission has none.
     """
 
@@ -91,7 +91,8 @@ _SUBMITTER_SEVERITIES: Mapping[str, Setting] = MappingProxyType({"accept": "off"
 
 
 def build_check_rules(policy: Policy, today: date) -> CheckRules:
-    """Return the programme's checks for a day. The setting for rule 61 is separate."""
+    """Return the program's checks for a day."""
+    # This check fails if the sender is not authorized for the pharmacy (rule 61). Its severity has a setting of its own.
     submitter: dict[str, Setting] = {"R21.submitter": _SUBMITTER_SEVERITIES[policy.unregistered_submitter]}
     return CheckRules(
         today=today,
@@ -114,7 +115,8 @@ def build_file_rules(policy: Policy, now: datetime) -> CheckRules:
 def read_file(body: bytes, now: datetime, policy: Policy, *, is_made_now: bool = False) -> ParsedSubmission:
     """Read a file with the programme's checks; records with errors are left out of the runs.
 
-    With ``is_made_now``, the time in its header does not count.
+    With ``is_made_now``, which is for files generated from a web form, the file counts as created at ``now``, whatever its
+    header says.
     """
     rules = build_file_rules(policy, now)
     reader = FileReader(body, rules)
@@ -185,7 +187,7 @@ class _RunCollector:
         self._lines = array("L")
         self._details: list[Detail] = []
         self._shared = Memo(str)  # Looking up a text returns one shared copy of it.
-        self._detail = cache(Detail)
+        self._detail = cache(Detail)  # Equal details share one object, too.
 
     def add(self, record: Record) -> None:
         """Add a record to the current run, or start a new run if its pharmacy or status differs."""
@@ -197,6 +199,7 @@ class _RunCollector:
             self.runs.append(Run(*self._current_run_key, self._contents, self._lines, self._details))
         self._contents.append(self._build_content(record))
         self._lines.append(record.line)
+        # Older versions of ASAP have no treatment type (DSP24).
         treatment = record.dsp[24] if len(record.dsp) > 24 else ""
         self._details.append(self._detail(record.sold_on or record.filled_on, record.pat[21], treatment))
 

@@ -58,6 +58,7 @@ from store.messaging import receipts
 RecordContext = HandlerContext[DispensationRecordSubmitted]
 
 
+# With ``bulk``, the handler gets all messages of a transaction, and returns their outcomes in the same order.
 @handles(DispensationRecordSubmitted, bulk=True)
 async def record_submitted_all(contexts: Sequence[RecordContext]) -> list[Outcome]:
     """Store, revise or void each record, or refuse it with the id of its check (rules 45 to 49)."""
@@ -177,15 +178,15 @@ class _Batch:
         This runs for every message, so it is one function that allocates little for a record without findings.
         """
         dispenser = record.dispenser
-        # ``source`` looks up the pharmacy in the register of dispensers, and checks that the sender may report for it.
         declared_type = "" if dispenser.details is None else dispenser.details.type or ""
+        # ``source`` looks up the pharmacy in the register of dispensers, and checks that the sender may report for it. In
+        # the result, ``known`` is the registered dispenser or None, and ``finding`` is the check that failed, if any.
         registration = self._register_checks.source(
             get_dispenser_numbers(dispenser), declared_type, context.envelope.sender
         )
         if registration.is_unknown and context.policy.unknown_dispenser_holds:
-            return defer_until_registered(
-                *get_dispenser_numbers(dispenser)
-            )  # The message waits until the dispenser is registered.
+            # By this setting, the message waits until its dispenser is registered.
+            return defer_until_registered(*get_dispenser_numbers(dispenser))
 
         # A record never counts as created after it was received (rule 49).
         created_at = min(context.envelope.sent_at or context.received_at, context.received_at)
@@ -238,6 +239,7 @@ def _list_reported_days(records: Sequence[CheckedRecord]) -> list[DispenserSubmi
         key = (record.dispenser.dispenser, record.made_on, record.dispensed_on, is_new)
         if key not in distinct:
             days = [date.fromisoformat(record.dispensed_on)] if is_new else []
+            # Only a new record can be the day's regular (routine) submission. A revision or a void reports no day.
             reported = ReportedDays(record.made_on, dispensed_on=frozenset(days), is_routine=is_new)
             distinct[key] = DispenserSubmission(record.context, record.dispenser, reported)
     return list(distinct.values())
@@ -276,7 +278,9 @@ def _build_faults(
     ledger = ErrorCollector(rules)
     pharmacy = pharmacy_label(dea, ncpdp, npi)
     subject: Subject = "void" if record.status == "void" else "record"
-    noted = [ledger.note(finding, 0, pharmacy=pharmacy, of=subject) for finding in findings]
+    # ``note`` applies the program's severities, and returns None for a check that is turned off. A JSON message has no line
+    # number.
+    noted = [ledger.note(finding, line=0, pharmacy=pharmacy, of=subject) for finding in findings]
     return [translate_to_json_names(fault) for fault in noted if fault is not None]
 
 
@@ -352,6 +356,7 @@ async def _store_record(record: CheckedRecord) -> Outcome:
                 now=context.now,
                 seq=context.seq,
                 counts=counts,
+                # This says whether a revision that matches no record is stored as a new one.
                 stores_unknown=stores_unknown_revisions(record.rules),
             )
         case "void":
@@ -360,7 +365,10 @@ async def _store_record(record: CheckedRecord) -> Outcome:
 
 
 def _choose_verdict(counts: Counts) -> str:
-    """Return the verdict for the counts of a single record. It is ``kept_out`` if the record was not counted."""
+    """Return the verdict for the counts of a single record.
+
+    It is ``kept_out`` if nothing was counted, as for the revision of an unknown record that the program does not store.
+    """
     if counts.stored:
         return "stored"
     if counts.duplicates:

@@ -56,11 +56,11 @@ def _check_record(
     """Name the quantities to void if the newest record is a revision of the others. Otherwise the pharmacy must choose."""
     medicine = _identify_medicine(record, drug_table)
     alike = [other for other in records if _identify_medicine(other, drug_table) == medicine]
-    *older, newest = sorted(alike, key=lambda other: other.version.order)
+    *older, newest = sorted(alike, key=lambda other: other.version.order)  # The order in which the sender created them.
     if not older:
         return None
     if not all(_is_revision_of(newest, other, drug_table) for other in older):
-        return REPORTED_TWICE
+        return REPORTED_TWICE  # This is the general form of check R32, which names no quantity.
     quantities = [other.quantity for other in older[:_QUANTITIES_NAMED_MAX]]
     # The warning points to the quantity (DSP09).
     return Finding("R32.revised", "DSP09", found=" or ".join(quantities), expected=newest.quantity)

@@ -2,6 +2,7 @@
 
 An open error is a rejected record, a failed file or a period of missing days that nobody has corrected yet. A sender is
 the broker user that submitted the data. These scheduled jobs are generators: each ``yield`` ends one step of the work.
+With ``waits_for_reports``, a job starts only after the submissions that arrived before its scheduled time are processed.
 """
 
 from __future__ import annotations
@@ -32,7 +33,7 @@ _ROWS_MAX = 5000
 async def error_reminders(context: Context) -> AsyncIterator[None]:
     """Send daily reminders about uncorrected errors for one week, in a single email per address (rule 47)."""
     errors_by_address: dict[str, list[UncorrectedSubmission]] = {}
-    spellings: dict[str, str] = {}
+    spellings: dict[str, str] = {}  # The first spelling of each normalized address, so that a person gets one email.
     async for page in _load_due_errors(context):
         register = await dispensers.load_by_number(context.tx, {error.dispenser for error in page}) or {}
         # A sender is either in the settings, or was added with ``pmp publishers add`` and is stored in the database.
@@ -53,12 +54,15 @@ async def _load_due_errors(context: Context) -> AsyncIterator[Sequence[Uncorrect
     """Yield the open errors that get a reminder today, page by page."""
     first_day = context.today - timedelta(days=context.policy.error_reminder_days)
     yesterday = context.today - timedelta(days=1)
+    # A foreign sender is one that is not authorized for the pharmacy. If its corrections would be rejected, its errors get no
+    # reminder.
     foreign_may_send = build_check_rules(context.policy, context.today).severity("R21.submitter") != "error"
     pages = submissions.page_uncorrected(
         context.tx, reported_from=first_day, reported_to=yesterday, also_foreign=foreign_may_send
     )
     async for page in pages:
         yield page
+    # The pages above have the rejected records. These are the failed files and the missing days.
     if unreported := await submissions.load_unreported(context.tx, reported_from=first_day, reported_to=yesterday):
         yield unreported
 
@@ -89,7 +93,7 @@ async def _find_sender_contacts(context: Context, error: UncorrectedSubmission) 
     if error.problem == "failed_file":  # These are the addresses that were told of the failure.
         if shared_contacts := await dispensers.load_submitter_contacts(context.tx, error.sender):
             return shared_contacts
-        address = address or context.programme.submitters.get("*")
+        address = address or context.programme.submitters.get("*")  # "*" stands for any sender.
     return [address] if address else []
 
 
@@ -150,7 +154,8 @@ async def overdue_dispensers(context: Context) -> AsyncIterator[None]:
     if not is_business_day(context.today, policy):
         return
     steps = sorted(policy.overdue_notice_days)  # The numbers of business days after which a reminder is due.
-    # The scheduler has waited for the backlog already, and `pmp sweep` is meant not to wait.
+    # ``checks_backlog`` would excuse the days whose submissions we have not processed yet. That is unnecessary here: the
+    # scheduler has already waited for them, and a manual run with `pmp sweep` is meant not to wait.
     async for page in iter_overdue_dispensers(context.tx, context.today, policy, checks_backlog=False):
         register = await dispensers.load_by_number(context.tx, {dispenser.number for dispenser in page}) or {}
         for dispenser in page:
@@ -175,5 +180,6 @@ def _notify_overdue(context: Context, one: Overdue, address: str, step: int) -> 
         },
         # This key prevents a second email for the same deadline and step.
         occasion=f"{one.dispenser}:{one.due_on.isoformat()}:{step}",
+        # Each additional contact's key includes the address. The main contact's does not, so changing it sends no second copy.
         is_per_address=address != one.contact_email,
     )

@@ -38,6 +38,7 @@ _INCOMPLETE: Final = (
 )
 
 
+# A private reply is built after the commit: ``sealed_answer`` loads what the handler stored, and encrypts it for the client.
 @handles(HistoryUserAudited, reply=ReplyPolicy.private(sealed_answer))
 async def user_audited(context: HandlerContext[HistoryUserAudited]) -> Done:
     """Return the searches by a user and for that user. The id may have no account, as when FHIR refused a stranger."""
@@ -114,10 +115,13 @@ async def _find_patient(
     is_unambiguous = len(exact) == 1 or search.differ_only_in_sex(exact)
     if is_unambiguous:  # Also offer the other persons who may be the same patient.
         listed_ids = {match.patient_id for match in matches}
+        # ``beside`` finds the same people under other patient IDs. With the birth date, it also reads records that are not
+        # indexed yet.
         similar = await search.beside([match.patient_id for match in exact], [str(message.patient.date_of_birth)])
         matches += [match for match in similar[:LISTED_MAX] if match.patient_id not in listed_ids]
     else:  # Show how the candidates differ from each other, to help with the choice.
         matches = await search.with_differences(matches)
+    # None means that the administrator has not chosen yet. An empty list means that none of the candidates is the patient.
     if message.patient_ids is None:
         if is_unambiguous or not matches:
             return matches, exact

@@ -3,6 +3,10 @@
 The digest is an email that lists pending work, and it never names a patient. These sections cover investigators' requests,
 possible patient matches and mix-ups, and unusual use. A user treats a patient if the patient recently had a prescription
 that the user prescribed or that the user's pharmacy dispensed.
+
+A section's decorator takes its position in the digest, its title, and the instruction for administrators. ``page`` is the
+portal page that a row opens, and ``about`` says what a row's ``reference`` names. In an entry's text, ``{by}`` stands for
+the user whose ID is in ``by``. The portal shows the same sections as a task list.
 """
 
 from __future__ import annotations
@@ -95,9 +99,9 @@ async def mixes_reported(context: DigestContext) -> SectionRows:
     page="admin_patients",
 )
 async def duplicates_found(context: DigestContext) -> SectionRows:
-    """Return how many proposals are new since the last digest, and how many wait (rule 117).
+    """Return how many possible matches are new since the last digest, and how many wait (rule 117).
 
-    The email has them only if some are new. The list ``today`` has them until all are decided.
+    The email has them only if some are new. The portal's task list has them until all are decided.
     """
     # ``since_last`` is the start and the end of the time since the last digest.
     waiting, new = await proposals.count_pending(context.tx, *context.since_last)
@@ -114,8 +118,8 @@ async def duplicates_found(context: DigestContext) -> SectionRows:
     "Unusual search activity",
     "Contact these users to confirm the purpose of their searches.",
     page="admin_account",
-    is_slow=has_many_looks,
-    code_descriptions=UNUSUAL_USE_DESCRIPTIONS,
+    is_slow=has_many_looks,  # With too many requests to scan, the task list shows the rows of the last email.
+    code_descriptions=UNUSUAL_USE_DESCRIPTIONS,  # The email shows these in place of the names of the patterns.
 )
 async def unusual_use(context: DigestContext) -> list[DigestEntry]:
     """Return each user with an unusual pattern since the last email, and how often (rule 115)."""
@@ -135,6 +139,8 @@ async def unusual_use(context: DigestContext) -> list[DigestEntry]:
         key: (len(timestamps), format_db_timestamp(max(timestamps))) for key, timestamps in usage.pattern_times.items()
     }
     if usage.accounts:
+        # These users get reports on patients whom they do not treat far more often than others in their role. Only those who
+        # made a request since the last digest are listed.
         for user_id, count in await find_users_with_many_untreated_looks(context, treating):
             if user_id in usage.accounts:
                 # This pattern covers a whole period, so it has no time of its own.
@@ -184,6 +190,7 @@ async def _detect_name_pattern(context: DigestContext, request: Request, account
         return ""
     if name_words(criteria.first_name) == name_words(account.first_name):
         registration = await registrations.get(context.tx, account.account_id)
+        # If the registration has no date of birth, the name alone decides.
         if registration is not None and registration.applicant.date_of_birth in (None, criteria.date_of_birth):
             return "own record"
     return "" if is_treated else "same last name"

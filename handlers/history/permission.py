@@ -78,7 +78,7 @@ async def check_may_ask(context: HandlerContext[HistoryRequested]) -> Asker:
     for name in _REQUIRED_FIELDS.get(access_level, ()):
         if not getattr(message, name):
             raise Refuse("field_missing", f"The field {name} is required for your role (rules 94–100).", field=name)
-    _check_person(context)
+    _check_patient_details(context)
     return Asker(actor, access_level, await validate_request(context, last_day=message.date_of_death))
 
 
@@ -93,7 +93,7 @@ async def check_may_copy(context: HandlerContext[HistoryCopyRequested]) -> Asker
         raise Refuse(
             "not_an_administrator", "Only administrators can create a patient's copy (rule 104).", field="requester"
         )
-    _check_person(context)
+    _check_patient_details(context)
     return Asker(actor, "patient", await validate_request(context))
 
 
@@ -117,7 +117,7 @@ async def check_may_audit(context: HandlerContext[Any]) -> None:
         )
         raise await record_refused_query(context, refusal, message.requester, on_behalf_of=None)
     if isinstance(message, HistoryPatientAudited):
-        _check_person(context)
+        _check_patient_details(context)
     if message.period.to_on > context.today:
         raise Refuse("period_not_possible", "The end date cannot be in the future.", field="period.to_on")
     check_can_answer(context)
@@ -125,6 +125,9 @@ async def check_may_audit(context: HandlerContext[Any]) -> None:
 
 async def validate_request(context: HandlerContext[Any], last_day: date | None = None, *, days: int = 0) -> Period:
     """Return the days of the report. ``days`` is how many it covers if the request names none.
+
+    With ``days=0``, the program's default applies. ``last_day``, such as a date of death, is the latest day that the report
+    may include, and defaults to today.
 
     Raises:
         Refuse: the period is not possible, the answer would reach nobody, or the user asks too often.
@@ -155,7 +158,7 @@ async def match_prescriber_names(tx: Transaction, account_id: str, records: Iter
     return (is_similar_name(last_name, read_original(row["original"])(_PRESCRIBER_LAST_NAME)) for row in records)
 
 
-def _check_person(context: HandlerContext[HistoryRequested] | HandlerContext[HistoryCopyRequested]) -> None:
+def _check_patient_details(context: HandlerContext[HistoryRequested] | HandlerContext[HistoryCopyRequested]) -> None:
     """Refuse a name or a birth date that nobody can have (rule 80)."""
     patient = context.message.patient
     today = context.today

@@ -42,6 +42,8 @@ async def check_repeated_list(context: AnyContext, _: object) -> None:
         await check_earlier_request(context, context.message.requester, context.message.only)
 
 
+# A private reply is built after the commit: ``sealed_answer`` loads what the handler stored, and encrypts it for the client.
+# For a duplicate of the message, the handler does not run, but ``check_repeat`` does.
 @handles(HistoryRequestsListed, reply=ReplyPolicy.private(sealed_answer), check_repeat=check_repeated_list)
 async def requests_listed(context: HandlerContext[HistoryRequestsListed]) -> Done:
     """Return a page of the user's own requests, those of delegates, or all for administrators (rule 114)."""
@@ -67,6 +69,7 @@ async def requests_listed(context: HandlerContext[HistoryRequestsListed]) -> Don
         if len(page) > _PAGE:
             del page[_PAGE:]
             next_cursor = page[-1].no
+    # The request ID is empty because reading this list does not create a stored request.
     return await store_reply(
         context, request_id="", outcome="complete", requests=await _describe_requests(context, page), next=next_cursor
     )
@@ -91,9 +94,11 @@ async def _answer_with_one_request(context: HandlerContext[HistoryRequestsListed
         "report_ids": tuple(dict.fromkeys(report_ids)),
         # The text of the last reply is repeated only if it says more than the outcome does.
         "advice": extract_warning(replies[-1].get("text")) if replies else None,
+        # A user who treats the patient needs these IDs to post an alert about them.
         "patient_ids": request.patient_ids if request.audience == "treating" and description.patient else (),
     }
     description = description.model_copy(update=results)
+    # ``record`` tells the audit trail whose data the reply contains.
     return await store_reply(context, request_id="", outcome="complete", record=request.record, requests=(description,))
 
 
@@ -118,7 +123,7 @@ def _redact_request(message: HistoryRequestsListed, request: ListedRequest) -> L
     The reason is hidden too, because it may name the patient.
     """
     is_own = message.requester in (request.requester, request.on_behalf_of)
-    must_decide = message.is_waiting and request.state == "received"
+    must_decide = message.is_waiting and request.state == "received"  # In this state, a request awaits approval.
     if not message.hides_others or is_own or must_decide:
         return request
     return request.model_copy(update={"patient": None, "animal": None, "reason": ""})
@@ -136,7 +141,8 @@ async def reopened(context: HandlerContext[HistoryReportReopened]) -> Done:
         raise await record_foreign_request(
             context, "This request does not exist, or you do not have permission to view it."
         )
-    # This comes first, because it may refuse, and then nothing is released.
+    # This comes first, because it may refuse, and then nothing is released. With ``is_unchanged``, the reply even keeps its
+    # original message ID. Without a report ID, the request's first report is returned.
     outcome = await store_repeated_reply(context, request, is_unchanged=True, report_id=message.report_id)
     # These are the patients whose fills this request has released before.
     patient_ids = await releases.patients(context.tx, request.request_id)
@@ -174,7 +180,7 @@ def _describe_request(request: Request, user_names: Mapping[str, str]) -> Listed
         case_number=request.case_number,
         reason=request.reason,
         animal=Animal.model_validate_json(request.animal) if request.animal else None,
-        is_copy=True if request.audience == "patient" else None,
+        is_copy=True if request.audience == "patient" else None,  # This marks a patient's own copy of their report.
         requester_name=user_names.get(request.requester_id),
         on_behalf_of_name=user_names.get(request.on_behalf_of),
     )

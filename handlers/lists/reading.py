@@ -101,12 +101,12 @@ def newest_first(owners: Owners, *, page: int, by_day: bool = False, **options: 
 
 def oldest_first(owners: Owners, *, page: int, **options: Unpack[Options]) -> Callable[[B], B]:
     """Register a list in ascending order, so that the most urgent rows come first."""
-    return _register(owners, page, "", options)
+    return _register(owners, page, first_cursor="", options=options)
 
 
 def computed_list(owners: Owners, **options: Unpack[Options]) -> Callable[[B], B]:
     """Register a list of one page that has no query of its own. The function gets no rows."""
-    return _register(owners, 0, "", options)
+    return _register(owners, page=0, first_cursor="", options=options)
 
 
 def _register(owners: Owners, page: int, first_cursor: str | int, options: Options) -> Callable[[B], B]:

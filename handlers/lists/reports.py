@@ -6,6 +6,10 @@ status report.
 
 In a submission's row, ``seq`` is its message number, ``mark`` is its own number, ``contact`` is the address of the
 person who entered it in the portal, if any, and ``is_alone`` says that it contains only the reader's pharmacy.
+
+A list's decorator takes a function from ``owners``, which returns the keys of the rows that the reader may see: sender
+names, and possibly pharmacies or the reader's email address. ``other_queries`` names the SQL statements for the latter two,
+and ``page`` is the page size. The decorated function converts the rows of one page. ``message.only`` selects a single row.
 """
 
 from __future__ import annotations
@@ -87,10 +91,11 @@ async def _pair_with_visible_pharmacies(
 ) -> Sequence[tuple[Row, set[str] | None]]:
     """Pair each submission with the numbers of the reader's pharmacies in it, or with None if the reader may see all of it."""
     owner_keys = await owners.reporter(context)
-    senders = {owner for owner in owner_keys if isinstance(owner, str)}
+    senders = {owner for owner in owner_keys if isinstance(owner, str)}  # The other owners are pharmacies.
     pharmacy_keys = [owner.key for owner in owner_keys if not isinstance(owner, str)]
     pairs: list[tuple[Row, set[str] | None]] = []
     for row in rows:
+        # A sender may see all of its own files, except those that it only passed on for a user of the portal.
         if row["is_alone"] or (row["sender"] in senders and not row["contact"]):
             pairs.append((row, None))
         else:
@@ -112,7 +117,7 @@ async def _describe_error(context: AnyContext, row: Row, report: Mapping[str, An
         row,
         checks=row["checks"].split(),
         faults=_list_validation_errors(report, row),
-        error_id=row["mark"] if is_for_person else None,
+        error_id=row["mark"] if is_for_person else None,  # In these rows, ``mark`` is the number of the error.
         stored_fills=await _list_stored_fills(context, row) if is_for_person and context.message.only else None,
     )
 
@@ -174,7 +179,7 @@ async def missing_days(context: AnyContext, rows: Sequence[Row]) -> Sequence[Mis
 @computed_list(owners.contact)
 async def pharmacies(context: AnyContext, _: Sequence[Row]) -> Sequence[OwnPharmacy]:
     """Your pharmacies, their next deadlines, and whether the submitter is authorized to report for them."""
-    (address,) = await owners.contact(context)
+    (address,) = await owners.contact(context)  # This is the reader's email address.
     policy = context.policy
     own_pharmacies = await dispensers.load_by_contact(context.tx, address)
     rows: list[Row] = []
@@ -191,6 +196,7 @@ async def pharmacies(context: AnyContext, _: Sequence[Row]) -> Sequence[OwnPharm
             OwnPharmacy(
                 dispenser=pharmacy.dispenser,
                 name=pharmacy.name,
+                # The sender of this message is the portal, which needs the pharmacy's authorization to submit for it.
                 allows_sender=context.envelope.sender in pharmacy.submitters,
                 report_days=policy.veterinarian_report_days if pharmacy.kind == "veterinarian" else None,
                 # ``covered_to`` is the day through which everything is reported. It is shown only after the first submission.

@@ -83,7 +83,10 @@ def build_fills(
     quarter: Quarter,
     state: str,
 ) -> list[Fill]:
-    """Return the fills in the records of one patient, without those for animals. ``known`` has the records' drugs."""
+    """Return the fills in the records of one patient, without those for animals.
+
+    ``known`` has the records' drugs, and ``state`` is the postal abbreviation of the program's US state.
+    """
     human_records = []
     supplies = []
     for stored in records:

@@ -61,6 +61,7 @@ def compute_earliest_fill_date(quarter: Quarter) -> date:
 
 async def build_read_window(tx: Transaction, quarter: Quarter) -> Window:
     """Return which fills to read: all of this quarter and the previous one, and older ones that last long enough to count."""
+    # A patient is new to opioids after ``NEW_AFTER_DAYS`` without one, so a fill that lasts into these days still matters.
     lookback_start = quarter.first_on - DAY * NEW_AFTER_DAYS
     first_complete_month = to_month_number(quarter.previous.first_on.isoformat())
     earliest_month = to_month_number(compute_earliest_fill_date(quarter).isoformat())
@@ -69,6 +70,7 @@ async def build_read_window(tx: Transaction, quarter: Quarter) -> Window:
         if month >= first_complete_month:
             min_days_supply_by_month[month] = 0
         elif month >= earliest_month:
+            # With a shorter supply, even a fill at the end of this month runs out before those days.
             min_days_supply_by_month[month] = (lookback_start - _find_next_month_start(month)).days
     return Window(quarter.first_on, quarter.last_on, min_days_supply_by_month)
 
@@ -167,7 +169,8 @@ async def _determine_review_duties(
 
     duties = {}
     for patient, record, schedule in scheduled_records:
-        # A course of treatment starts out without reviews. Its ``missed`` is the date of a prescription that lacks one.
+        # This course of treatment has only this record and no reviews yet. So ``missed`` is the date written if the
+        # prescription needs a review, and otherwise empty. ``apply_reviews`` empties it if a review came in time.
         course = build_course(patient, record, schedule, policy)
         dates = review_dates.get((patient, record.prescriber))
         duties[record.key] = ReviewDuty(

@@ -2,7 +2,7 @@
 
 A scheduled job (a sweep) is an async generator that reads outside the write transaction. It writes through ``change``,
 which runs a function in a transaction. Its notifications are committed when it yields. An operator alert is a problem
-that a person must deal with.
+that a person must deal with. With ``is_for_staff``, a job's emails are sent even before the program goes live.
 """
 
 from __future__ import annotations
@@ -110,6 +110,7 @@ def _start_of_day(context: Context, days_ago: int) -> datetime:
     return context.policy.day_begins(context.today - timedelta(days=days_ago))
 
 
+# This defines a daily job that runs these functions at 3:30 AM.
 RETENTION = ChoreSweep(
     "retention", time(3, 30), (_delete_sent, _delete_refused, _delete_messages, _delete_sealings, _erase_reports)
 )

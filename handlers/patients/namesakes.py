@@ -166,7 +166,7 @@ def parse_record(row: Row) -> ParsedRecord:
             second_numbers = _parse_number(row["dispenser"], original("PAT04"), original("PAT05"), second_value)
             numbers = tuple(sorted({*numbers, *second_numbers}))
         generation = parse_generation(f"{person.last_name} {original(_NAME_SUFFIX)}")
-        traits = Traits(middle_words(original(_MIDDLE_NAME)), numbers, None, generation)
+        traits = Traits(middle_words(original(_MIDDLE_NAME)), numbers, animal=None, generation=generation)
     return ParsedRecord(row, patient_key(person), short_zip(person.zip), traits, original)
 
 

@@ -22,6 +22,7 @@ from messages.registration import Applicant
 from messages.values.typed import normalize_identifier
 
 Credential = Literal["csp", "dea", "license"]
+"""A state controlled substance registration (CSP), a federal one (DEA), or a professional license."""
 History = Literal["treating", "animals", "investigator", "examiner", "administrator", "cards", "none"]
 """Which kind of patient report a role may see (rules 94–101)."""
 _DASHES = re.compile(r"\s*[-‐‑‒–—―]\s*")

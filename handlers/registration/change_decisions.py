@@ -78,6 +78,7 @@ async def decide_change(context: _DecisionContext) -> Done:
         if reason := _explain_if_outdated(context, other, approved=request):
             await _reject(context, account, other, reason)
     if request.started_by is None:  # a new role or DEA number can start or end a suspension
+        # ``changed`` lists the credentials whose new number counts as valid without a reported status. There are none here.
         await recheck_credentials(context, account.account_id, changed=(), by=message.administrator)
     return DONE
 
@@ -143,6 +144,7 @@ async def _check_ready(context: _DecisionContext, account: Account, request: Cha
 async def _apply_change(context: _DecisionContext, account: Account, request: ChangeRequest) -> list[str]:
     """Make the change. Return lines for the account's history that say what was replaced."""
     if request.what == "address":
+        # An address changes only by using up a confirmation link, so the request's link is stored and then used at once.
         await reset_links.insert_address_change(context.tx, build_confirmation_link(request), context.now)
         await change_account_address(context, account, build_confirmation_link(request))
         return [f"Previous email address: {account.email}"]
@@ -151,6 +153,7 @@ async def _apply_change(context: _DecisionContext, account: Account, request: Ch
     if request.correction is not None:
         await apply_correction(context, account, request.correction)
         return []
+    # Only a request for an additional DEA number has neither a correction nor a form.
     if request.form is None:
         await _add_dea_number_from_request(context, request, request.value)
         return []
@@ -235,15 +238,17 @@ async def _update_profile(
 
 async def _end_incompatible_links(context: _DecisionContext, account: Account, role: Role) -> None:
     """End the links to supervisors or delegates that the new role cannot have, and tell the delegates (rule 23)."""
-    if not role.is_delegate:
+    if not role.is_delegate:  # This ends the links to the user's own supervisors.
         await delegates.end_all(context.tx, account.account_id, now=context.now)
+    # ``role.delegates`` says whether the role may supervise delegates.
     links = () if role.delegates else await delegates.list_open_links(context.tx, account.account_id)
     supervised = [link for link in links if link.supervisor_id == account.account_id]
     for link in supervised:
         await delegates.end(context.tx, link.delegate_id, account.account_id, now=context.now, reason=None)
         if (delegate := await accounts.get(context.tx, link.delegate_id)) is not None:
             notify_delegate(context, delegate, account, decision="ended", reason=None)
-    await update_applicants(context, supervised, None)
+    # Delegates who are still applicants have no account. Their registrations are updated instead.
+    await update_applicants(context, supervised, reason=None)
 
 
 async def _notify_user(
@@ -260,6 +265,7 @@ async def _notify_user(
         address = request.value
     elif request.what == "role":
         role = context.programme.roles.named(request.value)
+        # Access is limited until the user has completed any training that the new role requires.
         outcome = "approved" if await has_full_access(context.tx, account.account_id, role) else "limited"
     else:
         outcome = "approved"

@@ -101,7 +101,7 @@ def send_supervisor_requests(context: AnyContext, registration: Registration, li
             {"name": link.name, "delegate_name": registration.name, "reference": registration.registration_id},
             occasion=registration.registration_id,
         )
-    if links and registration.state != "documents":
+    if links and registration.state != "documents":  # In that state, the registration waits for documents.
         supervisors: list[JsonValue] = [link.name for link in links]
         context.notify(
             "registration.waits_for_supervisor",

@@ -1,5 +1,6 @@
 """Calculate a patient's risk indicators day by day, for both patient reports and emailed alerts (rules 29, 92).
 
+A rule is a type of alert (``Rule``), whereas a numbered rule is a requirement in docs/rules.md.
 A supply is a fill with the days that it covers. MME stands for morphine milligram equivalents, the unit of opioid doses.
 A level is an indicator's value over consecutive days on which the same supplies count. For example, 30 MME for March 1–30
 and 60 MME for March 21–25 give three levels: 30 for March 1–20, 90 for March 21–25, and 30 for March 26–30.

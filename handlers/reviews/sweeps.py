@@ -2,6 +2,9 @@
 
 These are daily scheduled jobs (sweeps). Each one yields after a page of prescribers, so that it runs in short steps. A review is
 a prescriber's check of a patient's prescription history. An email's ``occasion`` is its deduplication key.
+
+With ``catches_up``, a job also runs for the days that it missed. Its emails wait until ``reminders_due_at``, so that a person
+who has several reminders that day gets them in one email.
 """
 
 from __future__ import annotations
@@ -50,6 +53,8 @@ async def clinical_alerts(context: Context) -> AsyncIterator[None]:
             if not own_counts:
                 continue
             newest_on = max(count.noticed_on for count in own_counts)
+            # The email counts the alerts detected since the last run or, if there are none, those of the newest day. If that
+            # day's email was already sent, the deduplication key drops this one.
             report_from = min(last_run_on, newest_on)
             reported_counts = [count for count in own_counts if count.noticed_on >= report_from]
             _send_alert_digest(context, prescriber, newest_on, reported_counts)
@@ -90,6 +95,8 @@ async def review_due(context: Context) -> AsyncIterator[None]:
     policy = context.policy
     covered_days = await sweep_runs.days_since_last_run(tx, "review_due", context.today)
     is_weekly_reminder = includes_weekly_reminder(covered_days, policy)
+    # The result has the counts by DEA number or NPI. Reviews are counted if they are due by ``to_on``, and a due date in
+    # ``reminded_on`` triggers an email today, whatever the day of the week.
     counts = await treatments.count_due_reviews(
         tx,
         today=context.today,

@@ -61,6 +61,7 @@ async def check_rights(context: AnyContext) -> None:
             raise
         requester = getattr(message, message.acting)
         supervisor = getattr(message, "on_behalf_of", None)
+        # This logs the attempt for audits, and returns the refusal to raise.
         raise await record_refused_query(context, refusal, requester, supervisor) from None
 
 
@@ -70,7 +71,7 @@ async def check_person(context: AnyContext) -> None:
     rights = message.rights
     field = message.acting
     person = getattr(message, field) if field else None
-    if person is None:  # the sender acts itself, and `Publishers` has checked it
+    if person is None:  # The broker user acts on its own behalf, and its permission for this type is already checked.
         return
     # This check comes first, because an applicant is rarely an administrator and "your own registration" is the clearer reason.
     if rights.never_own == "registration":

@@ -48,7 +48,7 @@ async def check_reviewer(context: AnyContext, account_id: str, field: str) -> Ac
 
 async def check_investigator(context: AnyContext, account_id: str, field: str) -> None:
     """Refuse a user whose role has no cases (rule 24)."""
-    actor = await resolve_actor(context, account_id, None, field=field)
+    actor = await resolve_actor(context, account_id, on_behalf_of=None, field=field)
     if actor.role.queries != "with_case":
         raise Refuse("no_cases", "Cases are not available for this role.", field=field)
 
@@ -61,7 +61,7 @@ async def check_card_checker(context: AnyContext, account_id: str, field: str) -
 
 
 async def check_record_reader(context: AnyContext, account_id: str, field: str) -> None:
-    """Refuse a user who may not see patients' records in a portal's own store (rule 24)."""
+    """Refuse a user who may not see patients' records that a portal keeps in its own database (rule 24)."""
     # This refuses an inactive account, and a delegate who is not linked to the supervisor in ``on_behalf_of``.
     actor = await resolve_actor(context, account_id, context.message.on_behalf_of, field=field)
     if actor.role.queries == "with_case":
@@ -100,6 +100,7 @@ async def check_earlier_request(context: AnyContext, account_id: str, request_id
     """Refuse if the user made this request, or it was made for the user, and its link or case has ended."""
     request = await requests.get(context.tx, request_id)
     if request is not None and account_id in (request.requester_id, request.on_behalf_of):
+        # A delegate still needs the link to the supervisor. A supervisor who reads a delegate's request acts for nobody.
         supervisor_id = request.on_behalf_of if account_id == request.requester_id else ""
         actor, report_access = await load_report_reader(context, account_id, supervisor_id or None)
         await check_open_case(context, actor, report_access, request.case_number)

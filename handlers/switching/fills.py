@@ -112,6 +112,7 @@ def check_fill_batch(
 
 
 def _build_check_rules(now: datetime, policy: Policy) -> CheckRules:
+    # An import has no file status report, so no errors are collected for one. Each record keeps its own.
     return CheckRules(today=policy.local_date(now), ndc_digits=policy.ndc_digits, faults_listed=0)
 
 
@@ -132,6 +133,7 @@ class _RowReader:
             terminator=message.terminator,
             encoding=UTF_8,
         )
+        # Rows of the old version, ASAP 4.1, are parsed as 4.2, and ``_convert_from_old_version`` then corrects their meaning.
         self._reader = RecordReader(frame, "4.2" if self._is_old_version else message.version, rules, self._ledger)
         self._escapes = Escapes(message.separator, message.terminator)
         self._required_prefixes = [f"{name}{message.separator}" for name in ("PHA", "PAT", "DSP")]
@@ -184,7 +186,8 @@ class _RowReader:
         # ``is_zero`` means a zero report, by which a pharmacy says that it dispensed nothing.
         if not record.is_valid or patient.is_zero:
             _check_usable(record, is_zero=patient.is_zero)
-        # Rejecting the fill would be worse: a patient report would then lack an opioid, and not only a date.
+        # The date filled stands in for a missing date written. Rejecting the fill would be worse: a patient report would
+        # then lack an opioid, and not only a date.
         return record if record.written_on else record._replace(written_on=record.filled_on)
 
 
@@ -246,6 +249,7 @@ def prepare_fills(message: ImportFills, context: PrepareContext) -> ParsedFills:
     return read_fills(message, context.received_at, context.programme.policy)
 
 
+# With ``bulk``, the handler gets several messages at once. The result of ``prepare`` is each one's ``context.prepared``.
 @handles(ImportFills, bulk=True, prepare=prepare_fills)
 async def import_fills(contexts: Sequence[HandlerContext[ImportFills, ParsedFills]]) -> list[Outcome]:
     """Store the fills of each batch, and how to reach their pharmacies."""
@@ -332,7 +336,7 @@ def _describe_batch(
 
 def _list_pharmacy_numbers(pharmacy: Pharmacy, registration: PharmacyRegistration) -> tuple[str, ...]:
     """Return all numbers of a pharmacy, first the one under which its fills are stored. The register decides, if it can."""
-    registered = registration.known.numbers if registration.known else ()
+    registered = registration.known.numbers if registration.known else ()  # ``known`` is its entry in the register.
     return registered if pharmacy.dispenser in registered else (pharmacy.dispenser,)
 
 

@@ -77,10 +77,12 @@ class RowShapeChecker:
         counts = Counter(
             len(cells) for _, cells, _ in rows if len(cells) >= self._named_width and not self.has_surplus(cells)
         )
+        # If the header names every column and several rows have its width, that width is right.
         if counts[self._width] > 1 and self._width == self._named_width:
             return self._width
         # A count is common if at least a tenth of the rows have it.
         common = (count for count, frequency in counts.items() if frequency * 10 >= counts.total())
+        # A single row that is wider than the header is no evidence.
         usual = [count for count in common if counts[count] > 1 or count <= self._width]
         return min(usual, default=self._width)
 
@@ -109,6 +111,7 @@ class RowShapeChecker:
         keeps_some_empty_cells = any(len(cells) == self._full_width and not cells[-1].strip() for _, cells, _ in rows)
         if keeps_some_empty_cells:  # This speaks against dropping, so more evidence is needed.
             return short_rows >= max(3, len(rows) / 4)
+        # Otherwise 1% of the rows suffice, but at least two of them, or half of the rows of a very short file.
         return short_rows >= min(len(rows) / 2, max(2, len(rows) / 100))
 
     def _find_split_rows(self, rows: Sequence[RawRow], intact: Sequence[bool]) -> list[int]:
@@ -123,6 +126,7 @@ class RowShapeChecker:
                 halves.append(index - 1)
             # A fragment of one cell may instead be the start of the next row, with a line break in its first cell.
             below = _get_cells_on_line(rows, index + 1, line + 1)
+            # If both are possible, the next row is suspect only if its first cell differs in length from that of the row above.
             if len(cells) == 1 and below and (not continues_above or len(below[0]) != len(above[0])):
                 halves.append(index + 1)
         return halves

@@ -187,6 +187,7 @@ async def page_accesses(
     tx: Transaction, *, since: datetime, page: int = 1000
 ) -> AsyncIterator[Sequence[PatientAccess]]:
     """Yield the accesses to patients' fills since a time, page by page. Only users who treat patients are included."""
+    # Requests are numbered in the order of their arrival, so the pages start at the first number in the period.
     first_request = await tx.row("history.first_since", since=format_db_timestamp(since))
     if first_request is None:
         return

@@ -75,6 +75,7 @@ async def audit_keys(tx: Transaction) -> list[str]:
 async def ids_in_use(tx: Transaction) -> set[tuple[str, str]]:
     """Return a (use, key ID) pair for each key of audit chains, stored patient reports and MFA factors.
 
+    The use is "audit", or the name of the statement that found the key.
     No table is scanned: each query jumps to the next key ID in an index.
     """
     uses = {("audit", key_id) for key_id in await audit.keys_in_use(tx)}

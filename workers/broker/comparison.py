@@ -64,6 +64,7 @@ def missing_replicas(plan: Plan, queues: Mapping[str, QueueState], nodes: Sequen
         members = queues[name].members if name in queues else ()
         nodes_without_replica = sorted(set(nodes) - set(members))
         replicas = len(nodes) - len(nodes_without_replica)
+        # A queue without members is missing, or its members are unknown, so its replicas cannot be counted.
         if members and replicas < required:
             check = "journal.replicas" if name == JOURNAL else "queue.replicas"
             yield finding(check, name, nodes=", ".join(nodes_without_replica))
@@ -180,6 +181,7 @@ def _compare_queue(queue: Queue, state: QueueState) -> Iterator[Finding]:
     extra_arguments = set(state.arguments) - set(queue.arguments) - {_DEAD_LETTER_ARGUMENT}
     if extra_arguments:
         yield finding("queue.argument", queue.name, keys=", ".join(sorted(extra_arguments)))
+    # Hidden messages are neither ready nor unacknowledged. They are dead letters that RabbitMQ cannot deliver.
     if state.hidden:
         yield finding("queue.hidden", queue.name, count=state.hidden)
 
@@ -252,6 +254,7 @@ def _compare_policy(policy: Policy, broker: BrokerState) -> Iterator[Finding]:
         yield from _find_priority_ties(policy, actual, broker)
     if isinstance(state, QueueState) and state.operator_policy:
         operator_policy = _find_policy(broker.operator_policies, state.operator_policy)
+        # If the operator policy cannot be read, the finding says "settings" in place of its keys.
         keys = sorted(operator_policy.definition) if operator_policy else ["settings"]
         yield finding("operator_policy.tightens", name, other=state.operator_policy, keys=", ".join(keys))
 

@@ -2,8 +2,8 @@
 
 The *inbox* table has a row for each received message, with its outcome and its stored reply. ``seq`` is that row's sequence
 number. The *outbox* table holds the replies, emails and events that are sent after the commit. A *prerequisite* names something
-that must exist before a message can take effect, such as a pharmacy's registration. Messages that wait for the same prerequisite
-keep their order.
+that must exist before a message can take effect, such as a pharmacy's registration. Messages that declare the same prerequisite
+keep their order while they wait.
 """
 
 from __future__ import annotations
@@ -85,6 +85,7 @@ class OutcomeWriter:
 
     async def handle(self, messages: Sequence[ClaimedMessage]) -> None:
         """Bring new messages to their outcomes, in order. Consecutive messages of one kind share a call of their handler."""
+        # A deferred message that is being retried is not at its first outcome, and does not have to get in line again.
         if self.anyone_waits and self.attempt.source.is_first_outcome:
             await self._load_first_waiting(messages)
         for (kind, is_decided), group in groupby(messages, _get_group_key):
@@ -152,6 +153,7 @@ class OutcomeWriter:
         # A reply gives access if it has private data or signs a user in.
         if not handler.gives_access(message):
             return True
+        # If preparing the duplicate was refused, the checks below get that refusal in place of the prepared value.
         prepared = item.decision if isinstance(item.decision, Refuse) else item.prepared
         context = self._build_context(original.seq, item._replace(prepared=prepared), self.tx)
         original_result = Answer.model_validate_json(original.answer).result if original.answer else None
@@ -242,15 +244,18 @@ class OutcomeWriter:
                 assert_never(outcome)
 
     async def _defer(self, seq: int, envelope: Envelope, wait: Wait) -> None:
+        """Store a message for a later attempt. ``wait.waits_for`` is its prerequisite, or None if it has none."""
         if wait.waits_for is not None:
             self.anyone_waits = True
+            # Only messages that wait for their own declared prerequisite keep their order. Those that a handler deferred for
+            # something else, such as unpublished terms of use, do not hold up later messages.
             if wait.is_ordered:
                 self._first_waiting[wait.waits_for] = min(seq, self._first_waiting.get(wait.waits_for, seq))
         self.summary.outcomes.append((envelope.kind, "waiting"))
-        self.summary.has_new_work = True
+        self.summary.has_new_work = True  # After the commit, this wakes the relay, which retries deferred messages.
         self._outcomes.append(InboxOutcome(seq, state="waiting", answer=None))
+        # The envelope is the undecoded message, which is stored whole for its next attempt.
         await deferred.put(
-            # The envelope is the undecoded message, which is stored whole for its next attempt.
             self.tx,
             seq=seq,
             envelope=envelope,

@@ -152,7 +152,8 @@ class SheetReader:
         Raises:
             Malformed: The file cannot be read, lacks a required column, or has day-first dates without a ``date_format``.
         """
-        if ignored := self.survey(file, lambda *_: ()).ignored:
+        # This check does not need the sample, so its rows are not parsed.
+        if ignored := self.survey(file, read_rows=lambda *_: ()).ignored:
             print_notice(
                 f"{file}: These columns will not be imported: {', '.join(ignored)}. Use --columns to map them."
             )

@@ -2,7 +2,7 @@
 
 A fill is the record of one dispensed prescription. The workers validate it in ASAP, the industry's file format, where it
 consists of segments (PHA for the pharmacy, PAT for the patient, and so on) with numbered fields. Each check has a code
-such as ``R09``, and may have cases such as ``R09.hyphens``. A warning leaves its cell understood, empty or unusable.
+such as ``R09``, and may have cases such as ``R09.hyphens``. A cell with a warning counts as understood, empty or unusable.
 
 A ``Record`` keeps each segment as a list of fields, in which index 0 is the segment's name: ``pat`` (patient), ``dsp``
 (dispensing), ``pre`` (prescriber) and ``air`` (additional information). ``cdi`` has one segment for each ingredient of a
@@ -34,14 +34,14 @@ from workers.data_import.profile import EMPTY, UNDERSTOOD, UNUSABLE
 _HARMLESS_CASES: Final = frozenset(
     "R02.length R07.age R08.refills R09.hyphens R10.ingredients R12.year R15 R16 R24.pairs R26.human".split()
 )
-"""These checks warn of a value that is nevertheless stored with its meaning."""
+"""These checks warn of a value that is nevertheless stored with its meaning. messages/asap/checks.csv describes each one."""
 _NO_INGREDIENTS: Final = "R10"
 """This check names DSP07, which marks the fill as a compound. In a table, the column to repair is ``ingredients``."""
 _SEGMENTS: Final = ("PHA", "PAT", "DSP", "PRE", "AIR")
 
 _INGREDIENT_SEGMENT: Final = "CDI"
 _SPECIES_FIELD: Final = 20
-"""PAT20."""
+"""The number of the species code, PAT20, within the patient segment."""
 _SPECIES_WARNING: Final = "R26.species"
 _FIELD_POSITIONS: Final = {column: (_SEGMENTS.index(field[:3]), int(field[3:])) for column, field in FIELDS.items()}
 """For each column, the index of its segment in ``_SEGMENTS`` and its field number. For example, PAT07 is ``(1, 7)``."""
@@ -121,6 +121,7 @@ def _classify_cell(column: str, case: str, record: Record, pharmacies: Sequence[
         value = _list_segments(record, pharmacies)[segment_index][field_number]
         if not value:
             return EMPTY
+        # The warning is harmless if the name alone identified an animal, or if the nonstandard species still means one.
         if case == _SPECIES_WARNING and (column != "patient.species" or resolve_species(value, "") == ANIMAL):
             return UNDERSTOOD
     return UNDERSTOOD if case in _HARMLESS_CASES else UNUSABLE

@@ -162,6 +162,7 @@ def _report_parameters(report: HistoryReport, listed_persons: Sequence[ListedPer
         for late in late_pharmacies(report)
         if (reported_to := late.pharmacy.reported_to)
     ]
+    # These are keys of ``_ISSUES``. A remark has no PMIX status, so it does not claim that the report is complete.
     status = "remark" if warnings or late_warnings else "complete"
     information = [issue("remark", text) for text in _list_remarks(report, listed_persons)]
     standard_notices = list_notices(report)  # The texts at the foot of the report.

@@ -23,8 +23,8 @@ from workers.operator_tools.operator_actions import Action, as_action_writer
 
 RESTORE: Final = Action(
     "restore",
-    states=frozenset({"bounced"}),
-    only_if_named=frozenset(),
+    states=frozenset({"bounced"}),  # The action applies only to a row in this state, which means suppressed.
+    only_if_named=frozenset(),  # ``--all-matching`` leaves out none of these states.
     read=bounces.get,
     write=as_action_writer(bounces.restore_for_operator),
 )

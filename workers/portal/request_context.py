@@ -86,6 +86,7 @@ class RequestContext:
     """A name under which other pages can link to the cached response to this request."""
 
     def __post_init__(self) -> None:
+        # ``of`` creates a new anonymous secret if the cookie is missing or malformed.
         self.secret = BrowserSecret.of(self._cookie(SESSION_COOKIE))
         self.browser = BrowserSecret.of(self._cookie(BROWSER_COOKIE))
         self._next_secret = self.secret
@@ -202,7 +203,7 @@ class RequestContext:
 
     async def check_session(self) -> None:
         """Ask the workers who is signed in. Nothing is cached, so a suspension holds from the next click on."""
-        if self.secret.is_session:
+        if self.secret.is_session:  # The secret comes from a sign-in, and is not that of an anonymous visitor.
             try:
                 answer = await Sender(self.site, self.secret).send(SessionChecked, {"session": self.session})
                 self.visitor = parse_result(answer, SignedIn)
@@ -253,6 +254,7 @@ class RequestContext:
 
     async def read_list(self, name: str, /, **fields: Any) -> ListPage:
         """Return a page of a list: the first, or the one that the button "Next page" asks for."""
+        # That button posts the name of its list in "_list", and the cursor in "_after".
         cursor = self.posted.get("_after") if self.posted.get("_list") == name else ""
         query = {"list": name, "after": cursor or None} | fields
         return await self.read(ListRequested, ListPage, **query)

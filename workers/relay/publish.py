@@ -216,6 +216,7 @@ class OutboxPublisher:
         return SendingOutcome(leased.no, "refused", leased.attempts + 1, self._clock(), reason)
 
     def _retry(self, leased: LeasedMessage, reason: str) -> SendingOutcome:
+        """Make the message due again at once. This does not count as an attempt."""
         return SendingOutcome(leased.no, "due", leased.attempts, self._clock(), reason)
 
     async def close(self) -> None:
@@ -231,7 +232,7 @@ def _is_unconfirmed(outcome: SendingOutcome) -> bool:
 def _message(leased: LeasedMessage) -> aio_pika.Message:
     correlation_id = leased.correlation_id
     return aio_pika.Message(
-        leased.facts_json.encode(),
+        leased.facts_json.encode(),  # This is the JSON body of the event or reply.
         # Row numbers are reused after a backup is restored, so the time is needed to make the id unique.
         message_id=f"pmp-{leased.no}-{int(leased.created_at.timestamp())}",
         type=leased.name,

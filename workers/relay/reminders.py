@@ -37,7 +37,10 @@ _KEY_PATTERNS = {
     "review.due_digest": _ACCOUNT_AND_DAY,
     "submission.error_reminder": re.compile(r"[\w.]+:(?P<position>\d{4}-\d\d-\d\d):(?P<owner>.+)"),
 }
-"""The key of each type of reminder. ``owner`` is an account, a registration or an address. ``position`` orders the series."""
+"""The key of each type of reminder. ``owner`` is an account, a registration or an address. ``position`` orders the series.
+
+The position is a date, except for a registration, where it is the number of days waited since the time ``since``.
+"""
 
 _SERIES_DAYS = 366
 """How far back a series is read. An older reminder can still be waiting only if the site was down for more than a year."""
@@ -142,6 +145,7 @@ async def _load_current_facts(
     """Return the facts that a reminder has today, or None if it is no longer true."""
     owner = key["owner"]
     facts = reminder.facts
+    # The position is the reminder's date in all cases that use this comparison.
     is_from_earlier_day = key["position"] < today.isoformat()
     match reminder.name:
         # This lists a prescriber's patients whose prescription histories are due for review.

@@ -145,8 +145,8 @@ async def listening_for_uploads(
         line_editor=False,
         agent_forwarding=False,
         x11_forwarding=False,
-        gss_host=None,
-        config=None,
+        gss_host=None,  # This turns off GSSAPI (Kerberos) authentication.
+        config=None,  # No OpenSSH configuration file is read.
     )
     try:
         yield

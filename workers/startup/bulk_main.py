@@ -62,9 +62,11 @@ def main() -> int:
 async def _run_bulk_work(
     settings: Settings, roles: Collection[str], parent_machine: str, report: Callable[[Report], None]
 ) -> None:
-    # Only the parent has a heartbeat. Under its name, a failure counts while the parent runs, and the next child can end it.
+    # Failures are stored under the parent's name, because only the parent has a heartbeat. They then raise alerts for as long
+    # as the parent runs, and a restarted child can clear them.
     async with open_process(settings, machine=parent_machine) as process:
-        process.processor.count = report  # The parent serves the metrics, so it counts each commit.
+        # The processor calls these two hooks after a commit. The parent serves the metrics, so it does the counting.
+        process.processor.count = report
         process.processor.wake = partial(_announce_new_work, process, report)
         work = BulkWork(process, roles)
         # The parent sends this Unix signal when it has stored messages in the backlog table for this process.

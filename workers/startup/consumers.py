@@ -35,8 +35,8 @@ _STORED_AT_ONCE_BYTES = 4 * 1024 * 1024
 """Files go into the backlog in larger batches than they are processed in, so that the queue is emptied first."""
 _SLOW_QUEUES = frozenset({FILES, LOGINS, "pmp.account", "pmp.registration", "pmp.history"})
 _SLOW_PREFETCH = 16
-"""For files, passwords and patient reports: eight in one transaction. A password takes 0.1 s to hash, on a busy machine 1 s.
-So replies come soon, and no batch reaches the time limit."""
+"""The prefetch count for files, passwords and patient reports. A transaction takes half of it, which is eight messages.
+A password takes 0.1 s to hash, on a busy machine 1 s. With so few, replies come soon, and no batch reaches the time limit."""
 _SLOW_BYTES = 8 * 1024 * 1024
 """A file may have 15 MiB. Above this limit further bodies wait on the disk."""
 
@@ -129,6 +129,7 @@ class ConsumerBuilder:
 
         async def store(batch: Sequence[Delivered]) -> None:
             envelopes = [to_envelope(delivered) for delivered in batch]
+            # With ``is_counted``, any stored count of the message's earlier attempts is deleted with this outcome.
             await self.processor.store_decision(
                 Attempt(envelopes, received_at=self.processor.clock(), is_counted=True), dead
             )

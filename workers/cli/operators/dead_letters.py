@@ -74,6 +74,7 @@ PerSecond = Annotated[
 _FIELDS = (
     "no seq kind sender message_id origin code field text attempts died_at state resolved_at resolved_by resolved_why place cause"
 ).split()
+"""The fields of a dead letter in the ``--json`` output and in ``show``. ``place`` is the location in our code that failed."""
 
 
 @app.command(name="list")

@@ -44,27 +44,29 @@ async def outgoing_page(context: ConsoleContext) -> Response:
     state = context.request.query_params.get("state", "")
 
     async def read_outbox(tx: Transaction) -> tuple[Sequence[Row], Sequence[Row], list[Row]]:
-        due = [row for channel in CHANNELS for row in await outbox.next_due(tx, channel, limit=_DUE_MAX)]
+        next_due = [row for channel in CHANNELS for row in await outbox.next_due(tx, channel, limit=_DUE_MAX)]
         undecided = await outbox.list_undecided(tx, name=name, state=state, limit=_LISTED_MAX)
-        return await outbox.count_undecided(tx), undecided, due
+        return await outbox.count_undecided(tx), undecided, next_due
 
-    undecided_groups, undecided, due = await context.site.store.read(read_outbox)
+    # Each group counts the undecided messages with one name and state.
+    undecided_groups, undecided, next_due = await context.site.store.read(read_outbox)
     suppressed_address_count = await context.site.store.read(bounces.count_suppressed)
     stalled_alerts = [alert for alert in snapshot.needs if alert.name in _STALLED_ALERTS]
     title = stalled_alerts[0].text if stalled_alerts else _describe_undecided(undecided_groups)
     mail_server_reply = status.last_reply  # Its reply to an email that it has not accepted yet.
-    has_due_email = any(row["channel"] == "mail" for row in due)
+    has_due_email = any(row["channel"] == "mail" for row in next_due)
     return await context.page(
         "outgoing",
         title,
         still=stalled_alerts,
         sent=_count_sent_emails(status),
+        # ``status.outbox`` has a count for each channel and state, and ``seen_at`` is the time of the snapshot.
         due=[_describe_due(group, status.seen_at) for group in status.outbox if group.state == "due"],
-        reply=mail_server_reply if due else "",
+        reply=mail_server_reply if next_due else "",
         groups=undecided_groups,
         chosen=(name, state),
         held=undecided,
-        others=due,
+        others=next_due,
         can_hurry=has_due_email and bool(mail_server_reply),  # Whether to offer an immediate retry.
         addressee=format_destination,  # The template calls this for each row.
         stopped=suppressed_address_count,

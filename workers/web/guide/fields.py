@@ -49,7 +49,7 @@ class FieldRow(NamedTuple):
 def describe_fields(model: type[Message]) -> Sequence[FieldRow]:
     """Return all fields of a JSON message. The fields of an object or of a list's entries follow it."""
     schema = model.model_json_schema()
-    return tuple(_list_fields(schema, schema.get("$defs", {}), ""))
+    return tuple(_list_fields(schema, schema.get("$defs", {}), path_prefix=""))
 
 
 def _list_fields(schema: Schema, definitions: Schema, path_prefix: str) -> Iterator[FieldRow]:
@@ -62,7 +62,7 @@ def _list_fields(schema: Schema, definitions: Schema, path_prefix: str) -> Itera
             path = f"{path}[]"
             resolved = _resolve(resolved["items"], definitions)
             if resolved.get("type") != "object":
-                yield FieldRow(path, False, _describe_content(resolved))
+                yield FieldRow(path, is_required=False, content=_describe_content(resolved))
         yield from _list_fields(resolved, definitions, f"{path}.")
 
 

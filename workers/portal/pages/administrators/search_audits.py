@@ -57,6 +57,7 @@ async def find_user(context: RequestContext) -> Response:
     missing = {"missing": "Enter a name, email address or ID number."}
     search = Text("search", "Name, email address or ID number", hint="You can enter part of a name.", errors=missing)
     form = Form(context, search, button="Find user", name="search")
+    # This reads the list "accounts", filtered by the text that the user entered.
     accounts = await form.search("accounts") if form.is_valid else None
     return context.render(
         "searches/users.html",
@@ -128,6 +129,7 @@ def _build_audit_form(context: RequestContext, *fields: Field) -> Form:
         *fields,
         Group(
             "Date range of searches",
+            # An empty hint removes the default example of a date.
             Date("period.from_on", "Start date", hint="", errors={"missing": "Enter the start date."}),
             Date("period.to_on", "End date", hint="", errors=last_day_errors),
         ),

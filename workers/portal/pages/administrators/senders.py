@@ -30,6 +30,7 @@ async def choose_senders(context: RequestContext) -> Response:
     login_field = Text(
         "sender", "Submitter’s username", hint="The username used for SFTP or the API.", is_short=True, errors=errors
     )
+    # The first form adds a typed username. The other two are the buttons beside each listed sender.
     login_form = Form(context, login_field, button="Add submitter", name="login")
     allow_form = Form(context, Hidden("sender"), name="allow")
     stop_form = Form(context, Hidden("sender"), name="stop")
@@ -67,6 +68,7 @@ async def sender_contact(context: RequestContext) -> Response:
             "/admin/today",
             "The contact has been saved and will be used for this submitter’s future file status reports.",
         )
+    # The button for removal posts a form without fields. A message without ``contact_email`` removes the address.
     if await Form(context, name="remove").send(DispenserSenderContactSet, sender=sender.sender):
         return context.redirect("/admin/today", "The contact has been removed.")
     return context.render(

@@ -112,6 +112,7 @@ async def enter_code(context: RequestContext) -> Response:
     form = Form(context, code, button="Sign in")
     if answer := await form.send(SessionCodeEntered, session=context.session):
         return _redirect_after_sign_in(context, answer)
+    # Either this browser's cookie does not come from a password sign-in, or the time for entering the code is over.
     if not context.secret.is_session or (form.refusal is not None and form.refusal.code == "session_over"):
         context.forget_session()
         return context.redirect(
@@ -205,7 +206,7 @@ async def open_link(context: RequestContext) -> Response:
 
 def render_expired_link(context: RequestContext, new_link_path: str) -> Response:
     """Return the page for a link that was used, was replaced or has expired. ``new_link_path`` is the path for a new link."""
-    context.forms = []
+    context.forms = []  # The new page must not list the errors of the form that was just rejected.
     context.status = 410
     paragraphs = ["The link has expired, has already been used, or has been replaced by a newer link."]
     return context.render(

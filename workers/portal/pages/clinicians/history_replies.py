@@ -49,9 +49,10 @@ def show_report(
     response = context.render(
         template,
         "Patient report",
-        # ``add_form`` is the ID of the HTML form that adds a similar patient's records to the report.
+        # ``add_form`` is the ID of the HTML form that adds a similar patient's records to the report. A reopened report
+        # has no such form.
         article=embedded.report_article(result, add_form="" if is_reopened else "add", zone=context.site.settings.zone),
-        running_head=embedded.running_head(report),
+        running_head=embedded.running_head(report),  # This is the CSS of that inline style.
         nonce=nonce,
         searched=_describe_unmatched_search(report),
         answer=result,

@@ -53,6 +53,7 @@ def _list_requestable_roles(context: RequestContext, programme: ListedProgramme)
 
 
 def _format_role(role: OfferedRole) -> str:
+    """Return the role's name. One that requires being on a law enforcement agency's list is prefixed with its group."""
     return f"{role.group}: {role.name}" if "agency_list" in role.steps else role.name
 
 
@@ -88,6 +89,7 @@ async def request_role(context: RequestContext) -> Response:
     form = Form(
         context, *questions, button="Submit request", initial=_build_initial_values(account, registration, role)
     )
+    # The inputs are named ``applicant.*``, so this is the new registration form: the answers and the unchanged identity.
     applicant = form.message_fields().get("applicant", {}) | identity
     if await form.send(AccountRoleRequested, change_id=context.new_id(), role=role.name, applicant=applicant):
         return context.redirect(_REQUESTS_PATH, _SENT)
@@ -204,4 +206,5 @@ def build_role_upload_form(
 
 
 async def _load_registration(context: RequestContext) -> ListedRegistration:
+    """Return the user's own registration. ``acting`` makes the request identify the user as its applicant."""
     return await context.read_one("registration", ListedRegistration, acting="applicant")

@@ -45,6 +45,7 @@ PATIENT_DETAIL_FIELDS: Final[tuple[Field, ...]] = (
     Text("patient.zip", "ZIP code", is_optional=True, is_short=True),
 )
 _REASON: Final = Text("reason", "Reason", hint="Your reason will be logged with the request.", rows=3)
+# With ``is_sent=False``, a field is left out of the message. ``read_period`` combines these two into the message's period.
 PERIOD_FIELDS: Final = (
     Date(
         "period",
@@ -65,7 +66,7 @@ _REFUSALS: Final = {
 
 @page("/search", *SEARCH_RIGHTS)
 async def search(context: RequestContext) -> Response:
-    """Answer the form with the report. ``again`` in the address fills it in from an earlier request."""
+    """Answer the form with the report. ``?again=ID`` in the URL fills it in from that earlier request."""
     supervisors = await load_supervisor_names(context)
     if "delegate" in context.user.rights and not supervisors:
         return render_no_supervisor(context)
@@ -83,7 +84,7 @@ async def search(context: RequestContext) -> Response:
         initial=initial,
         errors=_REFUSALS,
     )
-    period = read_period(context, form, form.values.get("date_of_death"))
+    period = read_period(context, form, last_day=form.values.get("date_of_death"))
     await _check_case_number(context, form)
     if answer := await form.send(HistoryRequested, request_id=_derive_request_id(context, form), period=period):
         return show_answer(context, answer)
@@ -99,7 +100,7 @@ async def _check_case_number(context: RequestContext, form: Form) -> None:
         return
     with suppress(Invalid):  # The lookup accepts only short ASCII numbers.
         if (await context.read_list("cases", only=number)).items:
-            return
+            return  # The user has a case with exactly this number.
         cases = (await context.read_list("cases", state="open")).items
         open_numbers = [normalize_identifier(case.case_number) for case in cases if isinstance(case, ListedCase)]
         if any(
