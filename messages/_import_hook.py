@@ -43,6 +43,7 @@ class OldPaths:
         """Return the spec for an old path, or for a module that must also provide old names. Otherwise return None."""
         if new := self._new_path(name):
             return ModuleSpec(name, _MovedModule(new))  # type: ignore[arg-type]
+        # ``path`` is None for a top-level package.
         if name not in self._old_names_by_module and (name not in self._parent_packages or path is None):
             return None
         # The module either provides old names, or is a parent package of an old path.
@@ -90,10 +91,10 @@ class _RemovedModule:
     """Load a module or package that has no file any more."""
 
     def __init__(self, names: Mapping[str, str]) -> None:
-        self._old_names_by_module = names
+        self._old_names = names
 
     def create_module(self, spec: ModuleSpec) -> ModuleType:
-        return _create_module_with_old_names(spec.name, self._old_names_by_module)
+        return _create_module_with_old_names(spec.name, self._old_names)
 
     def exec_module(self, _module: ModuleType) -> None:
         """There is no code to run."""

@@ -13,7 +13,7 @@ the events that it publishes; ``returns`` is the type of the reply's result.
 
 A DEA (Drug Enforcement Administration) number or an NPI (National Provider Identifier) identifies a prescriber or a pharmacy.
 An NCPDP (National Council for Prescription Drug Programs) number identifies a pharmacy. ``refuses_with`` is the type of the
-result that some rejections carry.
+result that some rejections carry. An empty ``allow()`` means that there is no acting user, and ``WHOLE`` accepts 30.0 for 30.
 """
 
 from __future__ import annotations

@@ -48,6 +48,7 @@ class MailBounced(Message):
     """
 
     about = "address"
+    # There is no acting user: the sender publishes this on its own behalf.
     rights = allow()
 
     address: Email

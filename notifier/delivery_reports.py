@@ -95,6 +95,7 @@ def _parse_recipients(mail: Message, status_parts: Sequence[Message]) -> list[Fa
 def _find_structure_errors(mail: Message, last_status_part: Message) -> Iterator[Invalid]:
     """Yield an error if the report is truncated within its recipients, or if another email follows it."""
     is_truncated = any(isinstance(defect, CloseBoundaryNotFoundDefect) for defect in mail.defects)
+    # No recipient is lost if the cut comes in a later part, such as the returned email.
     if is_truncated and last_status_part is _parts(mail)[-1]:
         yield Invalid(
             f"The list of recipients is truncated, or extends beyond the first {EMAIL_BYTES_READ_MAX:,} bytes."
@@ -150,6 +151,7 @@ def _parse_failure(block: Message, report_id: str, mail: Message) -> Failure | I
                 or _parse_date(_read_field(mail, "Date")),
                 status=actual_status,
             )
+            # The ID uses the status as it was reported, and not the corrected one.
             digest = hashlib.sha256(f"{report_id}\n{address.casefold()}\n{status[0]}".encode())
             return Failure(f"bounce-{digest.hexdigest()[:40]}", bounced)
     return Invalid("The delivery report has an invalid date, or an invalid email address in Final-Recipient.")

@@ -195,6 +195,7 @@ def _columns_of_tables(engine: Engine) -> dict[str, list[str]]:
 
 def migrations(engine: Engine) -> tuple[tuple[str, str], ...]:
     """Return the name and script of each migration in order, written for an engine."""
+    # "{identity}" is an automatic row number, and "{texts_in}" is the function that lists the items of a JSON array.
     # A line that begins with "{sqlite_only}" or "{postgres_only}" becomes a comment for the other engine.
     replacements = {
         "sqlite": {

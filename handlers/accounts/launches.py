@@ -28,11 +28,13 @@ from store.contract import Conflict
 from store.history import requests
 
 
+# ``check_repeat`` refuses a duplicate of this message if the session has ended since.
 @handles(SessionLaunched, check_repeat=check_session_still_active)
 async def start_launch_session(context: HandlerContext[SessionLaunched]) -> Done:
     """Find the user's account (rule 94), and start a session that can open one new patient request."""
     tx = context.tx
     message = context.message
+    # ``message.session`` is the hash of the new session's secret. ``requests`` stores the requests for patient reports.
     if (
         await launches.get_by_request(tx, message.request_id)
         or await launches.get_by_session(tx, message.session)
@@ -44,8 +46,6 @@ async def start_launch_session(context: HandlerContext[SessionLaunched]) -> Done
             field="request_id",
         )
     await check_session_unused(context, message.session)
-    # ``message.session`` is the hash of the new session's secret, ``ehr`` names the EHR system, and ``subject`` is the user's
-    # ID there.
     account = await _authorize_user(context)
     supervisor_id = await _find_supervisor_id(context, account)
     if await find_unaccepted_terms(context, account):
@@ -55,10 +55,11 @@ async def start_launch_session(context: HandlerContext[SessionLaunched]) -> Done
         session_hash=message.session,
         account_id=account.account_id,
         ehr=message.ehr,
-        subject=message.subject,
+        subject=message.subject,  # This is the user's ID in the EHR system that ``ehr`` names.
         launched_at=context.now,
     )
     if not await launches.insert(tx, launch):
+        # The message is then processed again, and the check above refuses it.
         raise Conflict("This EHR launch was just used by another request.")
     session = await start_session(
         context, message.session, holder="launch", holder_id=account.account_id, address=account.email
@@ -69,7 +70,7 @@ async def start_launch_session(context: HandlerContext[SessionLaunched]) -> Done
 
 
 async def _authorize_user(context: HandlerContext[SessionLaunched]) -> Account:
-    """Return the account of a user who may request patient reports. Otherwise record the refusal, as FHIR does (rule 24)."""
+    """Return the account of a user who may request patient reports. Otherwise record the refusal and raise it (rule 24)."""
     match = await find_practitioner_account(context.tx, context.message)
     account = await accounts.get_for_update(context.tx, match.account_id)  # a suspension must see the new session
     # A role's ``history`` is the kind of patient report that it may see, on people ("treating") or on animals.

@@ -60,14 +60,15 @@ def compute_password_expiry(set_on: date, policy: Policy) -> date:
 
 
 def warn_of_expiring_password(context: Context, account_id: str, email: str, name: str, expires_on: date) -> None:
-    """Warn that a password expires soon. The sweep and a login give at most one email a day (rules 33, 34)."""
+    """Warn that a password expires soon. The daily job and a login send at most one email a day (rules 33, 34)."""
     context.notify(
         "account.password_expiring",
         email,
         {"name": name, "expires_on": expires_on.isoformat(), "days_left": (expires_on - context.today).days},
+        # This is the email's deduplication key.
         occasion=f"{account_id}:{context.today.isoformat()}",
-        is_per_address=False,
-        due_at=context.reminders_due_at,
+        is_per_address=False,  # The key leaves out the address, so a changed address gets no second copy.
+        due_at=context.reminders_due_at,  # The day's reminders share one time, so that they can be combined into one email.
     )
 
 
@@ -96,11 +97,11 @@ def decrypt_secret(sealed: str, field: str, context: PrepareContext) -> Contents
     # The legacy format has no timestamp. It is accepted in messages that an earlier release received, and from the broker
     # users in ``PMP_LEGACY_PUBLISHERS``.
     allows_legacy_format = context.is_from_before_upgrade or envelope.sender in programme.publishers.legacy
+    # A legacy secret counts as sealed when it was received. With None, the vault rejects that format.
+    legacy_sealed_at = context.received_at if allows_legacy_format else None
     try:
-        return programme.vault.open(
-            sealed, envelope, old_sealing_at=context.received_at if allows_legacy_format else None
-        )
-    except SealBroken as error:
+        return programme.vault.open(sealed, envelope, old_sealing_at=legacy_sealed_at)
+    except SealBroken as error:  # Its text is the rest of a sentence, such as "was sealed for another message".
         raise Refuse(f"{field}_not_readable", f"The {field} {error}.", field=field) from None
 
 

@@ -2,7 +2,8 @@
 
 The digest is a daily email made of numbered sections, and a ``DigestEntry`` is one row of a section. If
 ``context.includes_today`` is set, the rows are for the portal's list ``today`` instead, and carry the key of a link.
-In a row's text, ``{by}`` is a placeholder for the sender.
+In a row's text, ``{by}`` is a placeholder for the sender. A section's ``page`` is the portal page to which its rows link, and a
+row's ``reference`` is its ID there. The register is the list of dispensers that may report.
 """
 
 from __future__ import annotations
@@ -31,9 +32,10 @@ _LISTED_DAYS = 30  # `pmp submissions list` shows older ones
     page="admin_pharmacy",
 )
 async def _records_kept_out(context: DigestContext) -> SectionRows:
-    """Return who waits for the register. Such a pharmacy has no contact, so nobody else may know (check R21)."""
-    first = context.today - timedelta(days=context.policy.error_reminder_days + 1 + _LISTED_DAYS)
-    pharmacies = await submissions.load_register_rejections(context.tx, reported_from=first)
+    """Return the pharmacies whose records the register rejected (check R21). They may have no contact who could be told."""
+    # Like other open errors, these are listed until ``_LISTED_DAYS`` days after the end of the daily reminders.
+    first_day = context.today - timedelta(days=context.policy.error_reminder_days + 1 + _LISTED_DAYS)
+    pharmacies = await submissions.load_register_rejections(context.tx, reported_from=first_day)
     names = await _load_pharmacy_names(context, {pharmacy.dispenser for pharmacy in pharmacies})
     return first_rows(
         [_describe_unregistered(context, pharmacy, names.get(pharmacy.dispenser)) for pharmacy in pharmacies]
@@ -65,6 +67,7 @@ async def errors_uncorrected(context: DigestContext) -> SectionRows:
     Failed files and missing days come first, and stay listed until they are resolved.
     """
     reminder_days = timedelta(days=context.policy.error_reminder_days)
+    # Errors that were first reported after this day still get their daily reminders.
     last_day = context.today - reminder_days - timedelta(days=1)
     # ``begins_on`` is the cutover date from the previous system, if there was one.
     begins_on = context.policy.begins_on
@@ -122,12 +125,13 @@ async def reports_to_nobody(context: DigestContext) -> SectionRows:
     25,
     "Prescriptions with unrecognized drug codes",
     "These prescriptions cannot be assessed in patient reports. Ask your system operator to update the drug table.",
-    needs_you=False,
+    needs_you=False,  # The section is only for information, so the email's subject does not count it.
 )
 async def drugs_unknown(context: DigestContext) -> SectionRows:
     """Return how many new fills have an unknown drug. No NDC is named: a rare drug could point to a patient (rule 44)."""
-    last = context.today - timedelta(days=1)
-    unknown = await unknown_drugs(context.tx, received_from=context.last_on or last, received_to=last)
+    yesterday = context.today - timedelta(days=1)
+    last_digest_on = context.last_on or yesterday
+    unknown = await unknown_drugs(context.tx, received_from=last_digest_on, received_to=yesterday)
     if not unknown.fills:
         return SectionRows()
     text = f"{format_count(unknown.fills, 'prescription')} with {format_count(len(unknown.products), 'unrecognized drug code')}"
@@ -176,6 +180,7 @@ def _describe_uncorrected(context: DigestContext, file: UncorrectedSubmission, n
 
 
 async def _describe_unreported(context: DigestContext, error: UncorrectedSubmission, name: str | None) -> DigestEntry:
+    # The problem is either days that the pharmacy skipped, or a file that was rejected as a whole.
     if error.problem == "missing_days":
         gaps = await reporting_gaps.load_for_error(context.tx, error.seq, error.dispenser)
         problem = f"no data reported for {describe_periods(gap.period for gap in gaps)}"

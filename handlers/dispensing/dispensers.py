@@ -1,9 +1,9 @@
 """Maintain the register of dispensers and their exemptions from reporting (rules 40 to 43, 61).
 
 A dispenser has up to three numbers: a DEA number, an NPI, and one from the National Council for Prescription Drug Programs
-(NCPDP). Its field ``dispenser`` is its permanent key, which is one of the
-numbers that it was first registered with. Its submitters are the broker users that may report for it. ``Done.brings``
-names what a message has provided, so that deferred messages that wait for it are retried.
+(NCPDP). Its field ``dispenser`` is its permanent key, which is one of the numbers that it was first registered with. Its
+submitters are the broker users that may report for it. Raising ``Defer`` makes a message wait. ``Done.brings`` names what a
+message has provided, so that deferred messages that wait for it are retried.
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ UNKNOWN = Defer("dispenser_unknown", "No dispenser is registered with this numbe
 async def registered(context: HandlerContext[DispenserRegistered]) -> Done:
     """Store the dispenser and its numbers. From now on it must report through its submitters (rules 40, 41, 61)."""
     message = context.message
-    holders = await _find_number_holders(context)
+    holders = await _find_number_holders(context)  # The keys are the field names "dea", "npi" and "ncpdp".
     # With ``is_new``, the message must create a dispenser. Otherwise it updates the one that has its numbers, if any.
     if message.is_new and holders:
         raise _refuse_taken_number(next(iter(holders)))
@@ -98,7 +98,10 @@ def _refuse_taken_number(field: str) -> Refuse:
 
 
 async def _choose_key(context: HandlerContext[DispenserRegistered]) -> str:
-    """Return the key for a dispenser of unknown numbers. One that ``is_new`` must not replace their former holder."""
+    """Return the key for a dispenser whose numbers nobody has now.
+
+    A number may still be the key of a dispenser that had it earlier. A message with ``is_new`` must not replace that one.
+    """
     numbers = _list_numbers(context.message)
     for number in numbers.values():
         if not (context.message.is_new and await dispensers.is_key(context.tx, number)):

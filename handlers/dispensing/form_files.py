@@ -44,12 +44,14 @@ async def refuse_unless_all_apply(context: AnyContext, read: ParsedSubmission, *
     register_checks, sources = await load_checks_and_registrations(context, read.pharmacies, products)
     dry_run = CheckedSubmission(failed, register_checks, sources)
     has_rejected_records = any(counts.with_errors for counts in dry_run.report.pharmacies)
+    # ``ledger.failed`` means that a finding rejects the whole file.
     if read.runs and not ledger.failed and not has_rejected_records:
         return
 
     sent_at = context.envelope.sent_at or context.received_at
     portal_stopped_waiting = context.now - sent_at > _PORTAL_WAIT
     if portal_stopped_waiting:
+        # ``counts`` says how many records were stored or changed. It is empty, because none were.
         await mail_reports(context, failed, dry_run, counts=(), sources=sources, file_name=file_name, contact=contact)
     # ``is_kept`` commits the handler's writes despite the refusal, so that the email is sent.
     raise Refuse(
@@ -69,6 +71,7 @@ async def _may_close_errors(context: AnyContext, read: ParsedSubmission) -> bool
 
 async def _note_conflicts(tx: Transaction, read: ParsedSubmission, ledger: ErrorCollector) -> None:
     """Fail the file for each new record that is stored already, and for each revision or void of one that is not."""
+    # A record's ``identity`` is the key that all of its versions share. Its last version is active unless it was voided.
     keys = {content.identity for run in read.runs for content in run.contents}
     versions = await dispensations.lock_last_versions(tx, keys)
     active = {identity for identity, version in versions.items() if version.is_active}

@@ -114,6 +114,7 @@ def _format_label(pharmacy: Mapping[str, Any]) -> str | None:
 def build_outcome(result: Mapping[str, Any]) -> Done:
     """Return the outcome that a report states, or raise it."""
     if result.get("status") == "refused":
+        # ``is_kept`` commits the handler's writes despite the refusal.
         raise Refuse(result["code"], result["text"], is_kept=True, result=result)
     code = result.get("code")  # reports of earlier versions have neither status nor code
     return Done(result, status=result.get("status", "accepted"), code=code, text=result["text"] if code else None)
@@ -153,6 +154,7 @@ async def mail_reports(
         elif report.form == "zero_report" and report.status == "accepted":
             context.notify("submission.zero_report", address, file_variables | _limit_pharmacies(zero_reports))
         else:
+            # A void has a single set of counts, for the whole transaction.
             own_counts = counts if report.form == "void" else [counts[index] for index in pharmacy_indexes]
             variables = file_variables | fault_variables | {"status": report.status, "text": report.text}
             variables |= _describe_counts(report, own_counts)
@@ -233,8 +235,8 @@ def _describe_file(context: HandlerContext[Any, Any], file_name: str, transactio
 def _is_one_fill(context: HandlerContext[Any, Any], report: FileReport) -> bool:
     """Return whether the file comes from a portal form and holds one record, or a void and its replacement."""
     is_from_form = isinstance(context.message, DispensationFileUploaded) and bool(context.message.is_from_form)
-    totals = [block.total for block in report.pharmacies]
-    return is_from_form and report.form in ("records", "failed") and totals in ([], [1], [2])
+    records_per_pharmacy = [block.total for block in report.pharmacies]  # A failed file may name no pharmacy.
+    return is_from_form and report.form in ("records", "failed") and records_per_pharmacy in ([], [1], [2])
 
 
 def _describe_fill(
@@ -248,7 +250,7 @@ def _describe_fill(
         "advice": list(dict.fromkeys(map(format_form_error, report.faults))),
         "entered_by": context.message.contact,
     }
-    variables |= _describe_file(context, "", None)
+    variables |= _describe_file(context, file_name="", transaction=None)
     prescriptions = [sanitize_identifier(content.prescription_number) for run in read.runs for content in run.contents]
     prescriptions += [fault.prescription for fault in report.faults if fault.prescription]
     if prescriptions:
@@ -274,6 +276,7 @@ def _list_zero_reports(read: ParsedSubmission, checked: CheckedSubmission, index
     """Return the accepted zero reports of these pharmacies, each with its pharmacy and period (rule 42)."""
     rows: list[JsonValue] = []
     for zero_report in read.zero_reports:
+        # ``barred`` has the indexes of the pharmacies that the register does not allow to report in this file.
         if zero_report.pharmacy in indexes and zero_report.pharmacy not in checked.barred:
             identifiers = _list_identifiers(read.pharmacies[zero_report.pharmacy])
             rows.append({**identifiers, "begins_on": zero_report.begins_on, "ends_on": zero_report.ends_on})
@@ -281,7 +284,10 @@ def _list_zero_reports(read: ParsedSubmission, checked: CheckedSubmission, index
 
 
 def _describe_counts(report: FileReport, counts: Sequence[Counts]) -> dict[str, JsonValue]:
-    """Return the outcome and the counts, in total and for each pharmacy with records."""
+    """Return the outcome and the counts, in total and for each pharmacy with records.
+
+    The template variable ``in_all`` is a list with the row of totals. It is empty if there are no records.
+    """
     if report.form == "void":
         (void_counts,) = counts
         outcome = "void_unknown" if void_counts.voids_not_found else "voided"

@@ -2,6 +2,7 @@
 
 A "target" is a ticket's deadline for the first response or for the resolution. A job reads outside the write
 transaction: ``change`` queues a function to run in the next write transaction, and ``yield`` lets the scheduler commit.
+With ``is_for_staff``, a job sends its emails even before the program goes live.
 """
 
 from __future__ import annotations
@@ -31,6 +32,8 @@ async def authorisation_failures(context: Context) -> AsyncIterator[None]:
         text = f"The RabbitMQ user {sender} sent {failure_count} unauthorized messages today."
         await change(
             context,
+            # ``what`` is the category of misconduct. Only one complaint a day is opened for each ``ground`` and subject
+            # (``about``).
             partial(open_automatic_case, what="unauthorised_use", ground="not_authorised", about=sender, text=text),
         )
     yield
@@ -42,17 +45,17 @@ async def ticket_targets(context: Context) -> AsyncIterator[None]:
     async for page in iter_due_notifications(context.tx, context.now):
         administrators = await list_administrator_addresses(context)
         on_call = await list_on_call_addresses(context)
-        for target, next_notice_at in page:
+        for target, scheduled_at in page:
             recipients = [*administrators, *on_call] if target.category == "critical" else administrators
             await change(
-                context, partial(_notify_once, target=target, next_notice_at=next_notice_at, recipients=recipients)
+                context, partial(_notify_once, target=target, scheduled_at=scheduled_at, recipients=recipients)
             )
         yield
 
 
-async def _notify_once(context: Context, target: TargetNotice, next_notice_at: datetime, recipients: list[str]) -> None:
-    """Email each recipient, unless another scheduler has already claimed this notification."""
-    if await mark_notified(context.tx, target, next_notice_at, context.now):
+async def _notify_once(context: Context, target: TargetNotice, scheduled_at: datetime, recipients: list[str]) -> None:
+    """Email each recipient, unless another scheduler has already claimed the notification that was due at ``scheduled_at``."""
+    if await mark_notified(context.tx, target, scheduled_at, context.now):
         for recipient in dict.fromkeys(recipients):
             _send_target_email(context, target, recipient)
 

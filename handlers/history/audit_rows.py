@@ -41,6 +41,7 @@ async def audited_searches(
     # This is checked first, because the file may be stored while we read.
     has_backlog = await unprocessed.oldest_at(tx) is not None
     if not has_backlog:  # Submissions may also be waiting in RabbitMQ.
+        # ``unsearched_from`` is about records that a search skipped. Those are checked below.
         has_backlog = (await assess_completeness(tx, unsearched_from=None, now=now)).is_doubtful
     unprojected = UnprojectedRecords(tx)  # The newest records, which are not yet indexed by patient.
     # A patient ID begins with the patient key, under which the records are stored.
@@ -76,7 +77,8 @@ async def _load_users(tx: Transaction, searches: Sequence[Search]) -> dict[str, 
 def _is_clinical(search: Search) -> bool:
     """Return whether the user searched for a patient as a treating clinician."""
     if search.act == "query":
-        return not search.case_number
+        return not search.case_number  # A case number marks an investigation.
+    # A search with a ``subject`` is about a prescriber or a pharmacy, and not about a patient.
     return search.act in ("request", "released") and search.audience == "treating" and not search.subject
 
 

@@ -17,6 +17,7 @@ from store.accounts import accounts
 from store.history import requests
 
 _COLLECTED_FROM = frozenset({"approved", "choose", "no-data"})
+"""The states in which a request can be collected. In the last two, an earlier search found a list to choose from, or nobody."""
 
 
 @handles(HistoryRequestDecided)
@@ -38,6 +39,7 @@ async def decided(context: HandlerContext[HistoryRequestDecided]) -> Done:
         by=message.administrator,
         # The administrator's reason, if there is one, replaces the reason that is stored with the request.
         reason=message.reason or request.reason,
+        # This is the last day on which the investigator can collect the report.
         collect_until=context.today + timedelta(days=context.policy.history_collect_days),
         now=context.now,
     )
@@ -51,6 +53,8 @@ async def decided(context: HandlerContext[HistoryRequestDecided]) -> Done:
     return DONE
 
 
+# The reply has patient data. So it is built after the commit, encrypted to the requester's key by ``sealed_answer``, and sent
+# directly instead of through the outbox.
 @handles(HistoryReportCollected, reply=ReplyPolicy.private(sealed_answer))
 async def collected(context: HandlerContext[HistoryReportCollected]) -> Done:
     """Search for the person only now, and return the report of the approved period."""

@@ -94,6 +94,7 @@ async def load_patient_fills(
     ``with_earlier`` also asks for earlier fills whose supply may last into the period. They are left out if there are too many.
     Records that await projection are searched by the birth dates in ``born_on`` and those in the patients' older records.
     A caller that has already read all of the patients' records passes them as ``rows``, which avoids the search.
+    ``today`` is the latest plausible date sold. By default, only the day on which a record was reported limits that date.
 
     Raises:
         Refuse: The period has more than ``FILLS_MAX`` fills.
@@ -209,7 +210,7 @@ async def build_fills_from_rows(
 
 
 def filter_visible_fills(found: Iterable[Dispensed], *, is_administrator: bool) -> list[Dispensed]:
-    """Return the fills in ``found`` that the reader may see. Some are collected but shown only to administrators (rule 88)."""
+    """Return the fills in ``found`` that the reader may see. Some drugs are collected only for administrators (rule 88)."""
     return [fill for fill in found if is_administrator or not fill.supply.is_hidden]
 
 

@@ -37,11 +37,14 @@ from store.registration import registrations
 _PAGES_ABOUT_PEOPLE: Final = frozenset({"admin_account", "admin_change", "admin_registration"})
 
 
+# This registers a list for administrators. With ``is_slow``, it is read outside the write transaction. A computed list has no
+# query of its own, so the function gets no rows.
 @computed_list(owners.administrator, is_slow=True)
 async def today(context: Context, _: Sequence[Row]) -> Sequence[TodaySection]:
     """Sections of the dashboard and daily email, most urgent first; `only` accepts a `follow_up`."""
     tx = context.tx
     last_digest_on = await sweep_runs.find_previous_run_date(tx, "administrators_digest", context.today)
+    # If a message requested the list, ``reader`` is its administrator, and ``only`` may select one section by ``follow_up``.
     reader = only = None
     if isinstance(context, HandlerContext):
         reader = context.message.administrator
@@ -112,6 +115,7 @@ async def _describe_entry(tx: Transaction, entry: DigestEntry, section: Section)
     if entry.by:
         user_name = await _find_person_name(tx, entry.by) or entry.by
     reference = entry.reference
+    # Both insert the user's name into the entry's text. The sentence also includes the reference.
     text = entry.text_with(user_name)
     sentence = entry.sentence(user_name)
     # ``page`` is the portal page that a row links to. In a section without one, ``about`` says what the reference is.

@@ -40,10 +40,12 @@ async def keys_to_compare(tx: Transaction, own: Sequence[ParsedRecord], unread: 
     for identity in own_identities:
         # The index is searched by the phonetic codes of both names.
         sounds = encode_name_sounds(identity.last_name, identity.first_name)
+        # This finds only people who were born on another day.
         same_name.update(await identities.load_namesakes(tx, identity, sounds=sounds, limit=_SAME_NAME_MAX))
     same_name.update(unread)
 
     own_zips = {identity.zip for identity in own_identities}
+    # A rare name is worth loading without a matching ZIP code, but only if the patient has a number that could confirm it.
     load_all = bool(entries_with_numbers) and len(same_name) <= _RARE_NAME_MAX
     likely_keys = {identity.patient_key for identity in same_name if load_all or identity.zip in own_zips}
     other_birth_dates = {

@@ -56,10 +56,12 @@ class Hints:
             for patient in candidates.known.values()
             if any(entry.record in own_fill_keys for entry in patient.entries)
         ]
+        # These are the other patients in these patients' open proposals. They are listed even without any likeness.
         proposed_ids = await proposals.find_match_partners(
             candidates.tx, {patient.decided_id for patient in own_patients}
         )
         await candidates.read(patient_id[:KEY_DIGITS] for patient_id in proposed_ids)
+        # ``animal`` is None for a person. For an animal it is the name, which may be empty.
         if any(entry.traits.animal is not None for entry in own_entries):
             return await self._find_similar_animals(own_entries)
 
@@ -69,7 +71,8 @@ class Hints:
         others = self._list_other_people(own_fill_keys)
         if others:
             other_entries = [entry for _, entries in others for entry in entries]
-            # This loads how common these names and addresses are, because rare ones weigh more in a comparison.
+            # This loads how common these names and addresses are, because rare ones weigh more in a comparison. The
+            # numbers are added to ``candidates.counts``.
             await load_value_frequencies(
                 candidates.tx, collect_name_variants([*own_entries, *other_entries]), candidates.counts
             )
@@ -190,6 +193,7 @@ class Hints:
                 own_identity.last_name, own_identity.first_name
             )
             unindexed.update(identity for identity in similar_sounding if has_same_name(identity, own_identity))
+        # Records that are not indexed yet can be found only by birth date, so their reader needs the date of each key.
         candidates.unread.note({identity.patient_key: identity.born_on for identity in unindexed})
         await candidates.read(await keys_to_compare(candidates.tx, own_entries, unindexed))
 

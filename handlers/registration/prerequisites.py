@@ -55,7 +55,7 @@ async def complete_training(context: HandlerContext[ApprovalTrainingCompleted]) 
     )
     if not is_new:
         raise Refuse("already_trained", "This training has already been recorded.", field="registration_id")
-    if registration.state != "approved":
+    if registration.state != "approved":  # Saving recomputes its state, now with the training.
         await save_registration(context, registration)
     elif get_requested_role(context, registration).training:  # the role has limited access until the training
         # An account has the same ID as its registration.
@@ -71,7 +71,8 @@ async def authorise_admin(context: HandlerContext[ApprovalAdminAuthorised]) -> D
     """Store that the program manager allows an applicant to become an administrator (rule 10)."""
     address = context.message.programme_manager
     registration = await load_for_step(context, step="admin_authorised")
-    if not get_requested_role(context, registration).authorised:
+    needs_authorization = get_requested_role(context, registration).authorised
+    if not needs_authorization:
         raise Refuse("not_needed", "This role does not require authorization (rule 10).", field="registration_id")
     await save_registration(context, replace(registration, authorised_at=context.now, authorised_by=address))
     context.publish("approval.admin_authorised", {"registration_id": registration.registration_id})

@@ -2,6 +2,8 @@
 
 The digest is a daily email of things to follow up, and it never names a patient. The number in each decorator is the
 section's position. An entry's ``task`` identifies the item to follow up, and ``newest`` is the time of its latest event.
+Its ``reference`` is the ID that it is about, and ``by`` is the user who replaces ``{by}`` in its text. A section's ``page`` is
+the portal page to which its references link. Without one, ``about`` says what they identify.
 """
 
 from __future__ import annotations
@@ -35,6 +37,7 @@ async def alerts_posted(context: DigestContext) -> list[DigestEntry]:
     "Denied patient searches",
     "Follow up with users who have many denied searches. File a complaint if you suspect misuse.",
     page="admin_account",
+    # The email shows these descriptions in place of the error code with which an entry's text begins.
     code_descriptions={code.replace("_", " "): text for code, text in REFUSAL_DESCRIPTIONS.items()},
 )
 async def queries_refused(context: DigestContext) -> list[DigestEntry]:

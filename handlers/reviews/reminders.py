@@ -80,6 +80,7 @@ async def _apply_new_reviews(tx: Transaction, listed: Sequence[Treatment], polic
     # merges.
     lookup = await load_patient_lookup(tx, {patient_id[:KEY_DIGITS] for patient_id in first_days})
     review_days: dict[tuple[str, str], set[str]] = defaultdict(set)
+    # This loads each patient's reviews from that patient's first day on.
     for review in await reviews.load_reviews_by_start_day(tx, lookup.by_key(first_days)):
         for patient_id in lookup.reviewed_patients(review):
             # A review counts under each of the prescriber's identifiers, such as DEA numbers.

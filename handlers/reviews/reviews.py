@@ -35,6 +35,7 @@ async def recorded(context: HandlerContext[ReviewRecorded]) -> Done:
     actor = await resolve_actor(context, message.reviewer, message.on_behalf_of, field="reviewer")
     if message.reviewed_at > context.now:
         raise Refuse("in_the_future", "The review date and time cannot be in the future.", field="reviewed_at")
+    # ``linked_since`` is set only for a delegate. It is when the link to the supervisor began.
     if actor.linked_since is not None and message.reviewed_at < actor.linked_since:
         raise Refuse(
             "not_linked",
@@ -108,6 +109,7 @@ async def _find_keys_with_fills(unprojected: UnprojectedRecords, key: str, born_
 @handles(ReviewRequested)
 async def requested(context: HandlerContext[ReviewRequested]) -> Done:
     """Allow or refuse a query, and record it. A refused query is recorded without the patient (rules 24, 60)."""
+    # The requester's permission was checked before this handler, so only finding the patient can fail here.
     message = context.message
     try:
         patient = await resolve_patient(context.tx, message.patient)

@@ -28,19 +28,21 @@ async def recheck_duplicate(
 ) -> Refuse | None:
     """Return why the first answer must not be given again, or None."""
     try:
-        await check_person(context)
+        await check_person(context)  # This is the usual check that the acting user has the required role.
         if check_more is not None:
             await check_more(context, first_result)
     except Refuse as error:
-        refusal = error.with_traceback(None)  # it may be a constant, and its frames hold the message
+        refusal = error.with_traceback(None)  # A shared constant would keep the frames, and so the message, in memory.
+        # ``is_query`` marks a request for patient data, whose reply states an outcome.
         return replace(refusal, result={"outcome": "disallowed"}) if context.message.rights.is_query else refusal
-    except Defer as deferral:
+    except Defer as deferral:  # A duplicate is answered at once, so it cannot wait.
         return Refuse(deferral.code, deferral.text)
     return None
 
 
 async def find_audit_record_for_duplicate(context: AnyContext) -> str:
     """Return the audit trail's reference to the patient in a repeated reply. It is empty if the message names no request."""
+    # A message's family is the first part of its type. Only ``history.*`` messages are about patient reports.
     request_id = getattr(context.message, "request_id", None) if context.message.family == "history" else None
     request = await requests.get(context.tx, request_id) if request_id else None
     return "" if request is None else request.record

@@ -128,6 +128,7 @@ async def is_barred(context: Context, address: str) -> bool:
     If an open account has the address now, only that one counts. Otherwise, all accounts that ever had it do.
     """
     all_accounts = await addresses.list_accounts(context.tx, address)
+    # ``is_present`` marks the open account that has the address now.
     current_accounts = [account for account in all_accounts if account.is_present]
     return any(account.state in ("suspended", "revoked") for account in current_accounts or all_accounts)
 

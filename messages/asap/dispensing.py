@@ -79,6 +79,7 @@ class DispensingChecks:
 
     def dispensation(self, dsp: Sequence[str], ingredients: int) -> tuple[Finding, ...]:
         """Return the findings in a DSP segment. ``ingredients`` is the number of the record's CDI segments."""
+        # Begin with the findings of the checks that look at one field at a time.
         findings = list(self._fields.segment("DSP", dsp))
         self._check_status_and_number(dsp, findings)
         self._check_date_order(dsp, findings)
@@ -96,7 +97,7 @@ class DispensingChecks:
         """Return the findings in the fields that identify the record of a void (rules 48, 49)."""
         identifying = [text if position in _KEY_POSITIONS else "" for position, text in enumerate(dsp)]
         names = {f"DSP{position:02}" for position in _KEY_POSITIONS}
-        return tuple(finding for finding in self.dispensation(identifying, 0) if finding.field in names)
+        return tuple(finding for finding in self.dispensation(identifying, ingredients=0) if finding.field in names)
 
     def ingredient(self, cdi: Sequence[str], ordinal: int) -> tuple[Finding, ...]:
         """Return the findings in one ingredient of a compound. The first has the ordinal 1."""
@@ -121,8 +122,8 @@ class DispensingChecks:
         )
 
     def _check_status_and_number(self, dsp: Sequence[str], findings: list[Finding]) -> None:
-        # Only ASAP 4.2 allows an empty status.
         """Check the reporting status (R01) and the prescription number (R02)."""
+        # Only ASAP 4.2 allows an empty status.
         if dsp[DSP_STATUS] not in _STATUSES and (dsp[DSP_STATUS] or self._version != "4.2"):
             findings.append(Finding("R01", "DSP01", found=show_code_or_describe(dsp[DSP_STATUS])))
         if (

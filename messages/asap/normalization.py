@@ -64,6 +64,7 @@ def split_dea_suffix(dea: str, suffix: str) -> tuple[str, str]:
 def compile_padding_pattern(separator: str) -> re.Pattern[str]:
     """Return the pattern that finds a blank at either end of a field."""
     escaped_separator = re.escape(separator)
+    # A tab can be the separator, and is then no blank.
     blank = f"[{BLANKS.replace(separator, '')}]"
     return re.compile(rf"{blank}(?:{escaped_separator}|\Z|(?<={escaped_separator}{blank})|(?<=\A{blank}))")
 

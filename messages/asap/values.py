@@ -221,7 +221,7 @@ class ContentDigest:
         """Whether any field so far may have surrounding spaces. The second pass looks for padding only then."""
 
     def add_segments(self, pieces: Sequence[str]) -> None:
-        """Add the next segments. Padding is rare, so fields are stripped only if a search finds some."""
+        """Add the texts of the next segments. Padding is rare, so fields are stripped only if a search finds some."""
         separator = self._separator
         text = "\n".join([segment.rstrip(separator) for segment in pieces]) + "\n"
         if "\u00a0" in text:

@@ -105,7 +105,8 @@ def match_key(kind: Kind, number: str) -> str:
 async def store_all(tx: Transaction, statuses: Sequence[CredentialStatus], seq: int) -> int:
     """Store the statuses that one message reports, and return how many were new.
 
-    If the message repeats a number, its last status counts. A number that is already stored keeps its stored spelling.
+    A status that is older than the stored one is ignored. If the message repeats a number, its last status counts. A number
+    that is already stored keeps its stored spelling.
     """
     latest = {(status.kind, match_key(status.kind, status.number)): status for status in statuses}
     match_keys = [key for _kind, key in latest]

@@ -59,7 +59,7 @@ async def clear(tx: Transaction, address: str) -> None:
 
 
 async def delete_old(tx: Transaction, before: datetime, *, locked_before: datetime, page: int) -> int:
-    """Delete failures that began before the given time. Keep those with a lock that ended after ``locked_before``.
+    """Delete up to ``page`` rows whose failures began before ``before``. Keep those whose lock ended after ``locked_before``.
 
     Returns:
         How many were deleted. If it is 0, none are left.

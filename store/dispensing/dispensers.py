@@ -290,7 +290,7 @@ async def page_overdue(
 
 
 async def load_histories(tx: Transaction, keys: Collection[str]) -> Mapping[str, OverdueDispenser]:
-    """Return these dispensers by their key, with their zero reports, exemptions and closing days."""
+    """Return these dispensers by their key, with their zero reports, exemptions and closing days. They need not be overdue."""
     if not keys:
         return {}
     rows = await tx.rows("dispensers.with_keys", dispensers=json.dumps(sorted(keys)))
@@ -317,6 +317,7 @@ async def read_with_periods(tx: Transaction, rows: Sequence[Row]) -> Sequence[Ov
 
 
 def _read_dispenser(row: Row, exemptions: Sequence[Exemption], *, has_gaps: bool = False) -> Dispenser:
+    """Build a dispenser from a row. The queries do not select the phone number, so it is left empty."""
     json_columns = {name: tuple(json.loads(row[name])) for name in ("submitters", "further_contacts")}
     return build_from_row(
         Dispenser, row, **json_columns, contact_phone="", exemptions=tuple(exemptions), has_gaps=has_gaps

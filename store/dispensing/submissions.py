@@ -193,7 +193,7 @@ async def insert(
     sender created the transaction, and ``content_digest`` is a hash by which a resent file is recognized.
 
     If the sender has sent the same transaction again, to store the records that the register rejected before,
-    ``completes_seq`` is the first message.
+    ``completes_seq`` is the sequence number of the first message. Otherwise it is 0. ``seq`` is that of the present message.
     """
     statement = "submissions.insert"
     optional_columns: dict[str, str | int] = {}
@@ -296,6 +296,7 @@ async def has_open_errors(tx: Transaction, dispensers: Collection[str], senders:
 
 async def load_open_problems(tx: Transaction, dispensers: Collection[str], senders: Collection[str]) -> set[Problem]:
     """Return what the open errors of these dispensers are about, and those of these senders that name no dispenser."""
+    # An error that names no dispenser is stored with an empty one.
     dispensers_json = json.dumps(sorted({*dispensers, ""}))
     rows = await tx.rows("submissions.open_problems", dispensers=dispensers_json, senders=json.dumps(sorted(senders)))
     return {row["problem"] for row in rows}

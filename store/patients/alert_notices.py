@@ -37,7 +37,7 @@ class Risk:
     new_fill_on: date | None
     """The same for fills that were neither imported nor received before the last upgrade. Only those cause an email."""
     mme_tenths: int = 0
-    """The daily MME when the alert began or last rose by half, in tenths. It is 0 for the other rules."""
+    """The daily MME when the alert began or last rose by half, in tenths. It is 0 for other types of alert."""
     is_certain: bool = True
     """Whether the alert needs neither a probable patient match nor a questionable fill."""
     predates_upgrade: bool = False
@@ -97,9 +97,10 @@ def is_news(risk: Risk, *, notified_mme_tenths: int, was_certain: bool) -> bool:
 def decide_notifications(
     stored: Collection[StoredAlert], risks: Mapping[date, Risk], today: date
 ) -> dict[date, NotificationState]:
-    """Return the state of each alert of one patient, rule and prescriber, by the day on which it is raised.
+    """Return the state of each alert of one patient, prescriber and type of alert, by the day on which it is raised.
 
-    The latest alert is decided first. So if an alert and its rise are found together, the email counts only the rise.
+    When the daily dose rises by half, that is an alert of its own, under the later day. The latest alert is decided first. So
+    if both are found together, only the rise is emailed, and the earlier alert becomes quiet.
     """
     previous = [_complete_legacy_alert(alert, risks) for alert in stored]
     previous.sort(key=lambda alert: alert.notice.noticed_on)
@@ -124,6 +125,7 @@ def decide_notifications(
             # After a correction has lowered the dose, a later rise is measured from the corrected dose.
             notified_mme_tenths=min(notice.notified_mme_tenths, risk.mme_tenths),
         )
+        # From here on, this alert's email can cover the earlier alerts that are still to be decided.
         previous.append(StoredAlert(raised_on, notices[raised_on]))
     return notices
 

@@ -3,7 +3,9 @@
 The projection is the background job that derives treatments and clinical alerts from them. A review is a prescriber's check
 of a patient's prescription history. The job reads in the order of the messages' sequence numbers (``seq``). A record has
 the number of the message that brought it, and an earlier version has the number of the message that replaced it, so both
-are found by ranges of numbers. Two cases need care.
+are found by ranges of numbers. This sequence of changes is the "stream" in the names of the SQL statements.
+
+Two cases need care.
 
 PostgreSQL may commit a smaller number after a greater one. So the job takes the newest number together with the
 transactions that are running at that time (``Horizon``), and reads up to this number only when those transactions have

@@ -144,6 +144,7 @@ class Processor:
         """Step 3: run the handlers, answer duplicates and write all outcomes."""
         if claim is None:
             return Summary()
+        # ``anyone_waits`` says whether any deferred message is waiting for a prerequisite.
         writer = OutcomeWriter(tx, self.programme, attempt, now, anyone_waits=claim.inbox_numbers.anyone_waits)
         await writer.handle_claimed(claim.recorded, claim.inbox_numbers)
         for message in claim.unrecorded:
@@ -253,6 +254,7 @@ class Processor:
     def _decode(self, envelope: Envelope) -> Message:
         """Decode a message, and check that its sender may send this kind and act for the person that it names."""
         self.programme.publishers.check(envelope)
+        # The message may have been decoded already, during the previous commit.
         message = read_ahead.decoded(envelope) or decode(envelope, self.limits)
         self.programme.publishers.check_person(envelope.sender, message)
         return message

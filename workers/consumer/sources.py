@@ -75,7 +75,8 @@ class BacklogTurn(Redelivery):
     """A leased batch (a ``SenderBatch``) of one sender's messages from the backlog."""
 
     def __init__(self, turn: SenderBatch) -> None:
-        # As in the broker, the first attempt does not count: it was shared with other messages.
+        # ``attempts`` includes the present one, which is not lost. As in the broker, the first one does not count either,
+        # because it was shared with other messages.
         super().__init__(lost_attempts=max(turn.attempts - 2, 0))
         self._turn = turn
 
@@ -112,6 +113,7 @@ class DeferredRow(Redelivery):
         """Lock the deferred row, and reset the existing inbox row to the state of a newly claimed one."""
         if not await deferred.lock(tx, self._row):
             return None
+        # A new row also starts as "done" without a reply. Any other outcome is stored later in the same transaction.
         await inbox.settle(tx, self._row.seq, state="done", answer=None, now=now)
         claimed = Claimed({self._row.envelope.key: self._row.seq})
         claimed.anyone_waits = True  # Other deferred messages may be waiting behind this one.

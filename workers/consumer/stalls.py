@@ -160,6 +160,7 @@ class StallCheck:
         return [
             queue
             for queue in readers
+            # ``other_readers`` leaves out our own consumer, so equal numbers already mean one consumer too many.
             if all(sample.other_readers.get(queue, 0) >= live_workers for sample in self._samples)
         ]
 

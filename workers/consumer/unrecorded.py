@@ -30,6 +30,8 @@ def split_unrecorded(
     recorded: list[PreparedMessage] = []
     unrecorded: list[PreparedMessage] = []
     for message in messages:
+        # A message cannot skip the inbox if it already has a row there, as a retried one does, or if it was already refused or
+        # has failed (``decision``).
         if source.is_first_outcome and message.decision is None and is_unrecorded(message.envelope.kind):
             unrecorded.append(message)
         else:

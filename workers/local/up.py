@@ -94,6 +94,7 @@ async def up(settings: Settings, say: Say, *, no_samples: bool = False) -> None:
     is_private = not settings.amqp_url.get_secret_value()
     async with prepare_site(settings, say) as base_site, AsyncExitStack() as port_reservations:
         api_address = base_site.entrance_listen or "127.0.0.1:8485"
+        # Each ``with_...`` function returns a copy of the settings that is completed for one component.
         site = with_sftp(base_site.model_copy(update={"entrance_listen": api_address}), is_private=is_private)
         site = with_portal(site, is_private=is_private, port_reservations=port_reservations)
         # The programme has the state program's rules and the vault, which holds the private keys.
@@ -106,6 +107,8 @@ async def up(settings: Settings, say: Say, *, no_samples: bool = False) -> None:
             site = site.model_copy(update={"submitters": {"*": "pharmacy@example.org"} | site.submitters})
 
         samples = await _prepare_samples(site, programme, say, is_private=is_private, no_samples=no_samples)
+        # ``site.programme`` is the settings of the program's rules. A site with sample users relaxes the one about registered
+        # pharmacies.
         if samples.logins:
             site = site.model_copy(update={"programme": allow_unregistered_pharmacies(site.programme)})
         portal_amqp_url = site.amqp_url
@@ -178,9 +181,8 @@ async def _run_roles(site: Settings, say: Say, logins: Mapping[str, str], *, nee
             url = site.amqp_url.get_secret_value()
             try:
                 async with Publisher(url, app_id="pmp up") as gateway:
-                    await send_sample_fills(
-                        gateway, (gateway.user, PORTAL_USER), site.programme.local_date(factory.now())
-                    )
+                    today = site.programme.local_date(factory.now())
+                    await send_sample_fills(gateway, submitters=(gateway.user, PORTAL_USER), today=today)
             except PmpError as error:
                 say(f"warning: The site has no sample fills. {error}")
         if site.portal_listen:
@@ -233,6 +235,7 @@ async def with_own_keys(settings: Settings, local: Path = LOCAL) -> Settings:
     """
     if not settings.amqp_url.get_secret_value():
         async with open_migrated_store(partial(factory.open_store, settings), settings.store_patience_seconds) as store:
+            # The heads are the last entries of the audit trail's hash chains, so an empty trail has none.
             if not await store.read(audit.heads):
                 create_store_keys(settings, local)
     return with_store_keys(settings, local)
@@ -297,6 +300,7 @@ async def with_broker(settings: Settings, say: Say, *, data_dir: Path | None = N
         try:
             yield site
         finally:
+            # ``keeps`` says whether queued messages survive until the next run.
             if data_dir is not None and not broker.keeps:
                 await warn_of_lost_messages(site, say)
 

@@ -135,6 +135,7 @@ class TreatmentsProjection:
         if not await self._acquire_lease():
             return 0
 
+        # A rebuild resets the cursor to 0, so this is its first step.
         if is_rebuilding and cursor == 0:
             await self._delete_projected_records()
         if has_rebuild_read_all:
@@ -160,6 +161,7 @@ class TreatmentsProjection:
             return 0
         last_seq = max(self._safe_seq, after_seq)
         moves = await self.store.read(partial(next_moves, upto=last_seq))
+        # The job is done when a batch reaches the last message. While ``_safe_seq`` is 0, it is not known which one that is.
         is_last = moves.upto == last_seq and self._safe_seq > 0
         await self._write(partial(write_moves, moves=moves, is_last=is_last, now=self.clock()))
         return int(is_last or last_seq > after_seq)
@@ -210,6 +212,7 @@ class TreatmentsProjection:
         """Project the messages after the cursor, and then move the cursor."""
         cursor = progress.passed_seq
         # A repeated step is not detected by a duplicate-key error, because PostgreSQL would log the key, which has patient data.
+        # So ``begun_seq`` records how far a step may have written before the cursor moved.
         was_interrupted = progress.begun_seq > cursor
         backlog = await self._read_backlog(cursor, self._safe_seq)
         if backlog:  # This has its own transaction, so that the next attempt sees it after any failure.
@@ -316,12 +319,13 @@ class TreatmentsProjection:
         """Flag all patients as stale. The policy's fingerprint is stored last, so that the work restarts after a crash."""
         page_size = _PATIENTS_FLAGGED_AT_ONCE
         after = ""
+        # Without a month, the query returns the patients who have treatments.
         while keys := await self.store.read(
             partial(treatments.load_next_patients, month=None, after=after, limit=page_size)
         ):
             await self._write(partial(treatments.mark_for_recount, patient_keys=keys))
             after = keys[-1]
-        # The loop above found only the patients who have treatments.
+        # The others are found through their records.
         async for _month, has_treatments_by_patient in self._list_patients_by_month(page_size):
             keys = [key for key, has_treatments in has_treatments_by_patient.items() if not has_treatments]
             if keys:

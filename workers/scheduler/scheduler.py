@@ -170,7 +170,8 @@ class Scheduler:
     async def _try_sweep(self, sweep: AnySweep, run: Callable[[], Awaitable[int | None]]) -> bool:
         """Run a sweep unless it is paused, and return whether it ran. A failing sweep backs off, so that the others can run."""
         component = _name_component(sweep)
-        if self._failures.is_paused(component) or sweep.name in self.paused():
+        is_backing_off = self._failures.is_paused(component)
+        if is_backing_off or sweep.name in self.paused():
             return False
         try:
             count = await run()
@@ -239,6 +240,7 @@ class Scheduler:
         run_parameters = {"sweep": sweep.name, "slot": slot, "unbelievable": latest_plausible_time}
 
         async def write_interval_step(tx: Transaction, step: Step, earlier_count: int) -> int:
+            # Only the last step claims the slot. The statement changes no row if another machine has claimed it first.
             if step.is_last:
                 is_claimed = await tx.run(
                     "sweeps.claim_slot", **run_parameters, ran_at=format_db_timestamp(now), ran_by=self.machine
@@ -248,7 +250,7 @@ class Scheduler:
             count = earlier_count + await self._write_step(tx, sweep, today, step)
             if step.is_last:
                 await tx.run("sweeps.finish_slot", sweep=sweep.name, slot=slot, notices=count)
-                await failures.end(tx, _name_component(sweep), now)
+                await failures.end(tx, _name_component(sweep), now)  # This clears any stored failure of the sweep.
             return count
 
         if await self.store.read(lambda tx: tx.row("sweeps.has_run_slot", **run_parameters)):

@@ -33,6 +33,7 @@ class _RequestHandler(SFTPServerHandler):
         self._folder = folder
 
     async def _process_packet(self, pkttype: int, pktid: int, packet: SSHPacket) -> None:
+        # While this is set, the folder treats a ``close`` as the client's own.
         self._folder.is_answering = True
         try:
             await super()._process_packet(pkttype, pktid, packet)

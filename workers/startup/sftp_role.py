@@ -40,6 +40,7 @@ async def run_sftp(settings: Settings, on_ready: Callable[[Sequence[str]], None]
     """
     with stop_signals(asyncio.Event()) as stopping:
         await refuse_wrong_login(settings.amqp_url.get_secret_value())
+        # The server's broker user needs a permission to report the server's own problems.
         await warn_of_missing_permission(settings.amqp_url.get_secret_value())
         async with serving_sftp(settings) as fingerprints:
             await stay_ready(stopping, lambda: on_ready(fingerprints))
@@ -62,6 +63,8 @@ async def serving_sftp(settings: Settings, now: Callable[[], datetime] = factory
         keys = await asyncio.to_thread(host_keys, settings.sftp_host_key)
 
         # Start the spool publisher first. The stack then stops it last, after the server has accepted its last upload.
+        # ``logins`` keeps a RabbitMQ connection for each pharmacy's user. ``health_reporter`` uses the server's own user, to
+        # report problems such as delayed uploads.
         logins = BrokerLogins(amqp_url, app_id="pmp-sftp")
         health_reporter = Publisher(amqp_url, app_id="pmp-sftp", attempts_max=2)
         stack.push_async_callback(logins.close)
@@ -73,9 +76,10 @@ async def serving_sftp(settings: Settings, now: Callable[[], datetime] = factory
         publisher_tasks = {"The SFTP server's spool publisher": run_until(publisher_stopping, publishing)}
         # If a supervised task ends early, ``report_end`` tells the workers why, and the process stops.
         await stack.enter_async_context(supervise_all(publisher_tasks, publisher_stopping, spool_publisher.report_end))
-        stack.push_async_callback(spool_publisher.finish, _FINISH_SECONDS)
+        stack.push_async_callback(spool_publisher.finish, _FINISH_SECONDS)  # This waits for the files being sent.
 
         limits = Limits(file_bytes_max=settings.file_bytes_max)
+        # ``state`` is the abbreviation of the US state, such as CT, which names the clients' upload folder.
         upload_services = UploadServices(
             state=settings.programme.state.upper(), limits=limits, spool=spool, courier=spool_publisher, now=now
         )

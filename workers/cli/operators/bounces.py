@@ -95,7 +95,7 @@ async def _process_file(file: Path | None, publisher: Publisher, *, delete: bool
                 if not (mail_counts["unreadable"] or mail_counts["not_reports"]):
                     handled_ranges.append(mail.span)
             if delete and file is not None and handled_ranges:
-                with raise_os_errors_as_malformed(file, "deleted"):
+                with raise_os_errors_as_malformed(file, verb="deleted"):
                     mailbox.remove(handled_ranges, file)
     return counts
 
@@ -111,9 +111,9 @@ async def _publish_bounces(content: bytes, location: str, publisher: Publisher) 
         # Each item is either the error for an unreadable recipient, or has a ``mail.bounced`` message in ``bounced``.
         if isinstance(failure, Invalid):
             print_notice(f"{location}: {failure}")
-            counts["unreadable"] = 1
+            counts["unreadable"] = 1  # This counts the email, and not its recipients.
         else:
-            await publisher.connect()
+            await publisher.connect()  # This does nothing if the connection is open.
             await publisher.publish(failure.bounced, message_id=failure.message_id)
             counts["published"] += 1
     return counts

@@ -97,6 +97,7 @@ async def prove(*, json: AsJson = False) -> int:
         queues, broker_error = await _read_settled_queues(settings)
         # ``hidden`` counts the dead letters that RabbitMQ cannot move out of a queue.
         stuck_count = sum(queue.hidden or 0 for queue in queues)
+        # ``breaks`` are the places at which a hash chain of the audit trail does not verify.
         problem_count = _count_violations(reconciliation) + stuck_count + len(trail.breaks) + len(key_problems)
         check_result = IntegrityResult(ended_at=now(), faults=problem_count, heads=heads)
         await store.write(lambda tx: integrity_checks.record(tx, check_result))
@@ -191,6 +192,7 @@ async def _find_journal_gap(
     except (BrokerAway, Misconfigured) as failure:
         print_notice(f"The journal was not checked: {failure}")
         error = failure
+    # A risk is a reason why a recovery could be incomplete. One that is only about an old backup is not a gap.
     risk = (
         recoverability.DELETED if is_deleted else recoverability.find_worst_risk(await store.read(coverage.read), now())
     )

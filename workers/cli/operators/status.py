@@ -78,7 +78,7 @@ async def status(
         # A database that accepts no writes cannot store an alert about that, so the probe tries a write and adds one.
         snapshot = await WriteProbe(store).complete(snapshot)
     queues, error = await read_queue_depths(settings)
-    database_alerts = snapshot.needs
+    database_alerts = snapshot.needs  # These are the operator alerts that follow from the stored data.
     alerts = [*_find_broker_alerts(queues, error), *database_alerts]
     if message_totals is not None:
         document = _build_status_json(snapshot.status, alerts, queues)

@@ -64,8 +64,10 @@ async def update(*, dry_run: DryRun = False, details: Details = False, json: AsJ
     files = DrugFiles(ndc_digits=settings.programme.ndc_digits)
     async with store_to_change(settings, dry_run=dry_run) as store:
         with TemporaryFile() as file:
+            # The hosts in ``exempt`` may be reached without verified TLS.
             download(settings.drug_directory_url, file, exempt=settings.unverified_hosts, quiet=json)
             read_stream(file, "the download", files, quiet=json)
+        # The reader also accepts a CSV file of corrections, which must not pass for the FDA's directory.
         if files.corrections or not files.products:
             raise Permanent("The download is not the FDA's directory. Check PMP_DRUG_DIRECTORY_URL.")
         bulk_error = _add_bulk_ingredients(files, settings, quiet=json)
@@ -246,7 +248,7 @@ async def list_(
 ) -> None:
     """List the monitored drugs by NDC."""
     schedule_filter = read_schedule(schedule)
-    if schedule_filter is None:
+    if schedule_filter is None:  # The value is invalid. An empty one stays empty, and means no filter.
         raise WrongUse("--schedule must be II, III, IV or V.")
     async with open_existing_store(load_site_settings()) as store:
         table = (await store.read(store_drugs.load_contents)).entries

@@ -96,7 +96,7 @@ async def _read_pages(store: Store, table: Table, period: tuple[date, date], pol
         return rows, await table.lines_of(tx, rows, policy)
 
     for query in table.queries:
-        rows, lines = await store.read(partial(read_page, query, None))
+        rows, lines = await store.read(partial(read_page, query, None))  # Without a last row, this is the first page.
         while rows:
             yield lines
             rows, lines = await store.read(partial(read_page, query, rows[-1]))

@@ -56,7 +56,7 @@ app = App(
 No = Annotated[int, Parameter(help="The number from `pmp patients list`.", validator=POSITIVE)]
 Administrator = Annotated[str, Parameter(name="--as", help="Your administrator email address.")]
 
-_FIELDS: Final = "no patient_id other_id evidence state found_at decided_at decided_by".split()
+_JSON_FIELDS: Final = "no patient_id other_id evidence state found_at decided_at decided_by".split()
 _TIMEOUT_SECONDS: Final = 30.0
 
 
@@ -89,7 +89,7 @@ async def list_(
             "evidence": lambda proposal: _format_evidence(proposal.evidence, with_details=False),
         },
         json=json,
-        fields=_FIELDS,
+        fields=_JSON_FIELDS,
         next_steps=[
             "Run `pmp patients show NO --why …` to compare the patients side by side. Your access will be recorded."
         ],
@@ -106,6 +106,7 @@ async def show(no: No, /, *, why: ReasonOption, json: AsJson = False) -> None:
         proposal = await store.read(lambda tx: proposals.get(tx, no))
         if proposal is None:
             raise _build_not_found_error(no)
+        # Write the access to the audit trail before any patient data is loaded.
         await store.write(lambda tx: operator_decision.record(tx, "patients compared", f"proposal {no}"))
         # The stored proposal has only IDs. ``describe`` loads the patients' details, and compares them again.
         comparison = await store.read(lambda tx: describe(tx, proposal, policy, now=operator_decision.now()))

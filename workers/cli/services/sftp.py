@@ -45,10 +45,10 @@ def sftp(
         return
     require_sftp()  # This raises an error if the optional SFTP library is not installed.
     require_broker_url(settings)  # This raises an error if no broker is set.
-    from workers.startup.sftp_role import run_sftp  # noqa: PLC0415 - it needs the extra
+    from workers.startup.sftp_role import run_sftp  # noqa: PLC0415 - it needs that library
 
     def on_ready(fingerprints: Sequence[str]) -> None:
-        tune_interpreter()
+        tune_interpreter()  # This adjusts garbage collection and thread switching, now that startup is over.
         print_notice(f"Ready: SFTP at {settings.sftp_listen}. Host keys: {', '.join(fingerprints)}")
 
     run_to_end(run_sftp(settings, on_ready=on_ready))

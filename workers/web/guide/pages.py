@@ -47,6 +47,7 @@ def guide_routes(programme_name: str = PROGRAMME_NAME) -> Sequence[BaseRoute]:
 
 
 async def _list_kinds(render: _Render, _: Request) -> Response:
+    # A family is the first part of a message type, such as "account".
     families = [(name, list(group)) for name, group in groupby(kinds().values(), lambda model: model.family)]
     return render("kinds.html", families=families, meaning=summarize_kind)
 

@@ -4,9 +4,11 @@ A *dispenser* is a pharmacy or practice that must report what it dispenses. It i
 number. Its *contacts* are email addresses that may report through the portal. A *sender* or *submitter* is the login of
 a system that may submit files for it; the portal's own login is one of them.
 
-``form.send`` returns the back end's reply if the form was posted and took effect, and otherwise None. A DEA number is a
-Drug Enforcement Administration registration, and an NPI is a National Provider Identifier. NCPDP is the National
-Council for Prescription Drug Programs, which issues pharmacy IDs.
+``form.send`` returns the back end's reply if the form was posted and took effect, and otherwise None. Its keyword
+arguments add to or replace the form's values. The second argument of ``@page`` is the permission that a user needs.
+
+A DEA number is a Drug Enforcement Administration registration, and an NPI is a National Provider Identifier. NCPDP is
+the National Council for Prescription Drug Programs, which issues pharmacy IDs.
 """
 
 from __future__ import annotations
@@ -178,6 +180,7 @@ async def add_pharmacy(context: RequestContext) -> Response:
         is_multiple=True,
         is_optional=True,
     )
+    # Without a usable number, the name is empty, and prefills no field.
     number_field = _FIELD_BY_LENGTH.get(len(number), "")
     initial: dict[str, Any] = {"facility": "none", "submitters": rejected_senders, number_field: number}
     ticket = None
@@ -240,7 +243,8 @@ async def change_pharmacy(context: RequestContext) -> Response:
         "reopens": "reopens" in context.request.query_params,
         "shown_contacts": _join_addresses(pharmacy.contacts),
     }
-    # The form carries the contacts that it showed, so that a concurrent change can be detected.
+    # The form carries the contacts that it showed, so that a concurrent change can be detected. ``is_sent=False`` leaves
+    # them out of the message to the back end.
     shown_contacts = Hidden("shown_contacts", is_optional=True, is_sent=False)
     form = Form(context, *reopen_fields, *_DETAIL_FIELDS, shown_contacts, button="Save changes", initial=initial)
     if form.is_posted and _has_outdated_contacts(form, pharmacy):
@@ -287,6 +291,7 @@ async def exempt_pharmacy(context: RequestContext) -> Response:
     form = Form(
         context,
         Choice("exemption", "Reason", options=_EXEMPTIONS, errors={"missing": "Select the reason for the exemption."}),
+        # An empty hint turns off the example that a date field shows by default.
         Date("from_on", "Start date", hint="", errors={"missing": "Enter the start date of the exemption."}),
         Date(
             "to_on",
@@ -355,7 +360,7 @@ async def close_pharmacy(context: RequestContext) -> Response:
         *([stop_reminders_field] if has_missing_reports else []),
         button="Close pharmacy",
         initial=dict(pharmacy),
-        is_dangerous=True,
+        is_dangerous=True,  # The button and the advice are styled as a warning.
     )
     if await form.send(DispenserClosed, dispenser=pharmacy.number):
         return _redirect_to_pharmacy(context, pharmacy, "The closure has been recorded.")

@@ -1,7 +1,8 @@
 """Show the help desk's ticket queue, and the page on which staff work on a ticket.
 
 A ``Step`` is one action on a ticket, with its message class and form. A ticket's ``next_acts`` names the steps that its
-state allows. ``acting="staff"`` makes a query as support staff, who see all tickets, and not as a requester.
+state allows. ``acting="staff"`` makes a query as support staff, who see all tickets, and not as a requester. The second
+argument of ``@page`` is the permission that a user needs. Despite its name, the list ``open_tickets`` has tickets of all states.
 """
 
 from __future__ import annotations
@@ -119,7 +120,7 @@ async def queue(context: RequestContext) -> Response:
     filters = search_form.message_fields() if search_form.is_valid else {"state": state}
     try:
         tickets = await context.read_list("open_tickets", acting="staff", **filters)
-    except Invalid:  # The search text failed validation, so show the first page of the queue instead.
+    except Invalid:  # The search text failed validation, so show the queue's first page (``after=None``) instead.
         search_form.fail("Enter one ticket number or one email address.", "search")
         tickets = await context.read_list("open_tickets", acting="staff", state=state, after=None)
     return context.render(
@@ -128,6 +129,7 @@ async def queue(context: RequestContext) -> Response:
         tickets=tickets,
         search=search_form,
         queues=_QUEUES,
+        # Search results belong to no queue.
         state=None if search_form.is_valid else state,
     )
 
@@ -137,6 +139,7 @@ async def work_on_ticket(context: RequestContext) -> Response:
     """Show a ticket with all its steps, and offer those that can follow."""
     ticket = await context.read_one("open_tickets", ListedTicket, context.path["number"], acting="staff")
     steps = Steps(context, _STEPS, ticket.next_acts)
+    # If a step's form was posted and took effect, this returns that step's confirmation text.
     if notice := await steps.send(ticket_id=ticket.ticket_id):
         return context.redirect(f"/admin/tickets/{ticket.number}", notice)
     return context.render(

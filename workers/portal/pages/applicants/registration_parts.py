@@ -138,6 +138,7 @@ def build_role_fields(role: OfferedRole, current_form: Applicant | None = None) 
     groups = []
     for heading, fields in _FIELDS_BY_HEADING.items():
         role_fields = [
+            # The prefix puts the value into the message's nested ``applicant`` object.
             replace(field, name=f"applicant.{field.name}", is_optional=field.name not in required)
             for field in fields
             if field.name in included
@@ -187,7 +188,7 @@ def build_upload_form(context: RequestContext, registration: ListedRegistration,
             accept=",".join(documents.EXTENSIONS),
             if_too_large="Upload a screenshot of the photo instead, or rescan the document at 200 dpi.",
         ),
-        name="upload",
+        name="upload",  # The name tells this form apart from others on the same page.
         button=button,
         initial={"document": next((name for name in missing_documents if name in DOCUMENTS), None)},
     )
