@@ -9,6 +9,10 @@ the reply's result.
 
 ``acted_by`` maps each field that can identify the acting user to that user's group, such as ``account_holders``.
 ``refuses_with`` is the type of the result that some rejections carry.
+
+``never_own`` keeps an administrator from deciding on their own account. A keyword of ``codes`` defines a new error code as
+``(cause, remedy)``, and one of ``publishes`` defines a new event with the types of its fields. ``sample`` is a valid body for
+the documentation.
 """
 
 from __future__ import annotations

@@ -171,6 +171,7 @@ class Message(BaseModel):
                 field: _GROUP_BY_STANDING.get(standing, "account_holders")
                 for field, standing in rights.standings.items()
             }
+            # A group that is inherited from a base class takes precedence over the implied one.
             cls.acted_by = person(**{field: cls.acted_by.get(field, group) for field, group in implied.items()})
         family = cls.__module__.rpartition(".")[2].removesuffix("_")  # `import` is a Python keyword
         unprefixed_name = cls.__name__.removeprefix(class_prefix(family))

@@ -123,6 +123,7 @@ class Sender:
             if one_line(getattr(self, name)) != getattr(self, name):
                 raise Misconfigured(f"sender.{name} must be one line without control characters")
         for name in ("list_id_domain", "message_id_domain", "language"):
+            # These may be unset, and "none" is just a text that passes the check.
             if not re.fullmatch(r"[A-Za-z0-9.-]+", getattr(self, name) or "none"):
                 raise Misconfigured(f"sender.{name} must contain only letters, digits, periods and hyphens")
         if not re.fullmatch(r"https?://[\x21-\x7e]+", self.portal_url):

@@ -349,13 +349,17 @@ async def put_all(tx: Transaction, drugs: Sequence[Drug], *, now: datetime) -> i
 
 
 async def listed(tx: Transaction, *, schedule: str = "", page: int = 1000) -> AsyncIterator[Sequence[Drug]]:
-    """Yield all drugs by number, page by page."""
-    seen: dict[str, DrugEntry] = {}  # a product sorts before its packages
+    """Yield the drugs of a schedule, or of all if it is empty, in the order of their National Drug Codes (NDCs)."""
+    # The table has entries for products and for their packages. A package may take its details from its product, whose NDC
+    # sorts first and may be on an earlier page, so all entries are kept.
+    seen: dict[str, DrugEntry] = {}
     pending: list[Drug] = []
+    # The query does not filter by schedule, because a package's schedule may come from its product.
     async for rows in paged(
         tx, "drugs.listed", page=page, after={"after": SortColumn("ndc", starts_after="")}, schedule=""
     ):
         seen |= _by_number(rows)
+        # ``resolve_drug`` returns a package with its product's details, where those apply.
         pending += [
             drug for row in rows if (drug := resolve_drug(seen, row["ndc"])) and schedule in ("", drug.schedule)
         ]

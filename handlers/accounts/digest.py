@@ -3,6 +3,10 @@
 A section's decorator gives its position in the email, its title, the action to take and the portal page that its rows
 link to. ``needs_you=False`` marks a section as informational. Each ``DigestEntry`` is one row: a text and the ID that it is
 about. CSP is the state's controlled substance practitioner registration.
+
+A section has room for a limited number of rows, which ``first_rows`` and ``collect_rows`` return. The rows of a
+``follow_up_section`` are tasks that an administrator can mark as done, and ``task`` is the key of each. ``about`` says what the
+rows' references are if there is no page to link to.
 """
 
 from __future__ import annotations
@@ -21,7 +25,7 @@ from handlers.digest import (
 )
 from store.accounts import credentials, suspensions
 
-_make_entry = partial(DigestEntry, separator=":")
+_make_entry = partial(DigestEntry, separator=":")  # A row then reads "reference: text".
 _ELIGIBILITY_TEXTS = {
     "employment_ended": "no longer employed",
     "employment_retired": "retired",

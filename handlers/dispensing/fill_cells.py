@@ -50,7 +50,7 @@ def build_cells(row: Row, registrant: Registrant | None) -> list[str]:
 
 
 def _build_dispenser_cells(number: str, registrant: Registrant | None, sent: dict[str, str]) -> dict[str, str]:
-    """Return the pharmacy as reports show it. A record in JSON has one of its own, which may be out of date."""
+    """Return the pharmacy's cells from its current details. Those that were ``sent`` with the record may be out of date."""
     cells = {column: "" for column in sent if column.startswith("dispenser.")}
     if registrant is not None:
         cells |= {

@@ -49,7 +49,8 @@ from store.dispensing.registrants import Registrant, read_registrant
 from store.dispensing.submissions import OpenError
 
 _SEPARATOR: Final = "\x1f"  # no text of a record holds a control character
-# These texts are not in ``details``. A record with details always goes through each check.
+# These are the text fields that the quick test covers. Other ASAP fields are sent in a record's ``details``, and such a record
+# always gets the full checks.
 _PATIENT_FIELDS: Final = (
     "last_name", "first_name", "middle_name", "prefix", "suffix", "address", "address_2", "city", "state", "zip", "phone",
     "gender", "species", "animal_name", "id_jurisdiction", "id_qualifier", "id", "location", "country",
@@ -376,6 +377,7 @@ def parse_record_list(message: DispensationRecordsSubmitted, now: datetime, poli
         faults=reader.ledger.listed,
         faults_total=reader.ledger.total,
     )
+    # A run is a series of consecutive records with the same pharmacy and status.
     runs = group_into_runs(reader.valid_records)
     return ParsedSubmission(
         report=report,
@@ -388,5 +390,5 @@ def parse_record_list(message: DispensationRecordsSubmitted, now: datetime, poli
         runs=runs,
         errors=tuple(reader.errors),
         patients=collect_patients(runs),
-        made_at=message.created_at,
+        made_at=message.created_at,  # Unlike ``created_at``, this is not capped at the time of receipt.
     )

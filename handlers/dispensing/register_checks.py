@@ -39,14 +39,16 @@ _ANIMAL = "02"  # The species code (PAT20) of a veterinary patient.
 
 _MISSING_PRESCRIBER_DEA = Finding("R22", "PRE02")
 _NOT_REPORTABLE_FINDING = Finding("R28", "DSP10")
+# Check R29: no stored record or file matches a revision or void, or the file to void is a zero report.
 UNKNOWN_REVISED = Finding("R29", "DSP01")
 UNKNOWN_LATE = Finding("R29", "DSP01", "It is considered late.")
 UNKNOWN_VOIDED = Finding("R29.void", "DSP01")
 UNKNOWN_TRANSACTION = Finding("R29.file", "TH02")
 ZERO_REPORT_STAYS = Finding("R29.zero", "TH02")
+# Check R33: a revision or void was not applied, because a more recent submission is stored.
 OUTDATED = Finding("R33", "DSP01")
 OUTDATED_TRANSACTION = Finding("R33.file", "TH05")
-REPORTED_TWICE = Finding("R32", "DSP02")
+REPORTED_TWICE = Finding("R32", "DSP02")  # Another record seems to describe the same fill.
 
 
 def stores_unknown_revisions(rules: CheckRules) -> bool:
@@ -84,7 +86,7 @@ class PharmacyRegistration:
         return self.finding is not None and self.finding.check == "R21.submitter"
 
 
-_UNCHECKED_SOURCE = PharmacyRegistration(None, "", None)
+_UNCHECKED_SOURCE = PharmacyRegistration(known=None, facility="", finding=None)
 
 
 class RegisterChecks:
@@ -164,7 +166,8 @@ class RegisterChecks:
         is_scheduled, findings, marks = self._cached_drug_check(
             content.products, bool(content.ingredients), content.days_supply, content.species
         )
-        # A controlled substance needs the prescriber's DEA number (check R22).
+        # A controlled substance needs the prescriber's DEA number (check R22). For a human patient, check R23 already reports
+        # a prescriber who has neither that number nor an NPI.
         if (
             is_scheduled
             and not content.prescriber_dea.strip()
@@ -244,6 +247,7 @@ class RegisterChecks:
     def _check_day(self, kind: DispenserKind, dispensed_on: str) -> tuple[Finding, ...]:
         """Return a finding if a record dispensed on this day is past its reporting deadline (check R31)."""
         day = date.fromisoformat(dispensed_on)
+        # Deadlines apply only from ``first_day``, the cutover from the previous system.
         if not self._policy.first_day <= day < self._today:
             return NO_FINDINGS
         due = due_on(kind, day, self._policy)

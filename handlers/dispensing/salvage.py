@@ -55,7 +55,7 @@ def salvage_file(body: bytes, rules: CheckRules, *, is_test: bool) -> SalvagedFi
     field of IS, and a patient whose last and first names (PAT07, PAT08) are REPORT and ZERO.
     """
     records_by_pharmacy: dict[tuple[str, ...], list[AwaitedRecord]] = {}
-    records: list[AwaitedRecord] = []
+    records: list[AwaitedRecord] = []  # The current pharmacy's list. Records before the first PHA are dropped.
     period_ends_on = ""
     is_zero_report = False
     for fields in _read_segments(body, rules):
@@ -102,7 +102,7 @@ def _read_record(dsp: Sequence[str], is_zero_report: bool, period_ends_on: str) 
     filled_on = iso_date(dsp[5])
     if is_zero_report:
         last_day = period_ends_on or filled_on
-        return AwaitedRecord("", last_day) if last_day else None
+        return AwaitedRecord(prescription_number="", filled_on=last_day) if last_day else None
     if filled_on and prescription_number.isprintable() and 0 < len(prescription_number) <= IDENTIFIER_CHARS_MAX:
         return AwaitedRecord(prescription_number, filled_on)
     return None

@@ -10,7 +10,7 @@ from collections.abc import Sequence
 
 from handlers.context import Context, HandlerContext, Programme
 from handlers.dispensing.contact_changes import refuse_own_address
-from handlers.dispensing.dispensers import UNKNOWN
+from handlers.dispensing.dispensers import UNKNOWN as DISPENSER_UNKNOWN
 from handlers.outcomes import DONE, Done, Refuse
 from handlers.registry import handles
 from messages.dispensation import (
@@ -51,7 +51,7 @@ async def _sender_decided(context: HandlerContext[DispenserSenderDecided]) -> Do
     message = context.message
     dispenser = await dispensers.get(context.tx, message.dispenser)
     if dispenser is None:
-        raise UNKNOWN
+        raise DISPENSER_UNKNOWN
     if not message.is_allowed:
         await publishers.disallow(context.tx, message.sender, [dispenser.dispenser])
     elif await is_sender(context, message.sender):

@@ -4,6 +4,9 @@ A section's decorator gives its position in the email, its title, the action to 
 link to. ``needs_you=False`` marks a section as informational. A "target" is a ticket's deadline for the first response
 or for the resolution. The portal shows the same sections, and then ``context.reader`` is the administrator who is
 viewing them.
+
+A ``DigestEntry`` is one row: a text, the ID that it is about (``reference``), and optionally a display ``name`` for that ID. A
+section has room for a limited number of rows, which ``first_rows`` and ``collect_rows`` return.
 """
 
 from __future__ import annotations

@@ -58,10 +58,11 @@ async def release(
     # A request has patient IDs once it has produced a report. The user is then adding a person to that report.
     extends_earlier_report = bool(request.patient_ids)
     if extends_earlier_report:
+        # The extended report needs its own ID, so the number of patients is appended.
         parameters = replace(parameters, report_id=f"{parameters.report_id}-{len(patient_ids)}")
     try:
         report = await build_report(context.tx, parameters, context.policy, now=context.now)
-    except Refuse as too_many:
+    except Refuse as too_many:  # There are more fills than a report can hold.
         if not extends_earlier_report:  # Store the failure as the request's outcome.
             await requests.settle(context.tx, request.request_id, "error", now=context.now)
         return await store_reply(context, request.request_id, "error", text=too_many.text)
@@ -121,7 +122,8 @@ async def send_report(
     """Store that the user got these patients' fills, and answer with the report (rules 104, 109)."""
     # An investigator collects an approved report, and that is a state of its own.
     state = "collected" if asker.sees == "investigator" else "complete"
-    # A pharmacy may have thousands of patients, so only the releases name those.
+    # A request without search criteria is for a prescriber's or pharmacy's fills. It may have thousands of patients, so only
+    # the releases name those.
     stored_ids = patient_ids if request.criteria else ()
     await requests.settle(
         context.tx, request.request_id, state, persons=listed, patient_ids=stored_ids, now=context.now
@@ -181,6 +183,7 @@ async def record_review(
     """
     numbers = await reviews.load_prescriber_numbers(context.tx, asker.actor.acts_for)
     # ``numbers`` are the DEA numbers and National Provider Identifier of the user, or of a delegate's supervisor.
+    # The "treating" audience is prescribers, pharmacists and their delegates.
     if asker.audience != "treating" or not list(numbers):
         return
     for patient_id in patient_ids:

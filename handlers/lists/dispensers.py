@@ -4,6 +4,10 @@ A list is a paged, read-only query that a portal requests by name. In a request,
 ``state`` and ``search`` filter. A dispenser is a pharmacy or veterinarian that must submit its prescriptions, and a
 sender is the broker user that delivers them. A gap is a past period for which a dispenser has submitted nothing.
 NCPDP is a pharmacy's number from the National Council for Prescription Drug Programs.
+
+A list's decorator takes who may read it, the ``page`` size, and the ``states`` by which it can be filtered. ``query`` chooses
+the SQL statement, and ``values`` returns additional parameters for it. A list with ``is_slow`` is read in its own transaction,
+so that no writer waits. ``oldest_first`` only means ascending order, and a ``computed_list`` has no query.
 """
 
 from __future__ import annotations
@@ -81,6 +85,7 @@ async def dispensers(context: AnyContext, rows: Sequence[Row]) -> Sequence[Liste
         item = await _describe_dispenser(
             context, row, dispensers_by_number[_primary_number(row)], reporting_status, processed_before
         )
+        # The query for ``late`` returns all that may be overdue. Zero reports and exemptions can still excuse them.
         if item.missing_from or context.message.state != "late":
             items.append(item)
     return items
@@ -188,6 +193,7 @@ async def uncorrected_files(context: AnyContext, rows: Sequence[Row]) -> Sequenc
             number_and_name = await submissions.find_only_pharmacy(context.tx, row["file"])
         number, name = number_and_name or (None, None)
         gaps: Sequence[Gap] = ()
+        # The error is then that the file skipped some days, and not that it has invalid records.
         if row["problem"] == "missing_days":
             gaps = await reporting_gaps.load_for_error(context.tx, row["file"], row["number"])
         items.append(

@@ -66,7 +66,7 @@ async def measure(read: Read, quarter: Quarter, policy: Policy, now: datetime) -
     while first_key != reading.END:  # This value sorts after every patient key.
         page = await read(partial(read_checked_page, window, first_key))
         tally.add_page(page)
-        first_key = page.end
+        first_key = page.end  # This is the first key of the next page.
     return tally.build_statistics()
 
 
@@ -98,8 +98,9 @@ class _QuarterTally:
     def add_page(self, page: Page) -> None:
         for records in page.patients:
             self._records_by_month.update(stored.record.month for stored in records)
-            # ``page.known`` has the drug table's entries for the page's records.
+            # ``page.known`` has the drug table's entries for the page's records, and ``page.duties`` their review status.
             fills = build_fills(records, page.known, page.duties, self._quarter, self._policy.state)
+            # Different prescribers under one unregistered DEA number get different identifiers.
             self._prescribers.separate_shared_numbers(fills)
             for fill in fills:
                 if fill.covered:  # the days of the quarter that its supply covers

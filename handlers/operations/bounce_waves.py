@@ -25,8 +25,9 @@ _DISABLED_OR_FULL = ("2.1", "2.2")  # RFC 3463 §3.3
 
 async def count_wave_recipients(tx: Transaction, state: Status) -> dict[str, int]:
     """Return the number of affected recipients for each status that has caused a wave in the last day."""
-    last_day_counts = state.passed
+    last_day_counts = state.passed  # The message counts of the last 24 hours, by kind and outcome.
     sent_emails = sum(row.number for row in last_day_counts if row.kind == "mail" and row.outcome == "sent")
+    # Recipients are counted only up to ``COUNTED_MAX``, so a higher limit could never be reached.
     everyday_limit = min(sent_emails * _EVERYDAY_SHARE, COUNTED_MAX)
     newest_bounce_by_status = await bounces.list_wave_statuses(tx, state.seen_at - _WAVE_WINDOW)
     recipients_by_status = {}
@@ -43,7 +44,10 @@ def _is_everyday(status: str) -> bool:
 
 
 def is_about_mailbox(status: str | None) -> bool:
-    """Return whether a temporary bounce can be a strike. Without a status, we trust whoever reported the bounce."""
+    """Return whether a temporary bounce is about the mailbox itself, and so counts toward suppressing its address.
+
+    Without a status, we trust whoever reported the bounce.
+    """
     if status is None:
         return True
     subject_and_detail = status[2:]
@@ -57,6 +61,7 @@ def _build_wave(status: str, bounced_at: datetime) -> Wave:
 
 async def find_wave(tx: Transaction, status: str | None, bounced_at: datetime) -> Wave | None:
     """Return the wave that a bounce is part of, if many recipients got its status."""
+    # A mailbox that does not exist is never the site's fault, however many there are.
     if status is None or is_mailbox_gone(status):
         return None
     wave = _build_wave(status, bounced_at)

@@ -34,10 +34,12 @@ async def record_bounce(context: HandlerContext[MailBounced]) -> Done:
     message = context.message
     status = message.status
     bounced_at = min(message.bounced_at or context.now, context.now)
+    # Without a status, we trust whoever reported the bounce. Other permanent bounces are stored as transient.
     is_gone = message.permanence == "permanent" and (status is None or is_mailbox_gone(status))
     bounce = Bounce(message.address, "permanent" if is_gone else "transient", bounced_at, context.seq, status)
     await bounces.record(context.tx, bounce)
     if wave := await find_wave(context.tx, status, bounced_at):
+        # This also restores the addresses that were suppressed before the wave was recognized.
         await bounces.record_wave(context.tx, bounce, wave, context.now)
     elif is_gone or (is_about_mailbox(status) and await _has_too_many_strikes(context, bounce)):
         await bounces.suppress(context.tx, bounce)

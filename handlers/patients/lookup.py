@@ -96,7 +96,7 @@ class PatientLookup:
     @classmethod
     def for_undecided_keys(cls, keys: Collection[str]) -> PatientLookup:
         """Return the lookup for keys that were never merged or separated."""
-        return cls(keys, {key: key for key in keys}, {})
+        return cls(patients=keys, _by_id={key: key for key in keys}, _sharers={})
 
     def since(self, marked: Mapping[str, str]) -> Mapping[str, str]:
         """Return each patient's earliest date in ``marked``, which has dates by ID or key, or "" for a patient without one."""
@@ -163,7 +163,7 @@ async def load_patient_lookup(tx: Transaction, changed: Iterable[str], unread: S
     people = _SeparatedPeople()
     affected_ids |= await people.load(tx, changed_separated_keys, unread)
 
-    # Follow the merges to the current patients, and from them to all their IDs.
+    # Follow the merges to the current patients, and from them to all their IDs. The affected IDs stay in the list too.
     current_ids = sorted(await patients.with_current_patients(tx, affected_ids))
     # For each current patient, this has all IDs from before the merges.
     merged_ids = await patients.load_keys(tx, current_ids)

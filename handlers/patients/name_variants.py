@@ -31,7 +31,7 @@ def build_name_variant(
 @lru_cache(maxsize=2048)  # A search and its hints have the same candidates.
 def build_index_variant(identity: Identity) -> NameVariant:
     """Return the name variant of a search index entry. Only records have the middle name, numbers, street and phone."""
-    born_on, _, last_name, first_name, sex, zip_code, key = identity
+    born_on, _is_animal, last_name, first_name, sex, zip_code, key = identity
     return build_name_variant(last_name, first_name, born_on, sex, zip_code, key)
 
 

@@ -83,6 +83,8 @@ async def load_patients_with_unprojected(unread: UnprojectedRecords, keys: Colle
     Those records can only be found by birth date. Loading may reveal merged keys with other birth dates, so it is repeated
     until no additional records appear.
     """
+    # ``note`` remembers the birth dates of keys, and ``read_noted`` reads the records of those that are already known.
+    # ``read_keys`` also looks up the unknown ones.
     await unread.read_noted(keys)
     while True:
         loaded = await _load_patients(unread.tx, keys, unread.rows)
@@ -142,6 +144,7 @@ async def _separate_patients(
     if len(descriptions) == 1 and not entries[0].traits.animal:
         return [single_patient]
     entries_by_animal = group_by_animal(entries)  # People are under None, and an animal without a name is under "".
+    # All records are for an unnamed animal, so nothing can separate them.
     if [*entries_by_animal] == [""]:
         return [single_patient]
 
@@ -166,6 +169,7 @@ async def _separate_patients(
     elif not animals:
         people.append(single_patient)
     elif human_entries:  # Animals share a person's key only until an upgraded database has moved their records.
+        # The person then gets a suffix from empty traits, so that the ID does not also cover the animals.
         people.append(LoadedPatient(Traits().build_patient_id(key), decided_id, human_entries))
     return animals + people
 

@@ -116,7 +116,8 @@ class Search:
         scored = []
         for identity in identities:
             verdict = compare(query_variant, build_index_variant(identity), counts)
-            last_name_level = verdict.levels[0]  # Most candidates fail on this, which saves the slower exact test.
+            # The level "other" means a completely different name. Most candidates have one, which saves the slower exact test.
+            last_name_level = verdict.levels[0]
             exact = last_name_level != "other" and is_exact_match(query, identity)
             # ``stranger`` is the score for one person rather than two strangers.
             scored.append((exact, verdict.stranger, identity))
@@ -197,7 +198,8 @@ class Search:
         for identity in identities:
             best_score = max(score_animal(query, identity) for query in queries)
             scored.append((False, best_score, identity))  # False means that it is not an exact match.
-        # This loads the records of the promising keys, and adds their patients to ``known``.
+        # This loads the records of the promising keys, and adds their patients to ``known``. Animals are scored in points
+        # instead of bits, and ``POINTS_MIN`` is the lowest score that is listed.
         await self._candidates.read(
             identity.patient_key for _, score, identity in best_first(scored) if score >= POINTS_MIN
         )

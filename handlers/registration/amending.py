@@ -64,8 +64,10 @@ async def validate_form_values(
     role = context.programme.roles.named(registration.role)
     # A role's ``fields`` are its required ones. Only those that are being removed are checked.
     role = role.model_copy(update={"fields": tuple(name for name in role.fields if name in removed)})
+    # The stored birth date is cleared too, so that it cannot fail a check of other values.
     form = copy_with_only_values(registration, {**values, "date_of_birth": None}).applicant
     try:
+        # ``own_id`` keeps the account's own numbers from counting as already in use.
         form = await validate_form(context, form, role, own_id=registration.registration_id)
     except Refuse as refusal:
         errors = tuple(

@@ -5,6 +5,10 @@ up patients on behalf of others, must name supervisors and be approved by one of
 
 With ``hides_accounts``, replies must not reveal who has an account (rule 127). All checks against other accounts then
 wait until the address is verified, and until then the registration is "unproven". ``notices`` sends the emails.
+
+A handler's ``prepare`` function runs in a thread before the transaction, and ``context.prepared`` is its result. With
+``ReplyPolicy.read_only``, the reply is not stored, and a duplicate runs the handler again. ``load_for_step`` returns the
+registration if the step is possible in its state, and ``save_registration`` recomputes that state.
 """
 
 from __future__ import annotations
@@ -62,6 +66,7 @@ async def register(context: HandlerContext[RegistrationSubmitted, str]) -> Done:
     role, form = await _validate_role_and_form(context, message)
     await check_consent(context, message.consent)  # the applicant's acceptance of the terms of use
     if message.hides_accounts and await registrations.address_in_use(context.tx, message.email):
+        # The reply looks like a success. Only the owner of the address learns that it is in use.
         notices.send_address_in_use(context, message.email)
         return DONE
     supervisors = [] if message.hides_accounts else await load_supervisors(context, message.supervisors)

@@ -109,12 +109,14 @@ async def save_registration(
     state = compute_pending_state(progress, role)
     has_state_changed = state != changed.state
     # In the states of ``WAITS_ON_PROGRAMME``, the program's staff must act instead of the applicant.
+    # A registration's time until expiry counts from ``state_since``.
     restarts_clock = has_state_changed or (has_new_request and state not in WAITS_ON_PROGRAMME)
     saved = replace(changed, state=state, state_since=context.now if restarts_clock else changed.state_since)
     if not await registrations.save(context.tx, saved):
         raise Conflict("The registration was changed by another request at the same time.")
     # The store has incremented the revision, by which it detects concurrent changes.
     saved = replace(saved, revision=saved.revision + 1)
+    # In the state "documents", the registration is waiting for its required documents.
     if state == "documents" and (has_state_changed or has_new_request):
         links = await delegates.list_supervisors(context.tx, saved.registration_id)
         # The email also names the supervisors who were asked for approval and have not decided yet.

@@ -47,10 +47,12 @@ def build_course(patient_id: str, record: PatientRecord, schedule: str, policy: 
     needs_review = (
         record.days_supply > policy.review_supply_days_max
         and record.written_on >= _get_duty_start(policy)
-        and record.has_duty != FUTURE_DUTY  # The prescriber could not see such a record at the time.
+        # This value marks a person's record that an earlier release stored as an animal's, so no prescriber could see it.
+        and record.has_duty != FUTURE_DUTY
     )
     filled_on = record.filled_on
     supply_ends_on = add_days(filled_on, max(record.days_supply - 1, 0))
+    # This is the last day on which another fill continues the course: the day after the allowed gap.
     ends_on = add_days(supply_ends_on, policy.treatment_gap_days + 1)
     missed = record.written_on if needs_review else ""
     return Treatment(
@@ -137,6 +139,7 @@ def apply_reviews(course: Treatment, reviewed_on: Collection[str], policy: Polic
             written_on = add_days(review_day, days_after_review)
             if written_on in missed:
                 missed = f" {missed}".replace(f" {written_on}", "").lstrip()
+    # A review from before the course does not count, unless it was timely for the first prescription.
     if last_review_on:
         window_start = min(add_days(course.prescribed_on, -policy.review_window_days), course.began_on)
         if last_review_on < window_start:
@@ -145,6 +148,7 @@ def apply_reviews(course: Treatment, reviewed_on: Collection[str], policy: Polic
     # Calculate when the next review is due.
     due_on: str | None = None
     duty_start = _get_duty_start(policy)
+    # Only a continuous or prolonged course needs periodic reviews.
     if course.ends_on >= duty_start and (is_continuous(course) or is_prolonged(course, policy)):
         interval_days = policy.review_days_schedule_v if course.is_schedule_v_only else policy.review_days
         interval_start = last_review_on or max(course.began_on, duty_start)

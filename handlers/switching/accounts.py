@@ -127,6 +127,7 @@ def _drop_impossible_values(row: ImportedAccount, today: date) -> tuple[Imported
 async def import_accounts(contexts: Sequence[HandlerContext[ImportAccounts]]) -> list[Outcome]:
     """Store each account with its old id, state and dates. It has no password (rule 130)."""
     await numbers.lock(contexts[0].tx)  # No other transaction may give out a license or DEA number in the meantime.
+    # With ``bulk=True``, this gets several messages, each with a batch of rows. ``finish`` yields the warnings of a batch.
     # The lambda names what a stored row provides, so that messages that are waiting for this account are retried.
     return await store_row_by_row(
         contexts,
@@ -224,7 +225,8 @@ async def _store_inactive_state(context: AnyContext, row: ImportedAccount, appro
         reason="Imported from the previous system.",
     )
     if row.state == "suspended":
-        # Its start is unknown. With today's date, the administrators' digest would report it as news.
+        # The start of the suspension is unknown. One for an expired credential is dated back to the approval, because the
+        # administrators' digest would otherwise report it as new.
         cause = row.suspended_for or "administrator"
         started_at = context.now if cause == "administrator" else approved_at
         await suspensions.begin(context.tx, row.account_id, cause=cause, until_on=row.suspended_until, now=started_at)

@@ -2,6 +2,10 @@
 
 A CSP registration is the state's license for a controlled substance practitioner. An account that requires one is suspended
 when it lapses, and reinstated when it is active again.
+
+An import message is a batch of rows, and ``bulk=True`` passes several messages to the handler at once. ``store_row_by_row``
+calls ``store`` for each row, and then ``finish`` with the accepted rows by their position in the batch. ``Warnings`` yields
+such a position together with a ``FieldFault``, which here is a warning about one cell.
 """
 
 from __future__ import annotations
@@ -43,7 +47,7 @@ async def _apply_to_accounts(context: AnyContext, rows: Mapping[int, ImportedLic
     async for page in credentials.changed_by_message(tx, context.seq):
         for credential in page:
             before = await accounts.get(tx, credential.account_id)
-            await apply_silently(context, [credential])
+            await apply_silently(context, [credential])  # This suspends or reinstates the account without any email.
             after = await accounts.get(tx, credential.account_id)
             if before and after and before.state != after.state:
                 number = await credentials.get_number(tx, credential.account_id, kind="csp")

@@ -251,6 +251,7 @@ class BlockReader:
             sender_message = fields[3]  # IS03. Index 0 holds the segment's ID.
             self._zero_reader.set_message(message=sender_message, line=line)
         for finding in self._reader.checks.segment(name, fields):
+            # A header belongs to no record, so ``of="header"`` downgrades an error to a warning.
             self._ledger.note(finding, line, of="header")
 
     def _end_block(self) -> None:

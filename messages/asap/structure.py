@@ -43,7 +43,7 @@ FOLLOWERS: Mapping[str, frozenset[str]] = MappingProxyType(
     }
 )
 _COUNTED = frozenset({"PHA", "TP", "TT"})
-_FRAMING = ("IS", "PHA", "TP", "TT")
+_FRAMING = ("IS", "PHA", "TP", "TT")  # If one of these is missing, the file is reported as incomplete.
 _OBSOLETE = frozenset({"PLN", "RX", "RPH", "IR", "CSR"})  # segments of ASAP 3.0
 _UNKNOWN_NAMES_MAX = 20
 
@@ -115,6 +115,7 @@ class StructureChecker:
                 self._add_finding("F04", name)
                 return "stop"
             if "\n" in segment:
+                # This variant of F04 reports a line break inside a segment. By default it is only a warning.
                 self._add_finding("F04.line", name)
             return "continue"
         if name not in FOLLOWERS:
@@ -156,6 +157,7 @@ class StructureChecker:
                     continue
                 # ``title`` is the field's name in the ASAP standard, such as "Last Name".
                 is_name = position < len(fields) and "Name" in fields[position].title
+                # An ID at the start of a line is a segment, even in a name field.
                 behind_line_end = value[: -len(candidate)].rstrip(" ").endswith(("\r", "\n"))
                 if behind_line_end or not is_name or candidate not in {"PAT", "AIR"}:
                     return True
@@ -207,6 +209,7 @@ class StructureChecker:
         fields, width = segment.split(self._frame.separator), len(get_segment_fields(self._header.version)[name])
         # Index 0 holds the segment's ID, so these are the values after the last defined field.
         if any(fields[width + 1 :]):
+            # A trailer belongs to no record, so ``of="header"`` downgrades an error to a warning.
             self._ledger.note(Finding("R16", name, found=len(fields) - 1, expected=width), self._line, of="header")
 
     def _check_end(self) -> None:

@@ -17,8 +17,10 @@ from messages.errors import Malformed
 
 GZIP_START: Final = b"\x1f\x8b"
 _GZIP_WBITS: Final = 31  # Tells zlib to expect a gzip header and trailer.
-_PACKED_STEP_BYTES: Final = 64 * 1024  # zlib copies the rest of a step after each member
-_STEP_BYTES: Final = 1024 * 1024  # in one call, zlib would need twice the memory of the result
+_PACKED_STEP_BYTES: Final = 64 * 1024
+"""The input is read in small steps, because zlib copies the rest of a step after each member."""
+_STEP_BYTES: Final = 1024 * 1024
+"""The output of one call. Without a limit, zlib needs twice the memory of the result."""
 
 
 def gunzip(packed: bytes, bytes_max: int) -> bytes:
@@ -81,7 +83,9 @@ class GunzipStream(io.RawIOBase):
 
 def _decompress(file: IO[bytes], step_bytes: int) -> Iterator[bytes]:
     """Yield the content of all members, in blocks of at most ``step_bytes``."""
-    steps, packed, member = iter(lambda: file.read(_PACKED_STEP_BYTES), b""), b"", zlib.decompressobj(wbits=_GZIP_WBITS)
+    steps = iter(lambda: file.read(_PACKED_STEP_BYTES), b"")
+    packed = b""  # The input that was read but is not decompressed yet.
+    member = zlib.decompressobj(wbits=_GZIP_WBITS)
     with suppress(zlib.error):  # The member then lacks its end, which is reported below.
         while packed := packed or next(steps, b""):
             if member.eof:

@@ -21,6 +21,7 @@ _TIME: Final = re.compile(
 """Oracle writes ``10.30.00.000000 AM``, SQL Server ``10:30:00:000AM``, and PostgreSQL ``10:30:00-05``."""
 _TIME_FORMAT: Final = re.compile(r"[ T]+%[HI].*")
 _YEARS_AHEAD: Final = 49
+"""A two-digit year is read as at most this many years in the future."""
 _ISO_DAY: Final = re.compile(r"\d{4}-\d\d-\d\d")
 _DAY_FIRST: Final = re.compile(r"(?:1[3-9]|2[0-9]|3[01])([-/])(?:0?[1-9]|1[0-2])\1[0-9]{4}(?![0-9])")
 LOST_ZEROS: Final = "is too short. A spreadsheet may have dropped its leading zeros: format the column as text"
@@ -97,11 +98,11 @@ class DateParser:
 
     def parse_date(self, text: str) -> date:
         """Parse a date. A two-digit year is the one nearest to today, because an expiration date can be in the future."""
-        return self._read_date(text, None)
+        return self._read_date(text, latest=None)
 
     def parse_birth_date(self, text: str) -> date:
         """Parse a date of birth. A two-digit year is never read as a future date."""
-        return self._read_date(text, self.today)
+        return self._read_date(text, latest=self.today)
 
     def parse_iso_birth_date(self, text: str) -> str:
         """Return a date of birth in ISO 8601."""
@@ -118,7 +119,9 @@ class DateParser:
             if time_match is None and ":" in text:
                 parsed = datetime.fromisoformat(text)
             else:
-                parsed = datetime.combine(self._read_date_portion(text, time_match, None), _parse_time(time_match))
+                parsed = datetime.combine(
+                    self._read_date_portion(text, time_match, latest=None), _parse_time(time_match)
+                )
             if not parsed.tzinfo:
                 parsed = parsed.replace(tzinfo=self.zone)
             return parsed.astimezone(UTC).isoformat()

@@ -174,6 +174,7 @@ class RowReader:
         """Return the row's errors as a worker would word them, by decoding a batch that holds only this row."""
         try:
             envelope = Envelope(message_id="row", kind=self._sheet.batch.kind, sender="", body=b'{"rows":[%s]}' % body)
+            # The size limit is generous, so that only the row's own errors are reported.
             decode(envelope, Limits(json_bytes_max=2 * len(body) + 100))
         except Invalid as error:
             return [

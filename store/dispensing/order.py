@@ -60,7 +60,8 @@ class _Message:
     def arrived_at(self) -> datetime:
         """The time of arrival. The broker's timestamps have whole seconds, and within a second a change follows its record."""
         arrived_at = self.receipt.arrived_at
-        _after_seq, backlog_position = self.receipt.place  # The position is 0 unless the message waited in a backlog.
+        # A place is an inbox number and a backlog position, which is 0 unless the message waited in a backlog.
+        _inbox_seq, backlog_position = self.receipt.place
         if self.is_change and not arrived_at.microsecond and backlog_position:
             return min(arrived_at.replace(microsecond=999_999), self.receipt.taken_at)
         return arrived_at
@@ -102,6 +103,7 @@ class MessageOrder:
                     earlier.effective_at = message.effective_at
                 elif _may_be_in_same_second(earlier, message):
                     message.effective_at = earlier.effective_at
+            # The loop above may have changed the times of earlier messages.
             ordered.sort(key=_get_effective_time)
             insort(ordered, message, key=_get_effective_time)
         return [*sorted(without_receipt), *(message.said for message in ordered)]

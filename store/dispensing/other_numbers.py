@@ -44,6 +44,7 @@ async def move_imported_twins(
             for twin_key, twin in twins.items():
                 if twin.is_active and is_imported(twin.said.at):
                     number_in_use = read_fill_key(key).dispenser
+                    # This copies the twin to the number in use, unless a record with that key already exists.
                     await tx.run("other_numbers.copy", **name_key_columns(twin_key), number=number_in_use)
                     await _void_twin(tx, twin_key, MessageStamp(twin.said.at, seq), now)
 

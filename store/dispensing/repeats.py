@@ -92,7 +92,10 @@ class ActiveRecord:
 async def find_first_attempt(
     tx: Transaction, sender: str, transaction_control: str, *, content_digest: str, contact: str
 ) -> FirstAttempt | None:
-    """Return a sender's first submission with this transaction control number and content hash, or None."""
+    """Return a sender's first submission with this transaction control number and content hash, or None.
+
+    ``contact`` is the person who uploaded the file, if any, and must be the same too.
+    """
     return await read_one(
         tx,
         FirstAttempt,

@@ -69,7 +69,7 @@ async def select_new(tx: Transaction, envelopes: Sequence[Envelope]) -> list[Env
 
 
 async def settle_all(tx: Transaction, outcomes: Sequence[InboxOutcome], now: datetime) -> None:
-    """Store the outcomes of messages. Messages that are done need it only if they have an answer."""
+    """Store the outcomes of messages. A claimed row starts as done, so a message that is done needs this only for an answer."""
     if outcomes:
         await tx.run("inbox.settle", endings=json.dumps(outcomes), settled_at=format_db_timestamp(now))
 
@@ -81,7 +81,7 @@ async def answer_all(tx: Transaction, answers: Mapping[int, str]) -> None:
 
 
 async def settle(tx: Transaction, seq: int, state: State, answer: str | None, now: datetime) -> None:
-    """Store the outcome of one message."""
+    """Set the state and the stored reply of one message. The state need not be final: a replay sets it back to waiting."""
     await settle_all(tx, [InboxOutcome(seq, state, answer)], now)
 
 

@@ -97,11 +97,14 @@ async def build_history(tx: Transaction, message: Row) -> MessageHistory:
     seq = message["seq"]
     summary = f"{message['kind']}, {message['body_bytes']} bytes, from {message['sender']}"
     events = [Event(parse_timestamp(message["received_at"]), "received", summary)]
+    # This counts the deliveries that began but stored no outcome, for example because the process crashed.
     lost_attempts = await tx.row("overview.lost_attempts", sender=message["sender"], message_id=message["message_id"])
     for row in await tx.rows("dead_letters.of_message", seq=seq):
         events.append(_describe_dead_letter(row))
+        # Operator actions are stored under the name of their object, such as "dead letter 12".
         events += await _load_operator_actions(tx, f"dead letter {row['no']}")
-    # A replayed message is deferred at the same time. The sort is stable, so the replay stays first.
+    # Replaying a dead letter defers its message, so both events have the same time. The sort below is stable, which keeps
+    # the operator's replay first.
     events += [_describe_deferral(row) for row in await tx.rows("deferred.of_message", seq=seq)]
     # The column ``answer`` is the stored reply to the sender, and ``settled_at`` is NULL if the outcome was stored on
     # receipt.

@@ -321,6 +321,7 @@ async def reconcile(tx: Transaction, keys: AuditKeys | None = None, *, places_ma
     # audit trail.
     misplaced_rows = await tx.rows("overview.offending", most=places_max)
     differing_rows = await tx.rows("overview.unlike_trail", most=places_max)
+    # Without configured keys, ``AuditKeys()`` has the empty key with which every audit trail begins.
     violations = (
         *_list_misplaced(misplaced_rows),
         *_list_trail_differences(differing_rows, deleted_by_state.get("refused", 0)),

@@ -67,6 +67,7 @@ class Table:
 
 async def tables(tx: Transaction) -> dict[str, Table]:
     """Return the captured tables by name. Tables that no migration made are not ours."""
+    # These are our named SQL statements. Only their names matter here, so any engine will do.
     own_statements = statements("sqlite")
     captured = {}
     for name, group in groupby(await tx.rows("journal.columns"), lambda row: str(row["of_table"])):
@@ -219,7 +220,8 @@ def _sqlite_triggers(table: Table) -> Iterator[str]:
 def _sqlite_json(value: str, type_: str) -> str:
     if type_ == "BLOB":
         return f"CASE WHEN {value} IS NOT NULL THEN hex({value}) END"
-    return f"{value} || ''" if type_ == "TEXT" else value  # the result of a JSON function must stay a text
+    # SQLite would embed the result of a JSON function as JSON. Appending an empty string keeps it a string.
+    return f"{value} || ''" if type_ == "TEXT" else value
 
 
 def _sqlite_values(table: Table, columns: Sequence[str], image: str) -> list[Value]:

@@ -170,6 +170,7 @@ def to_envelope(message: Delivered) -> Envelope:
         correlation_id=_sanitize(properties.get("correlation_id")),
         reply_to=_sanitize(properties.get("reply_to")),
         file_name=_sanitize(headers.get("file_name"))[:_HEADER_CHARS_MAX],
+        # The digest of an envelope must also depend on its kind, so the body's digest is hashed again with it.
         whole=oversized and OriginalBody(oversized.size, compute_digest(oversized.digest.encode(), kind)),
         # This is the ID of the public key with which the sender encrypted the body, if it did.
         sealed_with=_sanitize(headers.get("sealed_with"))[:_HEADER_CHARS_MAX],

@@ -33,7 +33,7 @@ _CANARY_ERRORS: tuple[tuple[type[Exception], str], ...] = (
     (PublishError, "canary.returned"),
     (ChannelAccessRefused, "canary.permission"),
     (ChannelNotFoundEntity, "canary.no_exchange"),
-    (ChannelPreconditionFailed, "message_size.short"),
+    (ChannelPreconditionFailed, "message_size.short"),  # The broker's size limit is lower than the workers'.
 )
 
 

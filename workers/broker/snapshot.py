@@ -228,6 +228,7 @@ def _shows_its_policies(queue: QueueState, broker: BrokerState) -> bool:
     if not broker.has_statistics:
         return True  # Without statistics, nothing lags.
     if broker.policies is None or broker.operator_policies is None:
+        # The lists cannot be read, so the best sign is that the queue shows any policy.
         return bool(queue.policy) and queue.is_policy_known
     operator_policies = _find_highest_priority(queue.name, broker.operator_policies)
     if not _is_expected(queue.operator_policy, operator_policies):

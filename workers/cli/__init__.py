@@ -27,7 +27,7 @@ def main(argv: Sequence[str] | None = None) -> int:
         return 0
     if argv is None:  # The process is ours. A program that calls this function keeps its own collector.
         gc.set_threshold(_GC_THRESHOLD)
-        atexit.register(gc.freeze)
+        atexit.register(gc.freeze)  # Frozen objects are skipped by the collection at exit.
     from workers.cli.app import run_command_line  # noqa: PLC0415 - see above
 
     return run_command_line(arguments)
@@ -38,12 +38,12 @@ def _format_overview() -> str:
     for heading, names in GROUPS.items():
         command_lines.append(f"{heading}:")
         for name in names:
-            summary = COMMANDS[name][1]
-            command_lines.append(_format_list_item(name, 14, summary))
+            _import_path, summary = COMMANDS[name]
+            command_lines.append(_format_list_item(name, width=14, text=summary))
         command_lines.append("")
-    check_lines = [_format_list_item(name, 14, question) for name, question in CHECKS.items()]
+    check_lines = [_format_list_item(name, width=14, text=question) for name, question in CHECKS.items()]
     exit_code_lines = [
-        _format_list_item(str(code), 5, f"{meaning} → {advice}" if advice else meaning)
+        _format_list_item(str(code), width=5, text=f"{meaning} → {advice}" if advice else meaning)
         for code, (meaning, advice) in EXITS.items()
     ]
     return "\n".join(

@@ -84,7 +84,7 @@ def _has_reader_gone() -> bool:
     """Return whether nobody reads our output any more. The broken pipe may also be a connection to a server."""
     poll = select.poll()
     for fileno in {sys.stdout.fileno(), sys.stderr.fileno()}:
-        poll.register(fileno, 0)
+        poll.register(fileno, 0)  # Errors are reported even if no event is requested.
     return any(events & select.POLLERR for _, events in poll.poll(0))
 
 
@@ -258,7 +258,7 @@ def _convert_date_option(_: object, tokens: Sequence[Token]) -> date:
 
 
 DATE_PARAMETER = Parameter(converter=_convert_date_option)
-"""Makes an option take 1980-01-31 and 1/31/1980: ``Annotated[date, DAY]``."""
+"""Makes an option take 1980-01-31 and 1/31/1980: ``Annotated[date, DATE_PARAMETER]``."""
 
 
 def choice_to_filter(choice: str) -> str:

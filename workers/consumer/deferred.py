@@ -52,6 +52,7 @@ class DeferredProcessor:
         return _MESSAGES_MAX
 
     async def _process(self, message: Deferred) -> None:
+        # ``handed_in_at`` is when the message was first received, and ``number`` counts its attempts, including this one.
         attempt = Attempt(
             [message.envelope], received_at=message.handed_in_at, number=message.attempts, deferred=message
         )

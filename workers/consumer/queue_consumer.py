@@ -158,9 +158,11 @@ class QueueConsumer(Consumer):
                 await self._connect_and_consume()
             except _CONNECTION_ERRORS as error:
                 log.warning("connection_lost", queue=self._settings.queue, error=type(error).__name__)
-                # ``cause`` is set if something else, such as a database outage, blocks the queue.
+                # ``cause`` is set if something else, such as a database outage, blocks the queue. ``advance`` records that
+                # nothing is waiting, so that the queue does not count as stalled.
                 if not self.deliveries.cause:  # RabbitMQ has taken the batch back, so it no longer waits here.
                     self.deliveries.advance()
+                # A connection that got as far as consuming does not count as failed.
                 failed_connections = 0 if self.consuming.is_set() else failed_connections + 1
                 if failed_connections == self._settings.refusals_max:
                     text = (

@@ -78,6 +78,7 @@ class ImportJob:
         """Return whether rows were refused, a column looks wrongly mapped, or a requested withdrawal was not made."""
         if self.counts.refused or self.stops:
             return True
+        # Withdrawing removes the earlier imported fills that this extract lacks from patient reports.
         return self.snapshot is not None and self.snapshot.result.is_stopped
 
     def check_files(

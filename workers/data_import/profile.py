@@ -123,6 +123,7 @@ class Profile:
 
     def expect(self, survey: FileSurvey) -> None:
         """Register the columns of a file before its batches are added."""
+        # ``name_of`` translates our name for a column into the vendor's. An ASAP file has no map, and keeps our names.
         name_of = survey.column_map.name_of if survey.column_map else str
         self._vendor_names = {column: name_of(column) for column in survey.sheet.header} | self._vendor_names
         self._present_columns.update(survey.present)
@@ -143,6 +144,7 @@ class Profile:
         self.rows += row_count
         self.warned_rows += len({origin.line for origin, _ in warnings})
         self._count_cells(batch, row_count - len(invalid_lines), (*warnings, *conflicts))
+        # A compound without ingredients is accepted with a warning, so ``_count_cells`` does not count it as lacking.
         self.lacking[INGREDIENTS] += sum(fault.field == INGREDIENTS and fault.code == EMPTY for _, fault in warnings)
         self._count_faults(batch, (*batch.faults, *conflicts), is_refused=True)
         self._count_faults(batch, warnings, is_refused=False)
@@ -236,8 +238,7 @@ class _Distinct:
     """Counts distinct strings by their hashes, in bounded memory.
 
     Whenever it is full, it keeps only the lower half of its range of hashes, so each remaining hash stands for twice
-    as many
-    strings. For example, 12,000 hashes after two halvings mean about 48,000 strings.
+    as many strings. For example, 12,000 hashes after two halvings mean about 48,000 strings.
     """
 
     def __init__(self) -> None:

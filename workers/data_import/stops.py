@@ -80,8 +80,9 @@ def find_stops(file: Path, survey: FileSurvey, sample: Profile, accepted: Collec
     if survey.has_refused_rows:  # An earlier import selected these rows for their errors, and checked their mapping.
         return []
     accepted_columns = {columns_by_name[name.casefold()] for name in accepted}
-    # Scripts written for release 0.5.0 accept missing ingredients this way.
-    if "product_qualifier" in accepted_columns:  # This column marks a fill as a compound.
+    # The column ``product_qualifier`` marks a fill as a compound. Scripts written for release 0.5.0 accept that column in order
+    # to import compounds without ingredients, so accepting it also accepts the ingredients column.
+    if "product_qualifier" in accepted_columns:
         accepted_columns.add(INGREDIENTS)
     suspicions = [*_find_unusable_columns(survey, sample), *_find_placeholder_animal_names(survey, sample)]
     return [
@@ -175,6 +176,7 @@ def _suggest_value_mappings(column: Column, cell: str, line: int) -> list[str]:
 
 
 def _suggest_column_mapping(survey: FileSurvey, column: str) -> str:
+    # ``ignored`` maps each of the vendor's unmapped columns to the missing column of ours that it resembles.
     vendor_name = next(
         (name for name, similar_column in survey.ignored.items() if similar_column == column), "THEIR COLUMN"
     )

@@ -70,7 +70,9 @@ def read_sealing_key(file: Path) -> str:
 
 def _uses_local_keys(settings: Settings, local: Path) -> bool:
     """Return whether the folder's keys apply. A site with its own keys and a store elsewhere must never start using them."""
+    # ``first`` is the audit key in use, which is empty if none is configured.
     has_keys = settings.sealing_keys or settings.report_keys or settings.keys_of_audit().first
+    # ``settings.store`` is the location of the database, which for SQLite is a file path.
     return not has_keys or Path(settings.store.get_secret_value()).resolve().parent == local.resolve()
 
 

@@ -46,7 +46,8 @@ class WriteProbe:
         error = await self._try_write(now)
         if isinstance(error, StoreFull):
             return f"The disk for the database is full. {str(error).removesuffix('.')}"
-        # PostgreSQL may still have room in the trial's table. Then the workers could store what they found.
+        # On a full disk, PostgreSQL may still have room in the table of failures, which the trial writes to. The workers have
+        # then been able to record their own disk-full errors there.
         return await self.store.read(lambda tx: operator_alerts.find_disk_full_error(tx, now))
 
     async def complete(self, snapshot: Snapshot) -> Snapshot:
@@ -92,7 +93,7 @@ class WriteProbe:
 
     async def _write_and_roll_back(self, now: datetime) -> StoreAway | None:
         async def write_dummy_row(tx: Transaction) -> None:
-            await failures.record(tx, "write probe", "", now)
+            await failures.record(tx, "write probe", "", now)  # Any write will do, because it is rolled back.
             raise _RollBack
 
         try:

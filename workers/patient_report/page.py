@@ -134,5 +134,6 @@ def describe_differences(person: ListedPerson, criteria: Criteria) -> str:
 def report_summary(report: HistoryReport, listed: Sequence[ListedPerson] = (), animal: Animal | None = None) -> str:
     """Return the top of the report as plain text: the patient, the active prescriptions and the warnings."""
     template = _plain_environment().get_template("summary.jinja")
+    # The summary's template is shared with the HTML page, and ``markup`` names its macros for plain text.
     text = template.render(v=build_view(report, listed), r=report, animal=animal, markup="markup.txt")
     return text.replace("\u00a0", " ").strip()

@@ -56,6 +56,7 @@ def add_acting_user(
     if "by" in model.model_fields:
         # Such a message names two people. "by" says which field is the actor, and the other one is the subject.
         return {**fields, "by": actor_field, actor_field: actor}
+    # Drop any other actor that the caller supplied. A required field stays, because the message is invalid without it.
     optional_actor_fields = {name for name in model.acted_by if not model.model_fields[name].is_required()}
     other_fields = {name: value for name, value in fields.items() if name not in optional_actor_fields}
     return other_fields | {actor_field: actor}

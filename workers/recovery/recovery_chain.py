@@ -95,7 +95,7 @@ class RecoveryChain:
 
     def add(self, box: bytes) -> None:
         """Take the next change record of the journal. A change record may come more than once."""
-        if not box:
+        if not box:  # An empty record only tests whether the journal exists.
             return
         record = ChangeRecord.opened(box, self.keys)
         if record is None:
@@ -164,6 +164,7 @@ class RecoveryChain:
         backup_coverage = await coverage.read_if_present(tx) if self.backup.noted_at else None
         if self.backup.noted_at and backup_coverage:
             await coverage.record_backup(tx, backup_coverage, self.backup.noted_at)
+            # The next check of the journal's coverage then begins at the journal's end.
             await coverage.clear_checkpoint(tx)
         # ``take`` removes and returns a page of the changes that the database's triggers have captured.
         in_backup: set[str] = set()
@@ -178,6 +179,7 @@ class RecoveryChain:
         await changes.advance_sequences(tx, tables)
         await changes.start_capturing(tx)
         last = path[-1]
+        # The journal has the records up to the last restored one, so the backup need not publish them again.
         await journal.delete_records(tx, last.no)
         await journal.move_head(tx, replace(self.backup, note_no=last.no, note_id=last.note_id, noted_at=last.noted_at))
         return len(in_backup)

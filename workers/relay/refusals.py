@@ -104,6 +104,7 @@ class Refusals:
 
 def _may_concern_address(refusal: Refused, status: str) -> bool:
     """Return whether a permanent refusal could be caused by the recipient's address."""
+    # ``is_after_recipient`` means that the server had already accepted the recipient.
     return not refusal.is_after_recipient and not status.startswith(_SYSTEM_OR_POLICY)
 
 

@@ -75,6 +75,7 @@ class BulkProcess:
     def start(self) -> None:
         """Start the child, and the check that shows operators when it does not work."""
         self._process.start(self._keep_running())
+        # ``serve`` calls the function repeatedly, in a background loop with this name.
         self._process.serve("bulk", self._update_alert)
 
     async def until_ready(self) -> None:
@@ -96,6 +97,7 @@ class BulkProcess:
         return time.monotonic() - self._last_report_at < _SILENT_SECONDS
 
     async def _update_alert(self) -> int:
+        """Raise or clear the alert about the child. Return 0, which makes the service loop wait before the next call."""
         if not self._has_reported_recently():
             await self._process.failures.report(
                 self._alert_key, "The process is not responding, so files and imports are delayed."
@@ -124,6 +126,7 @@ class BulkProcess:
         """Run one child, and return how it ended. When this process stops, the child finishes its messages, too."""
         # The child imports the same code as we do, wherever that is. It must not talk to systemd in our name.
         environment = os.environ | {"PYTHONPATH": os.pathsep.join(sys.path), "NOTIFY_SOCKET": ""}
+        # In its own process group, the child does not get the terminal's Ctrl-C. The parent stops it.
         child = subprocess.Popen(  # noqa: S603, ASYNC220 - our own command, which starts at once
             self._command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, env=environment, process_group=0
         )
@@ -135,7 +138,7 @@ class BulkProcess:
             if await self._watch_for_hang(child.pid, ended, stop):
                 log.error("bulk_process_hangs")
                 return "stopped responding, was killed,"
-            child.terminate()
+            child.terminate()  # Either this process is stopping, or the child has already ended.
             code = await asyncio.shield(ended)
             return f"was terminated by signal {-code}" if code < 0 else f"exited with code {code}"
         finally:

@@ -125,6 +125,7 @@ async def _restore(settings: Settings, store: Store, begins_at: datetime | None,
             has_journal = await survey.run(require_broker_url(settings), settings.machine, begins_at)
             findings = await chain.restore() if has_journal else [_NO_JOURNAL]
         # A message without an outcome is still missing from the database. It is lost if it cannot be in a queue either.
+        # After a finding, such messages are processed again below, so they are not counted.
         queued_count = 0 if findings else await survey.without_outcome()
         lost_count = await survey.lost() if queued_count else 0
         if lost_count:
@@ -134,7 +135,7 @@ async def _restore(settings: Settings, store: Store, begins_at: datetime | None,
         await _store_findings(store, findings)
         if findings or await _was_interrupted(store):
             held_count = await _reprocess_messages(settings, processor, begins_at)
-            queued_count = 0
+            queued_count = 0  # They have just been processed from the journal.
         else:
             held_count = await store.write(outbox.hold_mails)
     await store.write(sessions.end_all)  # The backup may have sign-in sessions that ended later.
@@ -200,7 +201,7 @@ async def _reprocess_messages(settings: Settings, processor: Processor, begins_a
     replay = Replay(processor, require_broker_url(settings), settings.machine, is_careful=was_interrupted)
     await replay.run(begins_at)
     deferred_processor = DeferredProcessor(processor, settings.lease_seconds)
-    while await deferred_processor.run_once():  # what they waited for has arrived
+    while await deferred_processor.run_once():  # The replayed messages may include what these were waiting for.
         pass
     await _store_findings(store, await replay.findings())
     scheduler = Scheduler(store, processor.programme, clock=now, machine=settings.machine)
@@ -217,6 +218,7 @@ async def _reprocess_messages(settings: Settings, processor: Processor, begins_a
 async def _finish_backlog(processor: Processor) -> None:
     """Process the submissions that were stored but not handled yet. They came before their senders' other messages."""
     for queue in sorted({sender.queue for sender in await processor.store.read(unprocessed.summarize_by_sender)}):
+        # ``Quarantine`` runs each attempt, and keeps a message that times out from affecting the others.
         sender_batches = SenderBatches(Quarantine(processor), queue, messages_max=1)
         while await sender_batches.run_once():
             pass

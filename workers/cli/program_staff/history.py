@@ -323,6 +323,7 @@ async def _show_patient(
             )
         # Choosing similar people repeats the report with their fills included.
         answer = await client.choose(options.add)
+    # The output names the requested animal even if the reply does not.
     answer = answer.model_copy(update={"animal": answer.animal or options.animal})
     _print_answer(answer, criteria, options)
     if options.html is not None:

@@ -102,6 +102,7 @@ def _print_summary(summary: str) -> None:
             print_line()
             continue
         text = line.lstrip()
+        # ``rest`` indents the continuation of a wrapped line.
         print_wrapped(text, indent=line.removesuffix(text), rest=" " * 22)
     print_line()
 

@@ -106,6 +106,7 @@ async def message_page(context: ConsoleContext, body: SafeText | None = None) ->
     letter = await store.read(lambda tx: dead_letters.newest_of_message(tx, seq))
     field_shapes: dict[str, str] = {}  # The name and type of each field, without its value.
     if letter:
+        # This decrypts the body. With ``is_needed=False``, a missing key is described instead of raising an error.
         _, field_shapes = open_dead_letter(letter, context.site.settings.private_keys(), is_needed=False)
     return await context.page(
         "message",
@@ -149,6 +150,7 @@ async def decide(context: ConsoleContext) -> Response:
 async def _rehearse(context: ConsoleContext, letter_number: int) -> str:
     """Describe the outcome of a dry run of one dead letter. Its transaction is rolled back."""
     rehearsal = await context.site.rehearse([letter_number])
+    # ``done`` counts the messages that would succeed. The other outcomes are collections of error codes.
     if rehearsal.done:
         mails = f", and {safe_text.pluralize(rehearsal.mails, 'email')} would be sent" if rehearsal.mails else ""
         return f"Dry run result: the message would succeed{mails}. No changes were made."
@@ -172,6 +174,7 @@ async def reveal(context: ConsoleContext) -> Response:
     letter = await read_dead_letter(context.site.store, letter_number, decision)
     if letter is None or letter["seq"] != context.request.path_params["seq"]:
         return context.refuse(path, "The content of this message is not available.")
+    # This decrypts the body. With ``is_needed=True``, a missing key raises an error.
     body, _ = open_dead_letter(letter, context.site.settings.private_keys(), is_needed=True)
     page = await message_page(context, safe_text.revealed(body.decode("utf-8", "replace")))
     page.headers["Refresh"] = f"{REVEALED_SECONDS}; url={path}"

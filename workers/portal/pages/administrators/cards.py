@@ -6,6 +6,10 @@ time of the upload, identifies a list.
 
 ``form.send`` returns the back end's reply if the form was posted and took effect, and otherwise None. After a
 rejection, ``form.refusal`` holds the reply. A field with ``is_sent=False`` stays out of the message.
+
+``@page`` takes a path and the permissions that may open it; any one of them is enough. Its ``file_bytes_max`` returns the
+upload limit, given the portal's settings. ``errors`` maps error codes to the texts to show, and ``is_dangerous`` styles a
+button as destructive.
 """
 
 from __future__ import annotations
@@ -61,6 +65,7 @@ async def card_list(context: RequestContext) -> Response:
     confirmation_error = "Confirm that the list is complete. Otherwise, valid cards could be deactivated."
     end_form = Form(
         context,
+        # This tells the back end which list the administrator saw, in case another one is uploaded meanwhile.
         Hidden("as_of"),
         Checkbox(
             "is_whole", "This list includes every valid card", is_sent=False, errors={"missing": confirmation_error}

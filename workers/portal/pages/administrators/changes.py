@@ -6,6 +6,11 @@ a second administrator's approval. An account has the same ID as the registratio
 
 ``form.send`` returns the back end's reply if the form was posted and took effect, and otherwise None. ``parts`` has the
 registration's questions and documents, which the applicants' pages share. A change's ``what`` is its type.
+
+``@page`` takes a path and the permissions that may open it; any one of them is enough. Its ``file_bytes_max`` returns the
+upload limit, given the portal's settings. ``context.read_list`` and ``context.read_one`` return a page or one row of a named
+query of the back end. A field with ``is_sent=False`` stays out of the message. ``errors`` maps error codes to the texts to
+show, and ``is_dangerous`` styles a button as destructive.
 """
 
 from __future__ import annotations
@@ -78,7 +83,7 @@ async def decide_changes(context: RequestContext) -> Response:
         if await form.send(message_class, **fields):
             is_last = message_class is AccountChangeDecided and len(requests) == 1
             return context.redirect(_LIST_PATH if is_last else current_path, notice)
-    # A form was posted, but it neither took effect nor failed. So it is no longer on the page.
+    # The hidden input ``_form`` names the posted form. If that neither took effect nor failed, it is no longer on the page.
     if context.posted.get("_form") and not any(form.errors for form in context.forms):
         return context.redirect(
             current_path,
@@ -100,6 +105,7 @@ async def decide_changes(context: RequestContext) -> Response:
 def _build_decision_actions(context: RequestContext, request: ListedChange) -> list[FormAction]:
     """Return the actions that approve and reject one change."""
     checks: list[Field] = [Checkbox("checked", _VERIFICATION_LABELS[request.what], is_sent=False)]
+    # This warning means that a closed account of what seems to be another person had one of the numbers.
     if any(warning.code == "closed_account" for warning in request.warnings):
         checks.append(Checkbox("numbers_confirmed", _NUMBERS_CONFIRMED_LABEL))
     approve = Form(context, *checks, name=f"approve-{request.change_id}", button="Approve")

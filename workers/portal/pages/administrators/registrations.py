@@ -3,6 +3,10 @@
 ``form.send`` returns the back end's reply if the form was posted and took effect, and otherwise None. ``parts`` has the
 registration's questions and documents, which the applicants' pages share. A field with ``is_sent=False`` stays out of
 the message.
+
+``@page`` takes a path and the permissions that may open it; any one of them is enough. Its ``file_bytes_max`` returns the
+upload limit, given the portal's settings. ``context.read_list`` and ``context.read_one`` return a page or one row of a named
+query of the back end. ``errors`` maps error codes to the texts to show, and ``is_dangerous`` styles a button as destructive.
 """
 
 from __future__ import annotations
@@ -108,6 +112,7 @@ async def decide_registration(context: RequestContext) -> Response:
 def _build_decision_actions(context: RequestContext, registration: ListedRegistration) -> list[FormAction]:
     """Return the actions that approve, question, reject or authorize a registration."""
     checks: list[Field] = [Checkbox("checked", "I have verified this person’s identity and eligibility", is_sent=False)]
+    # This warning means that a closed account of what seems to be another person had one of the numbers.
     if any(warning.code == "closed_account" for warning in registration.warnings or ()):
         checks.append(
             Checkbox(
@@ -115,7 +120,8 @@ def _build_decision_actions(context: RequestContext, registration: ListedRegistr
                 "I have verified that the credential numbers on the closed account belong to this person",
             )
         )
-    # These agencies list the applicant's address, but the form names none of them, so the administrator must pick one.
+    # These agencies have the applicant's email address on their staff lists. The form names none of them, so the administrator
+    # must pick one.
     if listed_by := registration.listed_by:
         hint = "If the correct agency is not listed, ask the applicant a question or reject the registration."
         options = {agency: agency for agency in listed_by}

@@ -136,6 +136,7 @@ async def _find_pharmacy_tasks(context: RequestContext) -> AsyncIterator[Task]:
 
 async def _find_registration_tasks(context: RequestContext) -> AsyncIterator[Task]:
     registration = await context.read_one("registration", ListedRegistration)
+    # ``missing`` describes each requirement that is not met yet.
     if registration.expires_on:
         detail = (
             f"{'. '.join(registration.missing)}. Your registration expires on {format_date(registration.expires_on)}."
@@ -148,6 +149,7 @@ async def _find_administrator_tasks(_: RequestContext) -> AsyncIterator[Task]:
 
 
 async def _find_help_desk_tasks(context: RequestContext) -> AsyncIterator[Task]:
+    # ``acting`` names the message field that identifies the user.
     if (tickets := await context.read_list("open_tickets", acting="administrator")).items:
         yield Task("Respond to help desk tickets", "/admin/tickets", f"{_format_count(tickets, 'open ticket')}.")
 

@@ -6,6 +6,10 @@ diversion. A delegate sees the patients of a supervisor. ``acting`` names the ro
 
 ``form.send`` returns the back end's reply if the form was posted and took effect, and otherwise None. ``readable``
 converts a name in capitals to title case. MME stands for morphine milligram equivalents.
+
+``@page`` takes a path and the permissions that may open it; any one of them is enough. ``context.read_list`` and
+``context.read_one`` return a page or one row of a named query of the back end. ``errors`` maps error codes to the texts to
+show, and ``is_dangerous`` styles a button as destructive.
 """
 
 from __future__ import annotations

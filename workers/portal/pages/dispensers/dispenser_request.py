@@ -69,6 +69,7 @@ async def ask_to_be_registered(context: RequestContext) -> Response:
         )
     details = f"Kind: {form.values.get('kind')}\nDEA number: {dea or 'none'}"
     description = f"Please register {name} for reporting, with me as its contact.\n{details}"
+    # A ticket's ``category`` is its priority.
     if answer := await form.send(
         TicketOpened, ticket_id=context.new_id(), category="medium", subject=f"Register {name}", description=description
     ):
