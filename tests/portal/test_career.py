@@ -220,4 +220,4 @@ async def test_the_pages_of_a_role_request_show_the_license_that_the_licensing_s
     await own.press("Submit request", numbers)
     await portal.does(CredentialChanged, **license_report, number="1070707")
     staff = await from_today(await portal.browser(await portal.person(ADMIN)), resident)
-    assert "License number 1070707 will be kept" in staff.text
+    assert "License number 1070707 was kept" in staff.text

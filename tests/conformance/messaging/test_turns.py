@@ -136,7 +136,7 @@ async def test_a_body_rests_compressed_where_that_saves_space(open_store, text_b
     await store.write(lambda tx: backlog.put_all(tx, QUEUE, [arrival]))
     [(stored,)] = await rows(store, "SELECT sum(length(body)) FROM backlog_bodies")
     assert stored <= noise_bytes + text_bytes // 10
-    lease = {"now": MONDAY_NIGHT, "leased_until": MONDAY_NIGHT, "most": 1, "day_of": datetime.date}
+    lease = {"now": MONDAY_NIGHT, "leased_until": MONDAY_NIGHT, "limit": 1, "to_local_date": datetime.date}
     turn = await store.write(lambda tx: backlog.lease(tx, QUEUE, "a", **lease))
     assert [one.envelope.body for one in turn.messages.values()] == [body]
 
@@ -261,7 +261,7 @@ async def test_a_live_worker_keeps_its_lease_during_an_outage_and_gives_it_back_
 async def test_a_worker_that_lost_its_lease_deletes_no_later_message(start, clock):
     slow, other = await start(), await start()
     await slow.receive(*many("a1 a2"))
-    lease = {"now": clock(), "leased_until": clock(), "most": 1, "day_of": datetime.date}
+    lease = {"now": clock(), "leased_until": clock(), "limit": 1, "to_local_date": datetime.date}
     turn = await slow.store.write(lambda tx: backlog.lease(tx, QUEUE, "a", **lease))
     await other.finish()
     await other.receive(*many("a3 a4"))
@@ -274,7 +274,7 @@ async def test_a_worker_that_lost_its_lease_deletes_no_later_message(start, cloc
 async def test_a_body_comes_back_as_it_was_stored(store, size):
     one = replace(sent("a1", file_name="a1.dat"), body=random.Random(size).randbytes(size))
     await store.write(lambda tx: backlog.put_all(tx, QUEUE, [backlog.Arrival(one, CREATED)]))
-    lease = {"now": CREATED, "leased_until": CREATED, "most": 1, "day_of": datetime.date}
+    lease = {"now": CREATED, "leased_until": CREATED, "limit": 1, "to_local_date": datetime.date}
     turn = await store.write(lambda tx: backlog.lease(tx, QUEUE, "a", **lease))
     assert turn.messages[one.key].envelope == one
 

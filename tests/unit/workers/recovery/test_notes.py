@@ -108,7 +108,7 @@ async def test_notes_restore_a_backlog_in_the_middle_of_a_turn_also_if_a_number_
     assert await turns.run_once() == 1
     await put("b", "c", "a")
     assert await turns.run_once() == 1
-    lease = {"now": BEGIN, "leased_until": BEGIN, "most": 1, "day_of": datetime.date}
+    lease = {"now": BEGIN, "leased_until": BEGIN, "limit": 1, "to_local_date": datetime.date}
     await site.processor.write_and_journal(lambda tx: backlog.lease(tx, "q", ticket("c").sender, **lease))
     assert await site.recover() == []
     assert await contents(site.backup) == await contents(site.store)
