@@ -122,3 +122,12 @@ async def test_a_report_is_anonymous_hidden_from_its_subject_and_readable_after_
     await (await (await admin.open("/admin/conduct")).follow("Closed")).follow("C2")
     assert all(words in admin.text for words in ("Outcome Unfounded", "Referred to Board", "Told the board", MARKUP))
     assert "Close complaint" not in admin.text
+
+
+async def test_support_staff_who_are_not_administrators_see_open_tickets_among_their_tasks(tmp_path):
+    async with portal_in(tmp_path, support_staff=("staff@example.org",)) as portal:
+        await with_ticket(portal)
+        staff = await portal.browser(await portal.person(email="staff@example.org"))
+        tasks = (await staff.open("/to-do")).text
+        assert "1 open ticket" in tasks
+        assert "We could not check" not in tasks

@@ -150,7 +150,7 @@ async def _find_administrator_tasks(_: RequestContext) -> AsyncIterator[Task]:
 
 async def _find_help_desk_tasks(context: RequestContext) -> AsyncIterator[Task]:
     # ``acting`` names the message field that identifies the user.
-    if (tickets := await context.read_list("open_tickets", acting="administrator")).items:
+    if (tickets := await context.read_list("open_tickets", acting="staff")).items:
         yield Task("Respond to help desk tickets", "/admin/tickets", f"{_format_count(tickets, 'open ticket')}.")
 
 
