@@ -1,4 +1,7 @@
-"""What only programs for earlier releases need. They reach it through ``messages/_moved.py``; no module here imports it."""
+"""What only programs for earlier releases need. They reach it through ``messages/_moved.py``; no module here imports it.
+
+Rule numbers refer to docs/rules.md.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""The context of a handler or a sweep (a scheduled job): the transaction, the time, the settings and outgoing messages."""
+"""The context of a handler or a sweep (a scheduled job): the transaction, the time, the settings and outgoing messages.
+
+Rule numbers refer to docs/rules.md.
+"""
 
 from __future__ import annotations
 

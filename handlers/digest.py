@@ -2,6 +2,8 @@
 
 The portal's task list (the list named ``today``) shows the same sections live. A *follow-up* is a task that is done outside the
 system, such as a phone call, so an administrator marks it as done. ``handlers/operations/sweeps.py`` sends the email.
+
+Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations

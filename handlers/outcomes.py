@@ -1,4 +1,7 @@
-"""The outcome of a message. A handler returns ``Done``, or raises ``Refuse`` or ``Defer``. Neither is an error."""
+"""The outcome of a message. A handler returns ``Done``, or raises ``Refuse`` or ``Defer``. Neither is an error.
+
+Rule numbers refer to docs/rules.md.
+"""
 
 from __future__ import annotations
 

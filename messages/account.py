@@ -13,6 +13,8 @@ the reply's result.
 ``never_own`` keeps an administrator from deciding on their own account. A keyword of ``codes`` defines a new error code as
 ``(cause, remedy)``, and one of ``publishes`` defines a new event with the types of its fields. ``sample`` is a valid body for
 the documentation.
+
+Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations

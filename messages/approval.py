@@ -4,6 +4,8 @@ Class attributes describe each message type (see ``Message``). ``rights`` is the
 ``about`` is the field that identifies the audited record; ``builds_on`` is the field whose record must already exist;
 ``refusals`` lists the handler's error codes; ``events`` lists the events that it publishes; ``returns`` is the type of
 the reply's result.
+
+Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations

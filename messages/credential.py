@@ -1,4 +1,4 @@
-"""Messages from the state's licensing system about credentials (rules 5 and 21).
+"""Messages from the state's licensing system about credentials (rules 5 and 21 in docs/rules.md).
 
 A credential is a CSP registration (the state's controlled substance registration for practitioners), a DEA number or a
 professional license. An account is suspended while a credential that it needs is not valid.

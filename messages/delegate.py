@@ -5,6 +5,8 @@ Class attributes describe each message type (see ``Message``). ``rights`` is the
 the events that it publishes.
 
 ``acted_by`` maps each field that can identify the acting user to that user's group, such as ``account_holders``.
+
+Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations

@@ -14,6 +14,8 @@ the events that it publishes; ``returns`` is the type of the reply's result.
 A DEA (Drug Enforcement Administration) number or an NPI (National Provider Identifier) identifies a prescriber or a pharmacy.
 An NCPDP (National Council for Prescription Drug Programs) number identifies a pharmacy. ``refuses_with`` is the type of the
 result that some rejections carry. An empty ``allow()`` means that there is no acting user, and ``WHOLE`` accepts 30.0 for 30.
+
+Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations

@@ -4,7 +4,7 @@
     * ``Malformed``: The body does not match its content type.
     * ``UnknownKind``: There is no message type with this name.
     * ``Invalid``: A field fails validation.
-    * ``NotAuthorised``: This sender may not send this message (rule 61).
+    * ``NotAuthorised``: This sender may not send this message (rule 61 in docs/rules.md).
     * ``RecipientRefused``: The mail server permanently rejects this address.
 * ``Transient``: A service is unavailable. The work is retried later, and no message is dead-lettered.
     * ``StoreAway``: The database is down, locked, full or restarting.

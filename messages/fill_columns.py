@@ -6,6 +6,8 @@ file format, so that the same code validates tables and files. An ASAP record co
 
 An NDC (National Drug Code) identifies a drug package, and an NCPDP (National Council for Prescription Drug Programs) number a
 pharmacy.
+
+Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations

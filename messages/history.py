@@ -1,4 +1,4 @@
-"""Messages that request patient reports, which show a patient's prescription history (rules 80–119).
+"""Messages that request patient reports, which show a patient's prescription history (rules 80–119 in docs/rules.md).
 
 Every reply that contains patient data is encrypted to the message's ``answer_key``. A fill is one dispensation of a drug.
 A launch is a session that an EHR (electronic health record system) opens for one patient. ``requester`` is an account ID.

@@ -4,6 +4,8 @@ A field is absent if the user may not see it or if its value is unknown. ``Audie
 ``no`` is an entry's number within one report, and fields such as a fill's ``prescriber`` and ``pharmacy`` refer to it.
 
 A fill is one dispensation of a drug. MME (morphine milligram equivalents) is the standard measure of an opioid dose.
+
+Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations

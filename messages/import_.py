@@ -1,4 +1,4 @@
-"""Messages that import the data of a state's previous system. `pmp import` sends them (rule 130).
+"""Messages that import the data of a state's previous system. `pmp import` sends them (rule 130 in docs/rules.md).
 
 They create approved accounts, so a sender needs the explicit permission ``import.*``, which ``*`` does not include. A
 rejected row does not affect the others, and a row that is already stored changes nothing. An invalid optional cell of a

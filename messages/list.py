@@ -1,6 +1,6 @@
 """Define the paginated lists that a portal shows to its users: the request, the page, and the most common row types.
 
-Replies to users are encrypted (rule 108). ``Shown`` is the base class of rows, and ignores unknown fields.
+Replies to users are encrypted (rule 108 in docs/rules.md). ``Shown`` is the base class of rows, and ignores unknown fields.
 
 Class attributes describe each message type (see ``Message``). ``rights`` is the role that the acting user must have;
 ``about`` is the field that identifies the audited record; ``refusals`` lists the handler's error codes.

@@ -1,7 +1,7 @@
 """Messages about bounced emails (RFC 3464).
 
 These messages determine which addresses are suppressed, so only the bounce reader should be allowed to publish ``mail.#``
-(rule 61).
+(rule 61 in docs/rules.md).
 
 Class attributes describe each message type (see ``Message``). ``rights`` is the role that the acting user must have;
 ``about`` is the field that identifies the audited record; ``refusals`` lists the handler's error codes.

@@ -3,6 +3,8 @@
 A message's kind is its type name, such as ``ticket.opened``, and its family is the part before the dot. The sender is the
 program that publishes a message, and the acting person is the user on whose behalf it does so. A standing is the role
 that the acting person must have, such as ``administrator``. A sealed value is encrypted with the workers' public key.
+
+Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations

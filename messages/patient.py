@@ -1,4 +1,4 @@
-"""Messages about patients: which records belong to the same person, and the alerts that users post (rule 28).
+"""Messages about patients: which records belong to the same person, and the alerts that users post (rule 28 in docs/rules.md).
 
 A proposal is a possible patient match, or a possible mix-up of two people, that an administrator must decide on.
 

@@ -4,6 +4,8 @@ ASAP is the pharmacies' file format. A record's segments are PAT (patient), DSP 
 for each ingredient) and AIR (additional information), and PAT07 is the seventh field of PAT. The JSON models name each
 field's ASAP counterpart in an ``Asap`` annotation. A ``Part`` is a nested model. Validation errors are translated back to
 JSON names.
+
+Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations

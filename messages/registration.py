@@ -1,4 +1,4 @@
-"""Messages from an applicant, who registers to get an account (rules 1–4, 6, 7 and 13).
+"""Messages from an applicant, who registers to get an account (rules 1–4, 6, 7 and 13 in docs/rules.md).
 
 A ``Sealed`` field is encrypted with the workers' public key. ``OrBlank`` makes a field optional and treats "" as missing.
 

@@ -1,4 +1,4 @@
-"""Messages about reviews of patients' records, and about law enforcement cases (rules 24 and 51–56).
+"""Messages about reviews of patients' records, and about law enforcement cases (rules 24 and 51–56 in docs/rules.md).
 
 A review is the check of a patient's prescription history that a prescriber must make before prescribing certain drugs.
 

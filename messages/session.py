@@ -7,6 +7,8 @@ Class attributes describe each message type (see ``Message``). ``rights`` is the
 the events that it publishes; ``returns`` is the type of the reply's result.
 
 ``refuses_with`` is the type of the result that some rejections carry.
+
+Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations

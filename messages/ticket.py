@@ -1,4 +1,4 @@
-"""Messages about help desk tickets (rules 70–75).
+"""Messages about help desk tickets (rules 70–75 in docs/rules.md).
 
 Free text may contain patient data. It is stored and shown in the portal, but never sent by email (rule 27). ``actor`` is
 the staff member who acts. The requester's messages have no actor. A ticket's ``category`` is its priority.

@@ -1,4 +1,7 @@
-"""Build the TLS context of every client, so that all connections and all Pythons trust the same certificates (rule 63)."""
+"""Build the TLS context of every client, so that all connections and all Pythons trust the same certificates (rule 63).
+
+Rule numbers refer to docs/rules.md.
+"""
 
 from __future__ import annotations
 

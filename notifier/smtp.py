@@ -2,6 +2,8 @@
 
 The result (``SendResult``) is one of ``Accepted``, ``Temporary`` (retry later), ``Refused`` (for good), ``Unknown`` and
 ``ServerMisconfigured``. ``before_final`` is a callback in which the caller commits that the server is about to get the content.
+
+Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations

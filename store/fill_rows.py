@@ -14,6 +14,8 @@ The named tuples compare and hash like plain tuples with the same values, so bot
 
 An NPI is a National Provider Identifier, and an NCPDP number is a pharmacy's ID from the National Council for Prescription
 Drug Programs. An NDC is a National Drug Code.
+
+Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations

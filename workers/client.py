@@ -5,6 +5,8 @@
 
 A message is published again with the same ``message_id`` until RabbitMQ confirms it. The workers recognize the id, so a repeated
 message has no additional effect. A message's *kind* is its type, such as ``ticket.opened``, and also its routing key.
+
+Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations

@@ -1,4 +1,7 @@
-"""Build each component from the settings. Large libraries are imported on demand, so that commands start faster."""
+"""Build each component from the settings. Large libraries are imported on demand, so that commands start faster.
+
+Rule numbers refer to docs/rules.md.
+"""
 # ruff: noqa: PLC0415
 
 from __future__ import annotations

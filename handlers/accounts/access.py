@@ -1,4 +1,4 @@
-"""Let administrators suspend, revoke, deactivate and reinstate accounts (rule 20).
+"""Let administrators suspend, revoke, deactivate and reinstate accounts (rule 20 in docs/rules.md).
 
 A suspension has one or more causes: an administrator's decision, or an expired credential (a DEA registration, for
 example). The account is active again only when no cause is left. A revoked or deactivated account is "closed". The

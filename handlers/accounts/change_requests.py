@@ -2,6 +2,8 @@
 
 ``ChangeRequest.what`` is the type of change: ``role``, ``dea_number`` (an additional one), ``address`` (a new email
 address) or ``numbers`` (a correction of identifiers). ``value`` is the requested value, or a summary of the correction.
+
+Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations

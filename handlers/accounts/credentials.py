@@ -3,6 +3,8 @@
 A credential is a state controlled substance practitioner (CSP) registration, a DEA registration or a state license. A
 status is stored by credential number, whether or not an account has that number. An account has one main number for
 each kind of credential, on which its access depends. A prescriber may also have additional DEA numbers.
+
+Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Request, decide, end and confirm the links between delegates and supervisors (rules 7, 23).
+"""Request, decide, end and confirm the links between delegates and supervisors (rules 7, 23 in docs/rules.md).
 
 A delegate, such as a nurse, looks up patients on behalf of a supervisor, such as a physician. A link is the permission
 to do so. It starts in the state ``asked``, and the supervisor approves or refuses it. A supervisor's roster is the list

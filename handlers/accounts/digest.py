@@ -7,6 +7,8 @@ about. CSP is the state's controlled substance practitioner registration.
 A section has room for a limited number of rows, which ``first_rows`` and ``collect_rows`` return. The rows of a
 ``follow_up_section`` are tasks that an administrator can mark as done, and ``task`` is the key of each. ``about`` says what the
 rows' references are if there is no page to link to.
+
+Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Email one-time sign-in links to people who cannot sign in with a password (rule 121).
+"""Email one-time sign-in links to people who cannot sign in with a password (rule 121 in docs/rules.md).
 
 Such a link proves only that the person can read a mailbox, so its session has few permissions. Only the hash of the
 link's secret is stored. A handler's ``prepare`` function runs before the transaction, and its result is

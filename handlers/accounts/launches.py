@@ -2,6 +2,8 @@
 
 In a launch, the user opens the portal from a patient's chart. The EHR identifies the user by numbers such as the NPI,
 and the resulting session can open only the one patient request that is named by ``request_id``.
+
+Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Handle logins and the terms of use that a user must accept (rules 26, 34–37).
+"""Handle logins and the terms of use that a user must accept (rules 26, 34–37 in docs/rules.md).
 
 A login is accepted, or refused as ``wrong``, ``locked``, ``expired`` or ``not_active``. Only someone who knows the
 password gets the last two replies or is asked for an MFA code. Unknown email addresses are counted and locked like

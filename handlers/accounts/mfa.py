@@ -1,4 +1,4 @@
-"""Add, check and remove an account's multi-factor authentication (MFA) (rule 122).
+"""Add, check and remove an account's multi-factor authentication (MFA) (rule 122 in docs/rules.md).
 
 A "factor" is the seed of an authenticator app (TOTP) together with a set of single-use recovery codes. The portal
 generates both and sends them sealed, which means encrypted to the workers' public key. No reply therefore contains a

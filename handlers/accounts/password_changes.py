@@ -1,4 +1,4 @@
-"""Change a password, or reset it through an emailed link (rules 30–32, 35, 36, 38).
+"""Change a password, or reset it through an emailed link (rules 30–32, 35, 36, 38 in docs/rules.md).
 
 The "owner" of a password is an account, or the registration of an applicant who has no account yet. Hashing is slow, so
 it happens before the transaction: a ``read_first`` function supplies ``context.snapshot`` to the ``prepare`` function,

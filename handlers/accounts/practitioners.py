@@ -1,4 +1,4 @@
-"""Find a practitioner's account from all the identifiers that an EHR system has for that person (rule 94).
+"""Find a practitioner's account from all the identifiers that an EHR system has for that person (rule 94 in docs/rules.md).
 
 An identifier is an account ID, an NPI, a DEA number or a state license number. Each identifier yields a set of
 candidate accounts, and exactly one account must be in all the sets. For example, if a license matches the accounts A

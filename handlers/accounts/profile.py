@@ -1,4 +1,4 @@
-"""Handle the changes that a user reports: name, workplace, employment and email address (rule 22).
+"""Handle the changes that a user reports: name, workplace, employment and email address (rule 22 in docs/rules.md).
 
 "Address" always means email address. A new address takes effect when its owner opens the link that was sent to it. If
 an administrator starts the change for a user, it is a change request, which a second administrator must also approve

@@ -1,4 +1,4 @@
-"""Check reminders about an account just before they are sent (rules 21, 23, 33 and 35).
+"""Check reminders about an account just before they are sent (rules 21, 23, 33 and 35 in docs/rules.md).
 
 The checks read the account's current state, so it does not matter how a password was changed or a credential was renewed.
 They receive the template variables that were stored when the email was queued.

@@ -1,4 +1,4 @@
-"""Start, check and end portal sessions (rule 120).
+"""Start, check and end portal sessions (rule 120 in docs/rules.md).
 
 The portal picks a random secret for each session, and the workers know only its hash. A session's ``holder`` is its
 type: ``account``, ``applicant``, ``link`` (opened with a one-time link), ``launch`` (opened from an EHR for one patient

@@ -4,6 +4,8 @@ The description is computed for each request and never stored. A session's ``hol
 ``applicant``, ``link`` (opened with a one-time link), ``launch`` (opened from an EHR) or ``code`` (still waiting for
 the MFA code). A role's ``history`` says which kind of patient report it may see, and ``delegates`` says whether it may
 supervise delegates.
+
+Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations

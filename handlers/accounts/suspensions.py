@@ -1,4 +1,4 @@
-"""Suspend an account as long as there is a cause, and reinstate it when the last cause has ended (rules 20–23).
+"""Suspend an account as long as there is a cause, and reinstate it when the last cause has ended (rules 20–23 in docs/rules.md).
 
 A cause is an administrator's decision or an expired credential: the state controlled substance (CSP) registration, the
 DEA registration or the state license. An account is "open" if it is active or suspended. A delegate looks up patients

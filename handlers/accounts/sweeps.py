@@ -4,6 +4,8 @@ A job reads one page of rows at a time, outside the write transaction. ``change`
 write transaction, and ``yield`` lets the scheduler commit. An email's ``occasion`` is its deduplication key, and
 ``is_per_address=False`` means that it is not sent again after the user's address changes. A job with ``catches_up``
 also covers the days on which it did not run. Emails that are due at ``context.reminders_due_at`` are combined for each person.
+
+Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Apply the checks that need the database to a parsed submission, and build its status report (rules 46, 47).
+"""Apply the checks that need the database to a parsed submission, and build its status report (rules 46, 47 in docs/rules.md).
 
 A finding names a check that failed. The ledger turns it into a fault, which is an error or a warning depending on the
 program's settings, and lists a limited number of faults. A run is a series of consecutive records with the same pharmacy

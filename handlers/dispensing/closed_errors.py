@@ -1,4 +1,4 @@
-"""Let an administrator close open errors that will get no correction (rules 42, 47).
+"""Let an administrator close open errors that will get no correction (rules 42, 47 in docs/rules.md).
 
 An open error is a rejected record, a failed file or a gap in reporting that a pharmacy still has to correct. An
 ``ErrorsOfFile`` selects those of one pharmacy (``number``) in one file, and optionally of one type (``problem``).

@@ -4,6 +4,8 @@ A contact is an email address in the register of dispensers, whose owner can sub
 that a pharmacy dispensed nothing in a period. A pharmacy's numbers are its DEA number, its NPI and its number from the
 National Council for Prescription Drug Programs (NCPDP). A report's ``form`` is the type of submission, and ``read`` is a parsed
 submission.
+
+Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations

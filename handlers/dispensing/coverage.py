@@ -1,4 +1,4 @@
-"""Decide which missing days a submission covers, and which ones it skips (rules 41, 42).
+"""Decide which missing days a submission covers, and which ones it skips (rules 41, 42 in docs/rules.md).
 
 A submission is a dispenser's report of its fills, or a zero report, which states that nothing was dispensed. A period is a
 first and a last day. ``covered_to`` is the last day that the dispenser has reported. A pharmacy must report each day by the end

@@ -1,4 +1,4 @@
-"""Compute when a dispensing must be reported, and since when a dispenser is overdue (rules 40 to 42).
+"""Compute when a dispensing must be reported, and since when a dispenser is overdue (rules 40 to 42 in docs/rules.md).
 
 A day is covered once the dispenser has reported its records, or a zero report that says it dispensed nothing.
 ``covered_to`` is the last day through which everything is covered. A period is a pair of a first and a last day.

@@ -2,6 +2,8 @@
 
 A new record is a duplicate if an active record has the same key: dispenser, prescription number, fill date, fill number,
 quantity and partial fill. The finding names the first ASAP field that differs. ``said_at`` is when a record was created.
+
+Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""List overdue dispensers and uncorrected errors in the administrators' digest (rules 42, 47).
+"""List overdue dispensers and uncorrected errors in the administrators' digest (rules 42, 47 in docs/rules.md).
 
 The digest is a daily email made of numbered sections, and a ``DigestEntry`` is one row of a section. If
 ``context.includes_today`` is set, the rows are for the portal's list ``today`` instead, and carry the key of a link.

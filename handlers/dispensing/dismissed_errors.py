@@ -1,4 +1,4 @@
-"""Let a pharmacy's contact close the error of a rejected record that was never dispensed (rules 47, 61)."""
+"""Let a pharmacy's contact close the error of a rejected record that was never dispensed (rules 47, 61 in docs/rules.md)."""
 
 from __future__ import annotations
 

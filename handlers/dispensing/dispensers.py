@@ -1,4 +1,4 @@
-"""Maintain the register of dispensers and their exemptions from reporting (rules 40 to 43, 61).
+"""Maintain the register of dispensers and their exemptions from reporting (rules 40 to 43, 61 in docs/rules.md).
 
 A dispenser has up to three numbers: a DEA number, an NPI, and one from the National Council for Prescription Drug Programs
 (NCPDP). Its field ``dispenser`` is its permanent key, which is one of the numbers that it was first registered with. Its

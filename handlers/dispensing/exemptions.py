@@ -1,4 +1,4 @@
-"""Find exempt records by the record itself or by the registration of its dispenser (rule 43).
+"""Find exempt records by the record itself or by the registration of its dispenser (rule 43 in docs/rules.md).
 
 - ``inpatient`` (43a): PAT21 is one of INPATIENT, from an institutional pharmacy or a licensed facility.
 - ``treatment`` (43b): DSP24 is 02 (opioid dependency treatment), from a licensed treatment programme.

@@ -1,4 +1,4 @@
-"""Follow up on a file that failed completely, until its content arrives (rule 47).
+"""Follow up on a file that failed completely, until its content arrives (rule 47 in docs/rules.md).
 
 A file's name identifies nothing, because gateways reuse names. Its transaction number and its readable records do.
 

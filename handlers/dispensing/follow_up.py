@@ -1,4 +1,4 @@
-"""Update deadlines and open errors after a file or a list of records is stored (rules 42, 47).
+"""Update deadlines and open errors after a file or a list of records is stored (rules 42, 47 in docs/rules.md).
 
 ``read`` is the parsed submission, and ``checked`` is the same submission after the checks that need the database. ``sources``
 has the register's entry for each of its pharmacies: ``known`` is the registered dispenser or None, and ``is_foreign`` means

@@ -1,4 +1,4 @@
-"""Make a file that a portal generated from a form take effect completely or not at all (rule 49).
+"""Make a file that a portal generated from a form take effect completely or not at all (rule 49 in docs/rules.md).
 
 A correction may consist of a void and a new record. Either one alone would lose the fill or double it.
 A finding names a failed check, and the ledger collects findings as the errors and warnings of the status report.

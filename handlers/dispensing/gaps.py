@@ -1,4 +1,4 @@
-"""Record how far dispensers have reported, and keep track of the overdue days that they skipped (rule 42)."""
+"""Record how far dispensers have reported, and keep track of the overdue days that they skipped (rule 42 in docs/rules.md)."""
 
 from __future__ import annotations
 

@@ -4,6 +4,8 @@ As for a file (``messages.asap.records``), a quick test first proves that a reco
 others are converted to ASAP segments and get the full checks. The segments are PHA (pharmacy), PAT (patient), DSP
 (dispensing), PRE (prescriber), CDI (compound ingredient) and AIR (additional information). ``pat[20]`` is the field PAT20.
 A finding names a failed check. The ledger turns it into a fault, which is an error or a warning.
+
+Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Parse and validate an ASAP file before its database transaction begins (rules 45, 46).
+"""Parse and validate an ASAP file before its database transaction begins (rules 45, 46 in docs/rules.md).
 
 ASAP is the format in which pharmacies report. Its segments include PAT (patient), DSP (dispensing) and PRE (prescriber),
 and ``pat[7]`` is the field PAT07. A fault is a validation error or warning. A run is a series of consecutive valid records

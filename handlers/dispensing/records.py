@@ -1,4 +1,4 @@
-"""Store dispensation records that are sent one per message, and reply to their senders (rules 45 to 50).
+"""Store dispensation records that are sent one per message, and reply to their senders (rules 45 to 50 in docs/rules.md).
 
 A record's status is new, revise or void. A finding names a check that the record failed, such as R29. The program's
 settings turn it into a fault, which is either an error that rejects the record or a warning. The verdict in the reply

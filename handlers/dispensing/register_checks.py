@@ -3,6 +3,8 @@
 Both tables are read once for a batch. A finding names a failed check and the ASAP field that it concerns, such as PRE02.
 A mark is a flag that is stored with a record: late, exempt or not reportable (rules 40, 43, 44). A submitter is a broker
 user that may report for a dispenser. NCPDP is a pharmacy's number from the National Council for Prescription Drug Programs.
+
+Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Decide what remains to be done when a submission is sent again (rules 48, 49).
+"""Decide what remains to be done when a submission is sent again (rules 48, 49 in docs/rules.md).
 
 A pharmacy is "barred" if the first attempt stored nothing for it because of the register of dispensers (check R21).
 Barred pharmacies are processed again, with the timestamp of the first attempt. All other pharmacies are "settled": they

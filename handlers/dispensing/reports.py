@@ -1,4 +1,4 @@
-"""Build the status report of a submission, both for the reply to its sender and for emails (rules 46, 47).
+"""Build the status report of a submission, both for the reply to its sender and for emails (rules 46, 47 in docs/rules.md).
 
 A fault is a validation error or warning. A zero report states that a pharmacy dispensed nothing in a period. A report's
 ``form`` is the type of submission: records, zero_report, void (of a whole transaction), test or failed. One submission can

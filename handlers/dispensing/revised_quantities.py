@@ -1,6 +1,8 @@
 """Warn a pharmacy when a revision leaves two records of one fill active (check R32, rule 49).
 
 The quantity is part of a record's key, so a revision with another quantity is stored beside the record that it corrects.
+
+Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations

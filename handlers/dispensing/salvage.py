@@ -1,4 +1,7 @@
-"""Read what can be read from a failed file, so that its replacement can be recognized (rule 47). No fill is stored from it."""
+"""Read what can be read from a failed file, so that its replacement can be recognized (rule 47). No fill is stored from it.
+
+Rule numbers refer to docs/rules.md.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Store the records and zero reports of a submission, and report the result (rules 42, 46 to 50).
+"""Store the records and zero reports of a submission, and report the result (rules 42, 46 to 50 in docs/rules.md).
 
 A submission is an ASAP file or a JSON list of records. Its sender identifies it by a transaction control number (TH02).
 A zero report states that a pharmacy dispensed nothing in a period. A pharmacy is "barred" if nothing may be stored for

@@ -1,4 +1,4 @@
-"""Send daily reminders of open errors and of overdue submissions (rules 42, 47).
+"""Send daily reminders of open errors and of overdue submissions (rules 42, 47 in docs/rules.md).
 
 An open error is a rejected record, a failed file or a period of missing days that nobody has corrected yet. A sender is
 the broker user that submitted the data. These scheduled jobs are generators: each ``yield`` ends one step of the work.

@@ -1,1 +1,4 @@
-"""The table of monitored drugs: substances, strengths, daily doses and morphine milligram equivalents (rules 29, 44)."""
+"""The table of monitored drugs: substances, strengths, daily doses and morphine milligram equivalents (rules 29, 44).
+
+Rule numbers refer to docs/rules.md.
+"""

@@ -1,4 +1,4 @@
-"""Derive the schedule, class, route and strength of a drug from its ingredients (rule 44).
+"""Derive the schedule, class, route and strength of a drug from its ingredients (rule 44 in docs/rules.md).
 
 A schedule is the DEA's level of control, II to V. A class is a group such as opioid. Both follow from the substances, which are
 looked up in ``substances.toml``. What the source (the FDA or an operator) says counts only where that table has no answer.

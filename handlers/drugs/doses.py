@@ -19,6 +19,8 @@ all 3 days, so the dose is 25 * 1 * 7.2 / 3 = 60 MME/day.
 
 Buprenorphine counts as 0 MME, and is given in milligrams a day instead. A dose is never guessed. It is unknown for an
 injection, a product with two opioids, a quantity in the wrong unit, or a result so large that the input must be wrong.
+
+Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations

@@ -3,6 +3,8 @@
 A product is monitored, not monitored, or unknown. A monitored one gets a schedule (the DEA's level of control, II to V), a
 class (such as opioid), a route and a strength. ``derived_fields.py`` derives these from its substances. Each difference
 from what the source (the FDA or the operator) says becomes a ``ProductNote`` for the operator who loads the file.
+
+Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations

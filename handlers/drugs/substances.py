@@ -3,6 +3,8 @@
 A schedule (II to V) is the DEA's level of control. It usually follows from the substance, but some products are exceptions:
 codeine is in Schedule II, a tablet of 30 mg with acetaminophen is in III, and a weak cough syrup is in V. A suspect word is a
 brand, a word stem or a substance name that suggests a monitored substance.
+
+Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations

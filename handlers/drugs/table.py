@@ -1,4 +1,4 @@
-"""Read the monitored drugs from the FDA's NDC directory, its list of unfinished drugs, or a plain CSV (rule 44).
+"""Read the monitored drugs from the FDA's NDC directory, its list of unfinished drugs, or a plain CSV (rule 44 in docs/rules.md).
 
 An NDC (National Drug Code) has three groups of digits: the labeler (the company), the product and the package. The directory
 consists of ``product.txt`` and ``package.txt``. A CSV holds an operator's corrections, which override the directory, or the

@@ -1,4 +1,4 @@
-"""Handle misconduct cases, from the complaint to the outcome (rules 25, 64).
+"""Handle misconduct cases, from the complaint to the outcome (rules 25, 64 in docs/rules.md).
 
 A case is opened by a complaint that someone misused the system. Each later action is stored as a step: a note, a
 referral to an outside agency, or the outcome that closes the case. People know a case by its ``reference`` number. An

@@ -7,6 +7,8 @@ viewing them.
 
 A ``DigestEntry`` is one row: a text, the ID that it is about (``reference``), and optionally a display ``name`` for that ID. A
 section has room for a limited number of rows, which ``first_rows`` and ``collect_rows`` return.
+
+Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations

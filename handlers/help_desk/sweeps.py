@@ -1,4 +1,4 @@
-"""Scheduled jobs ("sweeps") that report unauthorized senders and warn about late tickets (rules 25, 61, 71, 74).
+"""Scheduled jobs ("sweeps") that report unauthorized senders and warn about late tickets (rules 25, 61, 71, 74 in docs/rules.md).
 
 A "target" is a ticket's deadline for the first response or for the resolution. A job reads outside the write
 transaction: ``change`` queues a function to run in the next write transaction, and ``yield`` lets the scheduler commit.

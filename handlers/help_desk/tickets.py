@@ -1,4 +1,4 @@
-"""Handle help desk tickets, from opening to closing (rules 70 to 75).
+"""Handle help desk tickets, from opening to closing (rules 70 to 75 in docs/rules.md).
 
 Each action on a ticket is stored as a step. A ticket's category is its priority, and its targets are the deadlines for
 the first response and for the resolution. The targets restart, as a new ``period``, when the ticket is reopened or

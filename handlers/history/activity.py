@@ -1,4 +1,4 @@
-"""List all fills (dispensations) of a prescriber or a pharmacy (rules 100, 102).
+"""List all fills (dispensations) of a prescriber or a pharmacy (rules 100, 102 in docs/rules.md).
 
 Prescribers get the fills under their own numbers, which are their DEA numbers and National Provider Identifier (NPI).
 Administrators may name any prescriber or pharmacy. ``asker.sees`` is the user's access level; "animals" is a veterinarian's.

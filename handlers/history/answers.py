@@ -1,4 +1,4 @@
-"""Build the encrypted reply to a request, and store an exact copy of it (rules 108–112).
+"""Build the encrypted reply to a request, and store an exact copy of it (rules 108–112 in docs/rules.md).
 
 A handler stores the reply as a copy, which is encrypted with the site's report keys. After the commit, that copy is sealed:
 encrypted to the public key in the request (its ``answer_key``), so that only the client that asked can read it.

@@ -1,4 +1,4 @@
-"""Describe the searches in an audit, with names in place of IDs (rule 124).
+"""Describe the searches in an audit, with names in place of IDs (rule 124 in docs/rules.md).
 
 A search's ``act`` says what happened: a "request" for a patient report, a report that was "released", a "refused" attempt, a
 "query" that stores only a patient ID, or an audit. For a clinician's search, the audit also says whether the patient has fills

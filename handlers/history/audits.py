@@ -1,4 +1,4 @@
-"""Show an administrator the searches by one user, or the searches for one patient (rule 124).
+"""Show an administrator the searches by one user, or the searches for one patient (rule 124 in docs/rules.md).
 
 Each audit is itself recorded in the audit trail. The searches come in pages, newest first. A page's cursor has the time of its
 last search, in microseconds since 1970, and the sequence number of that search's message.

@@ -1,4 +1,4 @@
-"""Write a report's cautions, which warn the reader that its data may be incomplete or wrong (rule 93).
+"""Write a report's cautions, which warn the reader that its data may be incomplete or wrong (rule 93 in docs/rules.md).
 
 A fill is one dispensation, and cautions refer to it by its line number in the report, ``no``. Its ``marks`` are its flags, and
 ``same_as`` is the line that may be the same fill. MME is the opioid dose in morphine milligram equivalents.

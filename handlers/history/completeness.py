@@ -1,4 +1,7 @@
-"""Determine up to when a reply includes all submitted records, and whether the reader must be warned (rule 90)."""
+"""Determine up to when a reply includes all submitted records, and whether the reader must be warned (rule 90).
+
+Rule numbers refer to docs/rules.md.
+"""
 
 from __future__ import annotations
 

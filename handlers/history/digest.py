@@ -1,4 +1,4 @@
-"""Define the sections of the administrators' digest that are about patient reports (rules 96, 115, 117).
+"""Define the sections of the administrators' digest that are about patient reports (rules 96, 115, 117 in docs/rules.md).
 
 The digest is an email that lists pending work, and it never names a patient. These sections cover investigators' requests,
 possible patient matches and mix-ups, and unusual use. A user treats a patient if the patient recently had a prescription

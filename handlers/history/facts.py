@@ -1,4 +1,4 @@
-"""Find the clinical facts that a reader should know although no risk indicator covers them (rule 92).
+"""Find the clinical facts that a reader should know although no risk indicator covers them (rule 92 in docs/rules.md).
 
 A fact is a sentence in the patient report. It is not an alert and sends no email. The facts follow recommendations 4, 8 and 11
 of the CDC's 2022 opioid guideline. A fill is one dispensation, the span is the report's period up to today, and MME is the

@@ -1,4 +1,4 @@
-"""Build the line of a report that describes one fill, which is one dispensation of a prescription (rule 88).
+"""Build the line of a report that describes one fill, which is one dispensation of a prescription (rule 88 in docs/rules.md).
 
 A fill's supply is the span of days that it covers, with its daily dose. MME is the opioid dose in morphine milligram
 equivalents. ``original(code)`` returns a field of the submitted record by its code in ASAP, the reporting format.

@@ -1,4 +1,4 @@
-"""Turn a patient's risk assessment into the indicators of a report (rules 92, 93).
+"""Turn a patient's risk assessment into the indicators of a report (rules 92, 93 in docs/rules.md).
 
 An assessment (``RuleAssessment``) is the result of one risk rule. An indicator is a run of days on which the rule's threshold was
 reached. MME is the opioid dose in morphine milligram equivalents.

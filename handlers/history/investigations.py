@@ -1,4 +1,7 @@
-"""Requests of investigators: an administrator decides, then the investigator collects the report (rules 96, 97)."""
+"""Requests of investigators: an administrator decides, then the investigator collects the report (rules 96, 97).
+
+Rule numbers refer to docs/rules.md.
+"""
 
 from __future__ import annotations
 

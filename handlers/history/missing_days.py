@@ -1,4 +1,4 @@
-"""Tell the reader of a patient report which days the patient's pharmacies have skipped (rule 42)."""
+"""Tell the reader of a patient report which days the patient's pharmacies have skipped (rule 42 in docs/rules.md)."""
 
 from __future__ import annotations
 

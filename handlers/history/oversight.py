@@ -2,6 +2,8 @@
 
 Only administrators and, for accesses, the patient see these. A patient key is a hash of the patient's identifying details.
 A patient ID is that key, followed by a suffix if several persons share the key.
+
+Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations

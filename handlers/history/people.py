@@ -3,6 +3,8 @@
 A fill is one dispensation, and an identity is one way in which pharmacies wrote the patient's name, birth date and ZIP code.
 ``fill.original(code)`` returns a field of the submitted record by its code in ASAP, the format in which pharmacies report.
 DEA, NPI and NCPDP numbers are the national identifiers of prescribers and pharmacies.
+
+Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations

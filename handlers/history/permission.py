@@ -1,4 +1,4 @@
-"""Check who may request a patient report, and what the request must contain (rules 94–101).
+"""Check who may request a patient report, and what the request must contain (rules 94–101 in docs/rules.md).
 
 Each role has an access level (``History``), such as "treating", "investigator", or "animals" for veterinarians. A delegate is a
 user who searches on behalf of a supervisor. A check that fails raises ``Refuse``, which becomes the reply to the request.

@@ -1,4 +1,4 @@
-"""Show administrators possible patient matches, and let users report a possible patient mix-up (rules 117, 118).
+"""Show administrators possible patient matches, and let users report a possible patient mix-up (rules 117, 118 in docs/rules.md).
 
 Both are stored as proposals. A match proposes to merge two patients. A mix-up (``is_mix``) proposes to split the records of one
 patient that may be two people's. A patient ID is a key, which is a hash of the patient's identifying details, followed by a

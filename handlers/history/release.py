@@ -1,4 +1,4 @@
-"""Release a patient report to a user, and record who got it (rules 85, 88, 104–106).
+"""Release a patient report to a user, and record who got it (rules 85, 88, 104–106 in docs/rules.md).
 
 A release is the stored evidence that a user got a patient's fills (dispensations). A review is the record that a prescriber
 checked a patient, as the law requires. It is stored under the patient key, a hash of the name, birth date and sex.

@@ -1,4 +1,4 @@
-"""Build the patient report that one user gets (rules 88 to 93, 98).
+"""Build the patient report that one user gets (rules 88 to 93, 98 in docs/rules.md).
 
 A report lists the patient's fills (dispensations). Its audience is the kind of reader, and decides what else it contains.
 Clinical readers also get indicators, which are the times when a risk threshold was reached, such as a high daily opioid dose in

@@ -1,4 +1,4 @@
-"""Answer a user who requests a patient report (rules 80–87, 94–100).
+"""Answer a user who requests a patient report (rules 80–87, 94–100 in docs/rules.md).
 
 A search that matches one person exactly releases that person's fills (dispensations) in a report. Otherwise the reply is a
 numbered list of candidates, from which the user chooses in a second message. ``asker.sees`` is the user's access level, such

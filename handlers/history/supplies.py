@@ -1,4 +1,4 @@
-"""Load a patient's fills, each with its drugs and the days that it covers (rules 88 to 90).
+"""Load a patient's fills, each with its drugs and the days that it covers (rules 88 to 90 in docs/rules.md).
 
 A fill is one dispensation of a prescription, and its supply is the span of days for which the patient has the drug. The
 projection is the table that indexes stored records by patient. It lags behind intake, so the records that await projection

@@ -1,4 +1,4 @@
-"""Determine whether users treat the patients whose reports they get (rule 115).
+"""Determine whether users treat the patients whose reports they get (rule 115 in docs/rules.md).
 
 A look is one user's access to one patient's fills (dispensations). Its ``acts_for`` is the user, or a delegate's supervisor.
 A user treats a patient if a recent fill has one of the user's prescriber numbers, or the number of the user's pharmacy.

@@ -1,4 +1,4 @@
-"""Define the lists of accounts: a user's own account, and all accounts for administrators (rules 20–22).
+"""Define the lists of accounts: a user's own account, and all accounts for administrators (rules 20–22 in docs/rules.md).
 
 A list is a paged, read-only query that a portal requests by name. Its decorator says who may read it and which SQL
 statement loads the rows, and the function converts the rows to response models. In a request, ``only`` selects one item

@@ -1,4 +1,4 @@
-"""Define the list of account change requests that are waiting for an administrator's decision (rule 125).
+"""Define the list of account change requests that are waiting for an administrator's decision (rule 125 in docs/rules.md).
 
 A list is a paged, read-only query that a portal requests by name. A change request asks for a new role, an additional
 DEA number, a new email address or a correction of numbers. ``what`` is its type, and ``started_by`` is set if an

@@ -1,4 +1,4 @@
-"""Define the administrators' lists of dispensers, uncorrected errors and senders (rules 42, 43, 47, 61).
+"""Define the administrators' lists of dispensers, uncorrected errors and senders (rules 42, 43, 47, 61 in docs/rules.md).
 
 A list is a paged, read-only query that a portal requests by name. In a request, ``only`` selects one item, and
 ``state`` and ``search`` filter. A dispenser is a pharmacy or veterinarian that must submit its prescriptions, and a

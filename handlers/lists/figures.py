@@ -1,4 +1,7 @@
-"""Define the administrators' list of quarterly statistics. It only reads what a scheduled job has stored (rule 128)."""
+"""Define the administrators' list of quarterly statistics. It only reads what a scheduled job has stored (rule 128).
+
+Rule numbers refer to docs/rules.md.
+"""
 
 from __future__ import annotations
 

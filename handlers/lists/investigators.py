@@ -1,4 +1,4 @@
-"""Define the lists for law enforcement: cases, and the agencies with their staff and training (rules 8, 24).
+"""Define the lists for law enforcement: cases, and the agencies with their staff and training (rules 8, 24 in docs/rules.md).
 
 A list is a paged, read-only query that a portal requests by name, and ``only`` selects one item. Each agency sends in a
 list of the people (members) who may register.

@@ -1,4 +1,4 @@
-"""Decide who may read a list, and which rows belong to the reader (rules 7, 23, 47, 61).
+"""Decide who may read a list, and which rows belong to the reader (rules 7, 23, 47, 61 in docs/rules.md).
 
 A list is a paged, read-only query. Each list names one of the functions in this module. The function refuses a reader
 of the wrong type, and returns the reader's "owner keys", such as an account ID or DEA numbers. The list's query then

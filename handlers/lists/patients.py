@@ -1,4 +1,4 @@
-"""Define the lists that name patients: reviews that are due, and clinical alerts (rules 28, 29, 55).
+"""Define the lists that name patients: reviews that are due, and clinical alerts (rules 28, 29, 55 in docs/rules.md).
 
 A list is a paged, read-only query that a portal requests by name. A review is a prescriber's required look at the
 report of a patient under ongoing treatment. A fill is one dispensed prescription. A patient ID consists of a key, which

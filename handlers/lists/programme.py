@@ -1,4 +1,7 @@
-"""Define the public list that describes the program to portals: its roles, password rules and contact (rules 3, 26, 30)."""
+"""Define the public list that describes the program to portals: its roles, password rules and contact (rules 3, 26, 30).
+
+Rule numbers refer to docs/rules.md.
+"""
 
 from __future__ import annotations
 

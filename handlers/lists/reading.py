@@ -7,6 +7,8 @@ person.
 An "owner" is a key that selects the rows a reader may see, such as their account ID. The list's SQL statement runs once
 for each of the reader's owners. Paging uses a cursor: each row has a sort key in the column ``mark``, and a request's
 ``after`` is the cursor of the last row on the previous page. In a request, ``only`` selects one item by ID.
+
+Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Define the lists of registrations: an applicant's own, and all of them for administrators (rules 6, 11, 62).
+"""Define the lists of registrations: an applicant's own, and all of them for administrators (rules 6, 11, 62 in docs/rules.md).
 
 A list is a paged, read-only query that a portal requests by name. In a request, ``only`` selects one item, and
 ``state`` and ``search`` filter. A registration is an application for an account. It is pending until it is approved,

@@ -10,6 +10,8 @@ person who entered it in the portal, if any, and ``is_alone`` says that it conta
 A list's decorator takes a function from ``owners``, which returns the keys of the rows that the reader may see: sender
 names, and possibly pharmacies or the reader's email address. ``other_queries`` names the SQL statements for the latter two,
 and ``page`` is the page size. The decorated function converts the rows of one page. ``message.only`` selects a single row.
+
+Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations

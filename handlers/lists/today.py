@@ -1,4 +1,4 @@
-"""Define the administrators' task list, which shows the current state of their daily digest email (rule 11).
+"""Define the administrators' task list, which shows the current state of their daily digest email (rule 11 in docs/rules.md).
 
 Reading the list neither sends nor changes the email. The digest consists of sections, and each section has entries. An
 entry's ``reference`` is the ID that it is about, and its ``by`` is the ID of a user who is mentioned in its text. A

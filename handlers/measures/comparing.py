@@ -1,4 +1,4 @@
-"""Compare each prescriber's quarterly statistics with the medians of their peers, for an email (rule 128).
+"""Compare each prescriber's quarterly statistics with the medians of their peers, for an email (rule 128 in docs/rules.md).
 
 Peers have the same role and specialty. A review is a prescriber's required check of a patient's prescription history. MME are
 morphine milligram equivalents. A fill is "not assessed" if its drug, dose or days' supply is unknown.

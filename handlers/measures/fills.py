@@ -1,4 +1,4 @@
-"""Turn a patient's dispensation records into the fills that the quarterly measures count (rule 126).
+"""Turn a patient's dispensation records into the fills that the quarterly measures count (rule 126 in docs/rules.md).
 
 A fill's supply starts on the day it was filled, even if an earlier supply has not run out. A ``Supply`` is a record with its
 drugs and days' supply looked up. An ``Original`` is the record as the pharmacy sent it: call it with the code of a field in the

@@ -3,6 +3,8 @@
 Records are sorted by patient key. A key is usually one patient, but staff can merge several keys into one patient, or split a
 key among several. A ``PatientLookup`` says which patient a record belongs to. A review is a prescriber's required check of the
 patient's prescription history. A month is written as a number, such as 202607.
+
+Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Add up the quarterly statistics of each prescriber, whose several numbers count as one (rules 102, 107, 126).
+"""Add up the quarterly statistics of each prescriber, whose several numbers count as one (rules 102, 107, 126 in docs/rules.md).
 
 A number is the identifier under which a pharmacy reports a prescriber, usually a DEA number. A user's account may list several.
 A review is a prescriber's required check of a patient's prescription history, and a fill's ``duty`` says whether it needed one.

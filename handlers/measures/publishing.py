@@ -2,6 +2,8 @@
 
 A cell is one measure in one column: ``all`` patients, or ``medicaid`` fills only. A small cell could reveal something about a
 few people, so it is published as ``HIDDEN``. A review is a prescriber's required check of a patient's prescription history.
+
+Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations

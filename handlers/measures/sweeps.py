@@ -5,6 +5,8 @@ function in a write transaction.
 
 A job that ``is_for_staff`` serves the program's staff, who get its emails even before the program goes live. One that
 ``waits_for_reports`` is due only after the pharmacy submissions that arrived before its time have been processed.
+
+Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations

@@ -4,6 +4,8 @@ Each section returns one ``DigestEntry`` per row. In a follow-up section, admini
 identifies the row, and ``newest`` is the time of its latest event, so that a later event brings the row back. The
 number in each decorator is the section's position in the digest. A dead letter is a message that has failed
 permanently.
+
+Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations

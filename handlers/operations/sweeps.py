@@ -3,6 +3,8 @@
 A scheduled job (a sweep) is an async generator that reads outside the write transaction. It writes through ``change``,
 which runs a function in a transaction. Its notifications are committed when it yields. An operator alert is a problem
 that a person must deal with. With ``is_for_staff``, a job's emails are sent even before the program goes live.
+
+Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Determine whose records count together for emailed alerts (rule 29).
+"""Determine whose records count together for emailed alerts (rule 29 in docs/rules.md).
 
 A proposal is a possible match between two patients that awaits an administrator's decision. People under two different patient
 keys are compared only if an open proposal names them. So a typical patient costs one index lookup, and people whom an

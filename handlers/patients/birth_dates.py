@@ -2,6 +2,8 @@
 
 An ``Identity`` is an entry in the search index, and a ``ParsedRecord`` is a parsed record. A blocking key is a stored
 hash of a birth date with a phone or identity number, and its holder is the patient key of a record that had it.
+
+Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations

@@ -6,6 +6,8 @@ blocking key are worth comparing: for example, a woman who changed her last name
 
 The same table also detects namesakes. There the patient key serves as the blocking key, and its holders are the IDs made from
 each set of traits (middle name, suffix and identity numbers) under that key.
+
+Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations

@@ -3,6 +3,8 @@
 A patient key is a hash of the names, birth date and sex. A patient ID is a key, followed by a suffix if an administrator has
 separated ("told apart") the people who share that key. A proposal is a possible match between two patients, or a possible mix-up
 of two people under one ID. No decision loses data. A changed patient is flagged so that their treatments are recounted.
+
+Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations

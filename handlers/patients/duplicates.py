@@ -1,4 +1,4 @@
-"""Find patients who may be duplicates of each other, and propose merging them (rules 117, 118).
+"""Find patients who may be duplicates of each other, and propose merging them (rules 117, 118 in docs/rules.md).
 
 There are three sources: new entries in the search index (``Identity``), blocking keys (hashes of a birth date with a phone or
 identity number) that two patients share, and prescriptions that were reported under two patients. A proposal is a possible

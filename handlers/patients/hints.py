@@ -1,4 +1,4 @@
-"""Find other patients who may be the same person as a patient whom a search found (rule 85).
+"""Find other patients who may be the same person as a patient whom a search found (rule 85 in docs/rules.md).
 
 These hints come from comparing the patients' records, not from what the user typed. A name variant is one way in
 which records describe a patient, a ``ParsedRecord`` is a parsed record, and an ``Identity`` is an entry in the search index. The

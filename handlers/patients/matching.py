@@ -1,4 +1,4 @@
-"""Decide which search index entries match a query exactly, and score animals by points (rules 82, 83).
+"""Decide which search index entries match a query exactly, and score animals by points (rules 82, 83 in docs/rules.md).
 
 An ``Identity`` is one spelling of a patient in the search index. People are scored by the statistical model in ``model.py``. An
 animal's record may mix the owner's details with its own, so animals get simple points instead. For example, an equal last name

@@ -1,4 +1,4 @@
-"""Decide whether two records describe the same patient, by the Fellegi-Sunter method (rules 29, 82, 85, 117).
+"""Decide whether two records describe the same patient, by the Fellegi-Sunter method (rules 29, 82, 85, 117 in docs/rules.md).
 
 A name variant is one way in which a patient's name, birth date and other details were written. A patient key is a
 hash of the names, birth date and sex, which several people may share. Two variants are compared in three steps:

@@ -1,4 +1,4 @@
-"""Separate the patients who share a patient key: namesakes, and the animals of one owner (rule 82).
+"""Separate the patients who share a patient key: namesakes, and the animals of one owner (rule 82 in docs/rules.md).
 
 A patient key is a hash of the names, birth date and sex. Namesakes are different people with the same key. Traits are the
 details that can separate them: middle name, suffix, identity numbers and an animal's name. A name variant holds

@@ -1,4 +1,4 @@
-"""Read fields from a record's original text, such as addresses, phone numbers and the date sold (rule 50).
+"""Read fields from a record's original text, such as addresses, phone numbers and the date sold (rule 50 in docs/rules.md).
 
 The database has columns only for the most important fields, and also keeps each record exactly as it was sent. That text is
 either JSON or a run of ASAP segments, such as ``PAT*…*DOE*JANE~DSP*00*12345*…~PRE*…``. A segment has a three-letter name and

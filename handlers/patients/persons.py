@@ -1,4 +1,4 @@
-"""Determine which patients the records under some patient keys currently belong to (rule 82).
+"""Determine which patients the records under some patient keys currently belong to (rule 82 in docs/rules.md).
 
 A patient key is a hash of the names, birth date and sex, and normally it is also the patient's ID. Two records belong to the
 same patient if they have the same key, with these exceptions:

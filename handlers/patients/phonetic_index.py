@@ -1,4 +1,7 @@
-"""Group the patients of a submission by the sound of their names, so that a search finds them immediately (rule 90)."""
+"""Group the patients of a submission by the sound of their names, so that a search finds them immediately (rule 90).
+
+Rule numbers refer to docs/rules.md.
+"""
 
 from __future__ import annotations
 

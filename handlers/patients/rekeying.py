@@ -6,6 +6,8 @@ that key. A span is a range of records in the order of their messages.
 Few records change. Release 0.1.0 made a different key for a garbled name, or for one with a space in place of an apostrophe. That
 key is merged with the new one, so its reviews, alerts, merges and released reports stay valid. Releases up to 0.4.0 mistook some
 people for animals, and some animals for their owners. Such a record moves alone, because the others under its key may be right.
+
+Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations

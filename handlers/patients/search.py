@@ -1,4 +1,4 @@
-"""Find the patients whom a user's search may mean (rules 82–87). A search never creates or merges patients.
+"""Find the patients whom a user's search may mean (rules 82–87 in docs/rules.md). A search never creates or merges patients.
 
 A patient key is a hash of the names, birth date and sex. The search index has an ``Identity`` for each spelling and ZIP code
 under a key. A name variant holds the details that the matching model compares, and the model's scores are in bits.

@@ -1,4 +1,4 @@
-"""Load, for one request, the records of some patients that still await projection (rule 90).
+"""Load, for one request, the records of some patients that still await projection (rule 90 in docs/rules.md).
 
 The projection is the background job that indexes records by patient key, a hash of the names, birth date and sex. Records that
 it has not reached are called unread, and can only be found by birth date. A key has one birth date, but does not reveal it.

@@ -1,4 +1,4 @@
-"""Count how common names, streets and phones are, and load these counts for the matching model (rule 82).
+"""Count how common names, streets and phones are, and load these counts for the matching model (rule 82 in docs/rules.md).
 
 A count is the number of patient keys that have a value, and is stored under a hash of the value. A name variant is one
 version of a patient's details. Only the search for duplicates counts, so storing a record costs nothing extra. A count

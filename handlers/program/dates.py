@@ -1,4 +1,7 @@
-"""Compute business days and help desk hours, and format dates, durations and counts for people (rules 40, 72)."""
+"""Compute business days and help desk hours, and format dates, durations and counts for people (rules 40, 72).
+
+Rule numbers refer to docs/rules.md.
+"""
 
 from __future__ import annotations
 

@@ -2,6 +2,8 @@
 
 The defaults come from the program's manual. The rule numbers refer to the project's list of business rules, and IDs
 such as F02 or R21 name the validation checks of submitted files and records.
+
+Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Check which messages a broker user may send, and on behalf of which groups of people (rule 61).
+"""Check which messages a broker user may send, and on behalf of which groups of people (rule 61 in docs/rules.md).
 
 A "kind" is a message type, such as ``registration.submitted``. Two settings hold the permissions: ``PMP_PUBLISHERS``
 lists the kinds for each broker user, and ``PMP_SPEAKS_FOR`` lists the groups, such as applicants or administrators.

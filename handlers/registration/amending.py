@@ -1,4 +1,4 @@
-"""Change the approved registration form of an account (rule 125).
+"""Change the approved registration form of an account (rule 125 in docs/rules.md).
 
 An account has the same ID as the registration that it began as. That registration's form (``applicant``) remains the
 record of the user's name and numbers, and all lookups by number read it. A credential is a state controlled substance

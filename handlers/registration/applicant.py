@@ -9,6 +9,8 @@ wait until the address is verified, and until then the registration is "unproven
 A handler's ``prepare`` function runs in a thread before the transaction, and ``context.prepared`` is its result. With
 ``ReplyPolicy.read_only``, the reply is not stored, and a duplicate runs the handler again. ``load_for_step`` returns the
 registration if the step is possible in its state, and ``save_registration`` recomputes that state.
+
+Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Handle the decisions of supervisors and administrators on a registration and its documents (rules 4, 6, 7).
+"""Handle the decisions of supervisors and administrators on a registration and its documents (rules 4, 6, 7 in docs/rules.md).
 
 A registration is an application for an account, and its ``applicant`` is the completed form. Approval opens an account
 with the same ID. A delegate has a link to each supervisor they named, and the link is open while it is requested or

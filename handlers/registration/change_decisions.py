@@ -1,4 +1,4 @@
-"""Handle an administrator's decision on a request to change an account (rule 125).
+"""Handle an administrator's decision on a request to change an account (rule 125 in docs/rules.md).
 
 A request's ``what`` is its type: ``role`` (with a new registration ``form``), ``dea_number`` (an additional one),
 ``address`` (a new email address) or ``numbers`` (a ``correction``). ``value`` is the requested value. Users make the

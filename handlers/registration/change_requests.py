@@ -1,4 +1,4 @@
-"""Handle a user's request for a new role or an additional DEA number (rule 125).
+"""Handle a user's request for a new role or an additional DEA number (rule 125 in docs/rules.md).
 
 Such a change request needs an administrator's approval, and goes through the same checks as a new registration. Its
 ``what`` is its type, and ``value`` is the requested role or number. Administrators can also start requests, for a new

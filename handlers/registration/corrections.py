@@ -1,4 +1,4 @@
-"""Let an administrator correct the name or the numbers of an account (rule 125).
+"""Let an administrator correct the name or the numbers of an account (rule 125 in docs/rules.md).
 
 The values are stored on the account's approved registration form (``applicant``). The numbers of credentials, such as
 the DEA number, are also stored separately, because the licensing system can replace them. A prescriber has one main DEA

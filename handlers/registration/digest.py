@@ -4,6 +4,8 @@ A section's decorator gives its position in the email, its title, the action to 
 link to. Each ``DigestEntry`` is one row: a text and the ID that it is about. The portal shows the same sections, and then
 ``context.reader`` is the administrator who is viewing them. An agency list names the staff of a law enforcement agency
 who may have accounts.
+
+Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Validate a registration form, and compare its numbers with those of other people (rules 1, 3, 26).
+"""Validate a registration form, and compare its numbers with those of other people (rules 1, 3, 26 in docs/rules.md).
 
 An ``Applicant`` is a completed form. Its personal numbers are the NPI, the DEA number, and an institution's DEA number
 with the person's suffix. A "holder" is an account or pending registration that has such a number. An account is open if

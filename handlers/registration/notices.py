@@ -1,4 +1,4 @@
-"""Send the emails about a registration to the applicant and to supervisors (rules 7, 13, 14).
+"""Send the emails about a registration to the applicant and to supervisors (rules 7, 13, 14 in docs/rules.md).
 
 ``context.notify`` takes the email type, the recipient and the template variables. Its ``occasion`` is a deduplication
 key: each type is sent only once for each occasion and recipient. A registration's ``verified_name`` is None until the

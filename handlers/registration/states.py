@@ -1,4 +1,4 @@
-"""Define the states of a registration, which is an application for an account (rules 4–13).
+"""Define the states of a registration, which is an application for an account (rules 4–13 in docs/rules.md).
 
 A handler never sets the state of a pending registration. It changes a fact, such as "the supervisor has approved", and
 the state is then computed from all facts: it names the first requirement that is still unmet. Documents, approvals and

@@ -5,6 +5,8 @@ write transaction, and ``yield`` lets the scheduler commit. An email's ``occasio
 state's controlled substance practitioner registration.
 
 With ``is_per_address=False``, the recipient is not part of the deduplication key, so a changed address gets no second copy.
+
+Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations

@@ -5,6 +5,8 @@ Each prescriber whose fill counts during a stage gets one alert for that stage.
 
 MME is the opioid dose in morphine milligram equivalents. A supply is a fill with the days that it covers, and a level is a
 rule's value over consecutive days on which the same supplies count.
+
+Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations

@@ -8,6 +8,8 @@ Incomplete data can prove that a threshold was reached. To say that it was not r
 
 A supply's ``may_end_on`` is the last day on which it may still be in use. That is later than ``ends_on`` if its days' supply is
 unknown or questionable. ``supply.holds`` says whether it contains a drug of a class.
+
+Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations

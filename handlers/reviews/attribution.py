@@ -1,4 +1,4 @@
-"""Decide which account a record belongs to (rule 21).
+"""Decide which account a record belongs to (rule 21 in docs/rules.md).
 
 1. If an open account has the record's DEA number, the record is that account's, whatever its NPI and name are.
 2. Otherwise it is the account's that has the record's NPI, if the last name matches too.

@@ -4,6 +4,8 @@ The digest is a daily email of things to follow up, and it never names a patient
 section's position. An entry's ``task`` identifies the item to follow up, and ``newest`` is the time of its latest event.
 Its ``reference`` is the ID that it is about, and ``by`` is the user who replaces ``{by}`` in its text. A section's ``page`` is
 the portal page to which its references link. Without one, ``about`` says what they identify.
+
+Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Keep treatments, missed reviews and clinical alerts up to date with the records and reviews (rules 29, 51–56).
+"""Keep treatments, missed reviews and clinical alerts up to date with the records and reviews (rules 29, 51–56 in docs/rules.md).
 
 These derived tables are called the projection. A course of treatment is a series of fills for one patient from one
 prescriber. A review is a prescriber's check of the patient's prescription history. A patient key is a hash of the patient's

@@ -1,4 +1,4 @@
-"""Find the opioid fills whose records may hide a higher dose, and calculate that dose (rule 29).
+"""Find the opioid fills whose records may hide a higher dose, and calculate that dose (rule 29 in docs/rules.md).
 
 A supply is a fill with its daily dose and the days that it covers. It is questionable if its days' supply is implausibly long,
 or if it was taken for a duplicate report but may be a second fill. A patient report says "unable to determine" for such fills.

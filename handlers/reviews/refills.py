@@ -22,6 +22,8 @@ March 30. A second fill of the same product and quantity then counts as follows:
     March 16    same          15           March 16     60  (overlap)
 
 The projection runs this code for every fill when alerts are on, so keys are unpacked instead of converted to ``FillKey``.
+
+Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations

@@ -2,6 +2,8 @@
 
 A review is a prescriber's check of a patient's prescription history, and a treatment is a series of fills for one patient from
 one prescriber. The projection is the background job that applies new records and reviews to the stored treatments.
+
+Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations

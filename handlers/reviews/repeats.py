@@ -1,4 +1,4 @@
-"""Find the fills that may have been reported twice, and count each of them once (rule 93).
+"""Find the fills that may have been reported twice, and count each of them once (rule 93 in docs/rules.md).
 
 If a pharmacy corrects the date or the quantity of a record, or gets a new DEA number, the record gets another key (rule 48),
 so both versions stay stored. The pharmacy may have corrected the strength too. Of the records that look like one fill, the one

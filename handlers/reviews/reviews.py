@@ -3,6 +3,8 @@
 A review is made by a prescriber, or by a delegate who is linked to that prescriber. It is stored under a patient key, a hash of
 the patient's name, birth date and sex. If several people share a key, a suffix (``part``) identifies the person. A case is an
 investigation under which an account may request histories.
+
+Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations

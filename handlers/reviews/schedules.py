@@ -2,6 +2,8 @@
 
 The duty is the prescriber's obligation to check the patient's prescription history. The drug table lists the monitored drugs
 by National Drug Code (NDC). A compound has several NDCs, and its strictest schedule counts.
+
+Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations

@@ -2,6 +2,8 @@
 
 Two records are by different prescribers only if both the NPI and the name differ. A number that an account has is never split.
 The NPI is the National Provider Identifier, which belongs to one person.
+
+Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations

@@ -9,6 +9,8 @@ A days' supply is questionable ("doubted" in field names) if it is implausibly l
 supply counts for 30 days. Codes such as DSP07 and CDI04 are fields of ASAP, the format in which pharmacies report.
 
 This code runs for every fill of a patient, so keys are unpacked instead of converted to ``FillKey``.
+
+Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Email prescribers about clinical alerts and due reviews, without naming any patient (rules 27, 29, 55).
+"""Email prescribers about clinical alerts and due reviews, without naming any patient (rules 27, 29, 55 in docs/rules.md).
 
 These are daily scheduled jobs (sweeps). Each one yields after a page of prescribers, so that it runs in short steps. A review is
 a prescriber's check of a patient's prescription history. An email's ``occasion`` is its deduplication key.

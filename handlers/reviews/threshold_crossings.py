@@ -5,6 +5,8 @@ risk threshold, and a prescriber to notify. Its basis is the evidence, including
 because records with different spellings may belong to one person. MME stands for morphine milligram equivalents.
 
 Days in mappings are text (YYYY-MM-DD), and an empty day means "from the first record".
+
+Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations

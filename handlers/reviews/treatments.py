@@ -6,6 +6,8 @@ A review is missed if a prescription needed one and none was made in time.
 
 Days are text (YYYY-MM-DD), as in the tables, and sort like dates. This code runs for every record, so it builds each
 ``Treatment`` from positional arguments, which is faster than using keywords or ``_replace``.
+
+Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations

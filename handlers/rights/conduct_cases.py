@@ -1,4 +1,4 @@
-"""Open the misconduct cases that the system itself reports, and announce new cases (rules 24, 25)."""
+"""Open the misconduct cases that the system itself reports, and announce new cases (rules 24, 25 in docs/rules.md)."""
 
 from __future__ import annotations
 

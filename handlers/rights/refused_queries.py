@@ -1,4 +1,4 @@
-"""Record refused queries for patient data, and open a misconduct case if they are repeated (rules 24, 116)."""
+"""Record refused queries for patient data, and open a misconduct case if they are repeated (rules 24, 116 in docs/rules.md)."""
 
 from __future__ import annotations
 

@@ -2,6 +2,8 @@
 
 The decision maker is identified by ``address``, their email address. ``field`` is the message field that a refusal
 points to.
+
+Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations

@@ -1,4 +1,7 @@
-"""The codes of authenticator apps (TOTP, RFC 6238), and recovery codes (rule 122). Portals can use this module, too."""
+"""The codes of authenticator apps (TOTP, RFC 6238), and recovery codes (rule 122). Portals can use this module, too.
+
+Rule numbers refer to docs/rules.md.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Encrypt the bodies of failed messages before they are stored (rule 38).
+"""Encrypt the bodies of failed messages before they are stored (rule 38 in docs/rules.md).
 
 Such a body may contain anything, including a password in clear text or a patient's name. An envelope is a message with
 its metadata. Its ``sealed_with`` is the ID of the key that encrypted the body, and is empty for a plain body. Its

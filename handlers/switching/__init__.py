@@ -1,1 +1,4 @@
-"""Import data from a state's previous system, and export it again (rule 130). An imported row causes no email or event."""
+"""Import data from a state's previous system, and export it again (rule 130). An imported row causes no email or event.
+
+Rule numbers refer to docs/rules.md.
+"""

@@ -1,4 +1,4 @@
-"""Import approved accounts and delegate links from a state's previous system (rules 2, 3, 7 and 130).
+"""Import approved accounts and delegate links from a state's previous system (rules 2, 3, 7 and 130 in docs/rules.md).
 
 An open account is one that is active or suspended. A link lets a delegate request patient reports for a supervisor. A CSP
 registration is the state's license for a controlled substance practitioner; the account is suspended when it ends.

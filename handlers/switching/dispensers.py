@@ -3,6 +3,8 @@
 A dispenser, usually a pharmacy, can have a DEA number, an NPI, and a number from the National Council for Prescription Drug
 Programs (NCPDP). Its key, the field ``Dispenser.dispenser``, is
 the first of these that it had when it was registered. Its submitters are the broker users that may report for it.
+
+Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations

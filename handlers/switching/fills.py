@@ -1,4 +1,4 @@
-"""Import the fills of a state's previous system (rules 49 and 130).
+"""Import the fills of a state's previous system (rules 49 and 130 in docs/rules.md).
 
 They come from an extract, a file that is sent in batches. Each row of a batch is written in ASAP, the format in which
 pharmacies report. It has the segments PHA (pharmacy), PAT (patient) and DSP (the fill), and may have PRE (prescriber), CDI

@@ -1,4 +1,4 @@
-"""Email imported users how to set a password, a limited number each day (rule 130).
+"""Email imported users how to set a password, a limited number each day (rule 130 in docs/rules.md).
 
 Accounts from the state's previous system have no password. An operator puts them into a queue and sets the daily limit. A
 scheduled job then sends each day's share.

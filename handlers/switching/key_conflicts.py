@@ -1,4 +1,4 @@
-"""Keep the rows of one extract from silently replacing each other when they have the same record key (rule 130).
+"""Keep the rows of one extract from silently replacing each other when they have the same record key (rule 130 in docs/rules.md).
 
 An extract is a file of fills from the state's previous system, which is imported in batches. A record's key is the
 pharmacy, prescription number, date filled, fill number, quantity and partial fill. All rows of an extract have the same

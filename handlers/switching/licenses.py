@@ -1,4 +1,4 @@
-"""Import the holders of CSP registrations from a state's previous system (rules 5, 21 and 130).
+"""Import the holders of CSP registrations from a state's previous system (rules 5, 21 and 130 in docs/rules.md).
 
 A CSP registration is the state's license for a controlled substance practitioner. An account that requires one is suspended
 when it lapses, and reinstated when it is active again.

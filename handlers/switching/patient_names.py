@@ -1,7 +1,7 @@
 """Find the names behind patient IDs, for exports.
 
 A patient ID is a keyed hash of the name, birth date and sex (the patient key), with a suffix if two people share that key.
-A hash cannot be reversed, so the names come from the patient's fills (rule 113).
+A hash cannot be reversed, so the names come from the patient's fills (rule 113 in docs/rules.md).
 """
 
 from __future__ import annotations

@@ -1,6 +1,8 @@
 """The scheduled job that sends each day's invitations to users who were imported from the state's previous system.
 
 ``change`` runs a function in a write transaction of its own. The job yields wherever the scheduler may pause it.
+
+Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations

@@ -2,6 +2,8 @@
 
 An import from the state's previous system is sent in batches, one message each. A row is stored, repeats what is already
 stored, or is rejected. A rejected row does not affect the rest of its batch.
+
+Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations

@@ -10,6 +10,8 @@ Throughout, ``line`` is the number of a segment in the file.
 
 A DEA (Drug Enforcement Administration) number or an NPI (National Provider Identifier) identifies a prescriber or a pharmacy.
 An NCPDP (National Council for Prescription Drug Programs) number identifies a pharmacy.
+
+Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations

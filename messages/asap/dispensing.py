@@ -5,6 +5,8 @@ that might identify a patient are described ("8 digits") instead of shown. A com
 with one CDI segment for each ingredient. A void withdraws a record that was reported earlier.
 
 An NDC (National Drug Code) identifies a drug package. ``show_code_or_describe`` shows a value only if it is a short code.
+
+Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations

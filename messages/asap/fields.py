@@ -6,6 +6,8 @@ that might identify a patient are described ("8 digits") instead of shown.
 
 A DEA (Drug Enforcement Administration) number or an NPI (National Provider Identifier) identifies a prescriber or a pharmacy.
 An NCPDP (National Council for Prescription Drug Programs) number identifies a pharmacy.
+
+Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations

@@ -2,6 +2,8 @@
 
 A ``Finding`` names a failed check of ``checks.csv``. The ``ErrorCollector`` turns findings into validation errors (``Fault``) for
 the file status report. A zero report states that a pharmacy dispensed nothing in a period.
+
+Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations

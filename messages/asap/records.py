@@ -7,6 +7,8 @@ Most records take the fast path: one regular expression for each segment, and th
 valid. The others take the slow path, where they are normalized and go through every check. Only the slow path reports
 errors. It produces findings (failed checks), which the ledger turns into the validation errors (``Fault``) of the file
 status report.
+
+Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations

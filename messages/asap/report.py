@@ -1,4 +1,4 @@
-"""Build the file status report, which tells a pharmacy what was accepted from its file (rule 47).
+"""Build the file status report, which tells a pharmacy what was accepted from its file (rule 47 in docs/rules.md).
 
 A ``Fault`` is one validation error or warning. A zero report states that a pharmacy dispensed nothing in a period. A void
 withdraws records that were reported earlier. Senders parse the report's JSON form, so it must stay stable.

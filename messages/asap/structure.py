@@ -11,6 +11,8 @@ file.
 The checks are: F03 (unknown terminator), F04 (missing terminator), F05 (incomplete file), F06 (unknown segment), F07 (wrong
 order), F08 (control number), F09 and F10 (segment counts), F13 (data after TT), F15 (size limits) and R16 (too many fields).
 ``fails=True`` rejects the file whatever severity is configured.
+
+Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations

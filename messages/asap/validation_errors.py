@@ -3,6 +3,8 @@
 A check produces a ``Finding``. The ``ErrorCollector`` applies the configured severity, fills in the message templates of
 ``checks.csv``, and keeps the result as a ``Fault``. The severity ``file`` rejects the whole file, ``error`` one record,
 and ``warning`` nothing.
+
+Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations

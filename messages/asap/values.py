@@ -5,6 +5,8 @@ A file consists of segments, such as TH (header), PHA (pharmacy) and DSP (dispen
 
 A DEA (Drug Enforcement Administration) number or an NPI (National Provider Identifier) identifies a prescriber or a pharmacy.
 An NCPDP (National Council for Prescription Drug Programs) number identifies a pharmacy.
+
+Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations

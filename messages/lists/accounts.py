@@ -1,4 +1,7 @@
-"""The rows of the lists ``account``, ``accounts`` and ``changes``."""
+"""The rows of the lists ``account``, ``accounts`` and ``changes``.
+
+Rule numbers refer to docs/rules.md.
+"""
 
 from __future__ import annotations
 

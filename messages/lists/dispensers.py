@@ -1,4 +1,7 @@
-"""The rows of the lists ``dispensers``, ``uncorrected_files`` and ``senders``."""
+"""The rows of the lists ``dispensers``, ``uncorrected_files`` and ``senders``.
+
+Rule numbers refer to docs/rules.md.
+"""
 
 from __future__ import annotations
 

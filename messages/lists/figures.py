@@ -1,4 +1,7 @@
-"""The row of the list ``figures``, which has the program's quarterly statistics."""
+"""The row of the list ``figures``, which has the program's quarterly statistics.
+
+Rule numbers refer to docs/rules.md.
+"""
 
 from __future__ import annotations
 

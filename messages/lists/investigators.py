@@ -1,4 +1,7 @@
-"""The rows of the lists ``cases`` and ``agencies``."""
+"""The rows of the lists ``cases`` and ``agencies``.
+
+Rule numbers refer to docs/rules.md.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""The rows of the administrators' lists of possible patient matches and of marijuana cards. They identify no patient."""
+"""The rows of the administrators' lists of possible patient matches and of marijuana cards. They identify no patient.
+
+Rule numbers refer to docs/rules.md.
+"""
 
 from __future__ import annotations
 

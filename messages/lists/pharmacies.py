@@ -1,4 +1,7 @@
-"""The rows of the lists ``pharmacies`` and ``drugs``, and the fill of a row in ``submissions``."""
+"""The rows of the lists ``pharmacies`` and ``drugs``, and the fill of a row in ``submissions``.
+
+Rule numbers refer to docs/rules.md.
+"""
 
 from __future__ import annotations
 

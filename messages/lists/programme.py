@@ -1,4 +1,7 @@
-"""The row of the list ``programme``: what a portal must know before anybody has signed in."""
+"""The row of the list ``programme``: what a portal must know before anybody has signed in.
+
+Rule numbers refer to docs/rules.md.
+"""
 
 from __future__ import annotations
 

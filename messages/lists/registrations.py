@@ -1,4 +1,7 @@
-"""Parts of the rows of the lists ``registration`` and ``registrations``."""
+"""Parts of the rows of the lists ``registration`` and ``registrations``.
+
+Rule numbers refer to docs/rules.md.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""The rows of the list ``terms``."""
+"""The rows of the list ``terms``.
+
+Rule numbers refer to docs/rules.md.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""The rows of the list ``today``, which has the administrators' pending tasks."""
+"""The rows of the list ``today``, which has the administrators' pending tasks.
+
+Rule numbers refer to docs/rules.md.
+"""
 
 from __future__ import annotations
 

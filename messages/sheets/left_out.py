@@ -1,4 +1,4 @@
-"""Explain why an import accepted a row without one of its cells (rule 130)."""
+"""Explain why an import accepted a row without one of its cells (rule 130 in docs/rules.md)."""
 
 from __future__ import annotations
 

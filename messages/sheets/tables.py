@@ -5,6 +5,8 @@ Each ``Sheet`` names the message that carries its rows, and the parsers of the c
 A ``FieldFault`` with the code ``understood`` is a warning that a cell was imported in a changed form. An NCPDP (National
 Council for Prescription Drug Programs) number identifies a pharmacy, and a CSP number is a practitioner's state controlled
 substance registration.
+
+Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations

@@ -1,4 +1,7 @@
-"""Define the gaps that do not end a clinical alert (rule 29). Emails and the report page bridge the same ones."""
+"""Define the gaps that do not end a clinical alert (rule 29). Emails and the report page bridge the same ones.
+
+Rule numbers refer to docs/rules.md.
+"""
 
 from __future__ import annotations
 

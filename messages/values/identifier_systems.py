@@ -1,4 +1,4 @@
-"""Name the FHIR identifier systems with which an EHR can identify a practitioner (rule 94)."""
+"""Name the FHIR identifier systems with which an EHR can identify a practitioner (rule 94 in docs/rules.md)."""
 
 from typing import Final
 

@@ -3,6 +3,8 @@
 An account is created when a registration is approved, and has the same ID. It is open while it is active or suspended,
 and closed once it is revoked or deactivated. ``run_with_attribute_parameters`` fills a statement's parameters from its keywords,
 and the rest from the attributes of the objects that it is given.
+
+Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations

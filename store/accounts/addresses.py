@@ -1,4 +1,7 @@
-"""Find the accounts that have or once had an email address, including closed accounts."""
+"""Find the accounts that have or once had an email address, including closed accounts.
+
+Rule numbers refer to docs/rules.md.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Store the account changes that require an administrator's approval (rule 125).
+"""Store the account changes that require an administrator's approval (rule 125 in docs/rules.md).
 
 Lock the account before you call a function that writes.
 """

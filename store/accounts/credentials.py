@@ -1,4 +1,4 @@
-"""Store credentials as the state licensing system reports them, and which account holds which (rules 5 and 21).
+"""Store credentials as the state licensing system reports them, and which account holds which (rules 5 and 21 in docs/rules.md).
 
 A credential is a state license, a DEA registration or a state controlled substance practitioner (CSP) registration. It
 lapses on the first day on which it is no longer valid. ``seq`` is the inbox number of the message that reported a

@@ -1,4 +1,4 @@
-"""Store which account each reported pair of DEA number and NPI identifies (rule 21).
+"""Store which account each reported pair of DEA number and NPI identifies (rule 21 in docs/rules.md).
 
 A dispensation record names its prescriber by DEA number and National Provider Identifier (NPI). The projection, which processes
 new records in the background, adds the pairs. Whatever opens or closes an account, or changes its numbers or its approved name,

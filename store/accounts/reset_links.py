@@ -1,4 +1,4 @@
-"""Store the emailed links that reset a password (rule 36) or confirm a new address (rule 22).
+"""Store the emailed links that reset a password (rule 36 in docs/rules.md) or confirm a new address (rule 22).
 
 Only the hash of a link's secret is stored (rule 38).
 """

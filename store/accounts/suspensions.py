@@ -3,6 +3,8 @@
 An account can be suspended for several causes at once: by an administrator, or because a credential has lapsed (``csp``
 is the state's controlled substance registration). When a user reports a change that may end their eligibility for an
 account, an administrator must check it.
+
+Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Store the history of each dispenser's contacts (rule 61).
+"""Store the history of each dispenser's contacts (rule 61 in docs/rules.md).
 
 A dispenser is usually a pharmacy. Its contacts are the email addresses that get its emails and may report for it. Its key
 is the DEA, NPI or NCPDP number under which it was first registered.

@@ -1,4 +1,4 @@
-"""Close the open error of a rejected record whose prescription was never dispensed (rule 47).
+"""Close the open error of a rejected record whose prescription was never dispensed (rule 47 in docs/rules.md).
 
 A rejected record leaves an open error until the pharmacy corrects it. If there is nothing to correct, one of the pharmacy's
 contacts can dismiss the error instead.

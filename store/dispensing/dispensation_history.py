@@ -7,6 +7,8 @@ record and then the void, so the record stays void.
 
 An ``identity`` is the record's key, as a mapping from column name to value. ``by_seq`` is the message that is recorded as
 having superseded a version.
+
+Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations

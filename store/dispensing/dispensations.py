@@ -1,4 +1,4 @@
-"""Store each dispensation record once (rule 48), together with all of its earlier versions (rules 49 and 50).
+"""Store each dispensation record once (rule 48 in docs/rules.md), together with all of its earlier versions (rules 49 and 50).
 
 A record describes one fill of a prescription. Its key, also called its identity, is the pharmacy, prescription number, date
 filled, fill number, quantity and partial fill. A pharmacy sends a record as new, as a revision or as a void.

@@ -7,6 +7,8 @@ was dispensed in a period. ``seq`` is the sequence number of the message that ca
 
 An NPI is a National Provider Identifier, and an NCPDP number is a pharmacy's ID from the National Council for Prescription
 Drug Programs.
+
+Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations

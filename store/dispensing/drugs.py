@@ -1,4 +1,4 @@
-"""Store the drug table, which says which drugs are monitored and how. The program's staff loads it (rule 44).
+"""Store the drug table, which says which drugs are monitored and how. The program's staff loads it (rule 44 in docs/rules.md).
 
 Drugs are identified by their National Drug Code (NDC). In 00406-0123-01, the labeler (the company) is 00406, the product is
 00406-0123, and the last two digits are the package. NDCs are stored without dashes, and an entry can be for any of the

@@ -2,6 +2,8 @@
 
 A pharmacy may identify itself by another of its registered numbers, and its software may pad the prescription number with
 leading zeros or drop them. The stored record keeps its key.
+
+Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Store the open errors of files that were rejected as a whole (rule 47).
+"""Store the open errors of files that were rejected as a whole (rule 47 in docs/rules.md).
 
 An open error is a problem that a pharmacy still has to correct. For a failed file, it lists the records that could be read
 from the file, so that it can be closed when they have all arrived in later files.

@@ -10,6 +10,8 @@ An NPI is a National Provider Identifier, and an NCPDP number is a pharmacy's ID
 Drug Programs. ``Content`` is one record, and its ``identity`` is its key. A ``LastVersion`` says whether a stored record is
 active, and has the stamp (``said``) of the last message that contained it. ``is_imported`` recognizes the time of an
 extract.
+
+Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations

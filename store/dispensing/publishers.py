@@ -1,4 +1,4 @@
-"""Store the publishers that an operator has added, and the dispensers for which they report (rule 61).
+"""Store the publishers that an operator has added, and the dispensers for which they report (rule 61 in docs/rules.md).
 
 A publisher is a RabbitMQ user that sends dispensation data, and ``name`` is its user name. A dispenser is usually a
 pharmacy, and its submitters are the users that may report for it.

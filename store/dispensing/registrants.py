@@ -8,6 +8,8 @@ patients from the records as they were sent, so storing a record costs nothing e
 
 An NPI is a National Provider Identifier, and an NCPDP number is a pharmacy's ID from the National Council for Prescription
 Drug Programs. ASAP is the file format in which pharmacies report.
+
+Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations

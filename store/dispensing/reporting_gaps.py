@@ -1,4 +1,4 @@
-"""Store the overdue days that a dispenser skipped when it resumed reporting (rule 42).
+"""Store the overdue days that a dispenser skipped when it resumed reporting (rule 42 in docs/rules.md).
 
 A dispenser, usually a pharmacy, must report every day. The gaps that one message leaves share an open error, which is the
 item that the program follows up on until the missing days have been reported.

@@ -1,4 +1,4 @@
-"""Store submissions, their file status reports, and the records that need a correction (rules 42, 46 and 47).
+"""Store submissions, their file status reports, and the records that need a correction (rules 42, 46 and 47 in docs/rules.md).
 
 A submission, or transaction, is a file that a sender (a broker user) sends for one or more pharmacies. The sender numbers
 it with ``transaction_control``. ``contact`` is the person who uploaded it through a portal, if any; each such person has

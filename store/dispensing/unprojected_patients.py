@@ -7,6 +7,8 @@ a message.
 Many patients share a row, because one row for each would make storing a file much slower. A row is a JSON object from sound
 to patients, and is stored under its greatest sound. A message's last row has a fixed, maximal sound instead. As long as
 that row exists, the message counts as awaiting projection.
+
+Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations

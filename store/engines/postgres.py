@@ -6,6 +6,8 @@ privilege (``may_stage``).
 
 A unit is an async function that runs in one transaction. Driver errors are translated into ours: ``StoreAway`` means that the
 database is temporarily unavailable, and ``Conflict`` that a constraint was violated. ``PMP_STORE`` is the database's address.
+
+Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Store complaints about misuse of the program, and every step taken on them (rules 25 and 64).
+"""Store complaints about misuse of the program, and every step taken on them (rules 25 and 64 in docs/rules.md).
 
 A complaint comes from a person or is raised by the system. Storing it opens a case. ``seq`` is the inbox
 number of the message that caused a step.

@@ -1,4 +1,4 @@
-"""Store medical marijuana cards, without their numbers and the names of their holders (rule 101).
+"""Store medical marijuana cards, without their numbers and the names of their holders (rule 101 in docs/rules.md).
 
 The state sends complete lists of the valid cards. A long list may arrive in several messages.
 """

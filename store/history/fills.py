@@ -1,4 +1,4 @@
-"""Read the fills of a patient, a prescriber or a pharmacy, including the very newest ones (rules 88 to 90).
+"""Read the fills of a patient, a prescriber or a pharmacy, including the very newest ones (rules 88 to 90 in docs/rules.md).
 
 The projection is a background job that indexes records by patient key (a hash of the name, birth date and sex) and by
 prescriber. It reads messages in the order of their sequence numbers (``seq``). Messages and records that it has not reached

@@ -1,4 +1,4 @@
-"""Find the stored patient reports that each encryption key protects (rule 112).
+"""Find the stored patient reports that each encryption key protects (rule 112 in docs/rules.md).
 
 An encrypted ``ReportCopy`` of every report is kept as it was sent.
 """

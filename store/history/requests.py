@@ -1,4 +1,4 @@
-"""Store the requests for patient reports, and an encrypted copy of each reply (rules 84, 109, 112 and 114).
+"""Store the requests for patient reports, and an encrypted copy of each reply (rules 84, 109, 112 and 114 in docs/rules.md).
 
 A request searches for a patient, and may first be answered with a list of candidates to choose from. Fills are "released"
 when a reply contains them. An investigator's request waits for an administrator's approval, and the investigator then

@@ -2,6 +2,8 @@
 
 The history is combined from several logs: requests for patient reports, releases of fills, refusals, other queries about a
 patient, and audits themselves. A patient key is a hash of the name, birth date and sex.
+
+Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations

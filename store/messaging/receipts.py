@@ -1,4 +1,4 @@
-"""Record the order in which submissions were received (rule 49).
+"""Record the order in which submissions were received (rule 49 in docs/rules.md).
 
 Inbox numbers (``seq``) give only the order of processing, which differs when a submission waits in the backlog.
 """

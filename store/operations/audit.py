@@ -1,4 +1,4 @@
-"""The audit trail (rule 60): who did what to which record, when, and on whose behalf.
+"""The audit trail (rule 60 in docs/rules.md): who did what to which record, when, and on whose behalf.
 
 Entries are stored in the same transaction as their effects. The trail consists of several hash chains, so that writers
 need not wait for each other. A row's ``place`` is its position in its chain, from 1. Each row has a keyed hash of

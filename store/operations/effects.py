@@ -6,6 +6,8 @@ columns that no statement ever updates are compared. SQLite's own parser finds t
 here.
 
 Every table has the generated statements ``count.TABLE`` and ``every.TABLE``.
+
+Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Delete old data of the message system, and erase old stored reports (rules 50, 60, 62 and 112).
+"""Delete old data of the message system, and erase old stored reports (rules 50, 60, 62 and 112 in docs/rules.md).
 
 All other tables keep their rows. ``tests/house/test_nothing_kept_is_deleted.py`` checks this for every statement.
 

@@ -7,6 +7,8 @@ and a ``NotificationState`` is the stored state of its notification.
 A late, revised or voided record can move the day of an alert, so alerts are compared by their periods and not by their
 days. For example, a late record moves an alert from March 10 to March 8. The new alert inherits the old one's state, and so
 causes no second email. Two periods count as one if only a short gap lies between them.
+
+Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations

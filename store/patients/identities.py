@@ -3,6 +3,8 @@
 The index has one ``Identity`` for each name variant: a spelling of the patient, with a ZIP code, as some record has it. The
 patient key is a hash of the name, birth date and sex. ``sounds`` is the phonetic code of both names, and ``last_sound``
 that of the last name. A background job compares each new variant with the others, to find possible patient matches.
+
+Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations

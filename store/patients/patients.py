@@ -5,6 +5,8 @@ change that in two ways:
 
 * A merge makes one key an alias of another patient, for example after a change of name.
 * A split ("told apart" in the schema) says that two people share a key. Each one's ID is the key plus a suffix, ``part``.
+
+Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations

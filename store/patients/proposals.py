@@ -3,6 +3,8 @@
 Both are called proposals. A match says that two patients may be one person. A mix-up says that one patient's report may
 show two people. A patient ID is a patient key (a hash of the name, birth date and sex), followed by a suffix if the key was
 split between two people. After a merge, a patient has several keys, and old proposals still name the earlier IDs.
+
+Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Count how many patients have each name, street or phone number (rule 82).
+"""Count how many patients have each name, street or phone number (rule 82 in docs/rules.md).
 
 Patient matching gives a rare value more weight than a common one. Values are stored only as keyed hashes. Patients are
 counted by patient key, which is a hash of the name, birth date and sex.

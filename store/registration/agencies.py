@@ -1,4 +1,4 @@
-"""Store the lists of authorized staff that agencies send, and completed trainings (rules 8 and 9).
+"""Store the lists of authorized staff that agencies send, and completed trainings (rules 8 and 9 in docs/rules.md).
 
 Some roles, such as law enforcement, require the person to be on their agency's current list. A person who was on an
 earlier list but not on the current one is dropped, and an administrator then reviews their account.

@@ -3,6 +3,8 @@
 The form is the applicant's answers (``Applicant``), stored as JSON. ``run_with_attribute_parameters`` fills a statement's
 parameters from its keywords, and the rest from the attributes of the objects that it is given. ``seq`` is the inbox number of a
 message.
+
+Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Store reviews of patients' histories, law enforcement cases, and the log of queries (rules 24, 51–56 and 60).
+"""Store reviews of patients' histories, law enforcement cases, and the log of queries (rules 24, 51–56 and 60 in docs/rules.md).
 
 A review is the check of a patient's prescription history that a prescriber must make before prescribing certain drugs. A
 query is any request for a patient's record. A patient key is a hash of the patient's name, birth date and sex. If two

@@ -1,4 +1,4 @@
-"""Store the projection: the tables that are derived from each patient's dispensation records (rules 51–55).
+"""Store the projection: the tables that are derived from each patient's dispensation records (rules 51–55 in docs/rules.md).
 
 They hold the records by month and patient, the courses of treatment, and the missed reviews. A course of treatment is a
 series of fills for one patient from one prescriber. A review is the check of the patient's prescription history that the

@@ -4,6 +4,8 @@ A link lets a delegate request patient reports for a supervisor. A CSP registrat
 substance practitioner. ``seq`` is the sequence number of the message that contains the imported rows.
 
 An NDC is a National Drug Code. ASAP is the file format in which pharmacies report.
+
+Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Find and void the imported fills that are missing from a later extract (rule 130).
+"""Find and void the imported fills that are missing from a later extract (rule 130 in docs/rules.md).
 
 An extract is a file of fills exported from the state's previous system. It is imported in batches, each of which is a
 message with a sequence number (``seq``). A fill carries the time and the message (a ``MessageStamp``) of the last extract that

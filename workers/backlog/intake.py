@@ -8,6 +8,8 @@ shows how long it waited, so that is checked against the queue's *checkpoint*: t
 
 An *envelope* is an undecoded message. Its ``kind`` is the message type, and its ``key`` is the sender and the message ID. The
 database calls a checkpoint a *watermark*. ``StoreAway`` means that the database is temporarily unavailable.
+
+Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations

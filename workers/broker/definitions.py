@@ -6,6 +6,8 @@ A broker that imports definitions creates no default user.
 
 ``INBOUND`` is the exchange to which senders publish, and ``EVENTS`` is the one to which the workers publish events. A message's
 *kind* is its type, which is also its routing key.
+
+Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations

@@ -2,6 +2,8 @@
 
 A *deferred* message waits in the store, for a retry or for a *prerequisite* (something that must exist first, such as a
 pharmacy's registration). A *dead letter* is a message that we have given up on. It is stored so that an operator can replay it.
+
+Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations

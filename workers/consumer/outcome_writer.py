@@ -4,6 +4,8 @@ The *inbox* table has a row for each received message, with its outcome and its 
 number. The *outbox* table holds the replies, emails and events that are sent after the commit. A *prerequisite* names something
 that must exist before a message can take effect, such as a pharmacy's registration. Messages that declare the same prerequisite
 keep their order while they wait.
+
+Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations

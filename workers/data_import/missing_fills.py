@@ -1,4 +1,4 @@
-"""Show where an extract lacks fills, and find the gaps that suggest an incomplete extract (rule 130).
+"""Show where an extract lacks fills, and find the gaps that suggest an incomplete extract (rule 130 in docs/rules.md).
 
 A fill is the record of one dispensed prescription. An extract is what the state's previous system exported at one time.
 A fill is missing if an older extract had it and the current one does not.

@@ -4,6 +4,8 @@ The response has up to two main parameters: a Bundle with the prescription histo
 warnings and remarks. A fill is one dispensation of a prescription. An indicator is a risk threshold that the patient reached, and
 a caution warns that the report may be incomplete. MME means morphine milligram equivalents. PMIX is the exchange standard between
 states. Fills and possible patients each have a number (``no``) within the reply.
+
+Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations

@@ -1,4 +1,7 @@
-"""Give the portal of a local development site its own broker user, which may send only what the pages send (rule 61)."""
+"""Give the portal of a local development site its own broker user, which may send only what the pages send (rule 61).
+
+Rule numbers refer to docs/rules.md.
+"""
 
 from __future__ import annotations
 

@@ -4,6 +4,8 @@ A "site" is one installation, represented by its settings. It is "private" if no
 development site that starts its own RabbitMQ and gets sample data. The "entrance" is the HTTP API, and the console is
 the operators' web page. Clients encrypt passwords to the public half of the sealing key. ``say`` is a callback that
 prints a line for the user.
+
+Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Find which stored data needs each of the site's keys, and which keys are missing or wrong (rules 38, 60, 112).
+"""Find which stored data needs each of the site's keys, and which keys are missing or wrong (rules 38, 60, 112 in docs/rules.md).
 
 There are three kinds of keys, each in its own setting:
 

@@ -2,6 +2,8 @@
 
 A *caution* is a data quality warning. A *similar person* is a patient whose records may belong to the same person, but
 are not in the report. ``complete_to`` is the time up to which the report includes all received records.
+
+Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations

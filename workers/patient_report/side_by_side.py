@@ -1,4 +1,4 @@
-"""Compare patients attribute by attribute, for the portal and for ``pmp patients show`` (rule 117).
+"""Compare patients attribute by attribute, for the portal and for ``pmp patients show`` (rule 117 in docs/rules.md).
 
 A *proposal* asks an administrator whether two patients are one person, or whether one patient's records mix two people.
 Its ``evidence`` is a list of short texts from the matching algorithm, such as "same phone" or "similar street". A

@@ -1,4 +1,7 @@
-"""Store the documents that applicants upload in a folder, named by their SHA-256. They are never deleted (rules 4, 62)."""
+"""Store the documents that applicants upload in a folder, named by their SHA-256. They are never deleted (rules 4, 62).
+
+Rule numbers refer to docs/rules.md.
+"""
 
 from __future__ import annotations
 

@@ -5,6 +5,8 @@ list of segments: TH (header), IS (sender), PHA (pharmacy), then PAT (patient), 
 for each record, and the trailers TP and TT with segment counts. A field is named by segment and position: DSP01 is the
 record's status (new, revision or void), DSP07 the type of product ID, and DSP08 the product ID, here a National Drug
 Code (NDC).
+
+Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations

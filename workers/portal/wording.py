@@ -1,4 +1,7 @@
-"""Format dates, sizes, validation errors and the back end's rejections for display."""
+"""Format dates, sizes, validation errors and the back end's rejections for display.
+
+Rule numbers refer to docs/rules.md.
+"""
 
 from __future__ import annotations
 

@@ -7,6 +7,8 @@ know which emails may have been sent. To *settle* a notice is to store its resul
 A ``SendingOutcome`` has a notice's row number, its new state, its attempt count, the time of its next attempt, and an
 explanation. The state "due" means that it is tried again, "held" that it waits for an operator, and "unknown" that it may have
 been sent. The transport reports a ``Temporary`` failure or a permanent one (``Refused``), with the SMTP ``code`` and ``reply``.
+
+Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations

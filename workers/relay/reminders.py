@@ -1,4 +1,4 @@
-"""Make sure that a reminder is still true when it is sent (rules 12, 21, 23, 33, 35, 47 and 55).
+"""Make sure that a reminder is still true when it is sent (rules 12, 21, 23, 33, 35, 47 and 55 in docs/rules.md).
 
 A reminder waits in the outbox until 6:30 AM, and for as long as the mail server is unavailable. Just before each attempt, it is
 compared with the database, and then updated or discarded. Its deduplication key says whom it concerns, so reminders that an

@@ -10,6 +10,8 @@ is still due. So a crash leaves no lock that somebody must wait for.
 A sweep's ``at`` is its scheduled time of day, and ``notices`` is its function. In the log and the database, ``notices`` is a
 count of notifications. ``tx.run`` and ``tx.row`` execute named SQL statements. ``programme`` has the settings of the state's
 monitoring program, and its ``policy`` has the deadlines, thresholds and time zone.
+
+Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations

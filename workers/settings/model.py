@@ -2,6 +2,8 @@
 
 Rule numbers refer to the program's business rules. Sealing keys are the private keys with which the workers decrypt secrets that
 clients have encrypted (sealed) for them.
+
+Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations

@@ -1,4 +1,7 @@
-"""Warn about settings that are allowed but probably wrong. They appear at the start and in ``pmp settings``."""
+"""Warn about settings that are allowed but probably wrong. They appear at the start and in ``pmp settings``.
+
+Rule numbers refer to docs/rules.md.
+"""
 
 from __future__ import annotations
 

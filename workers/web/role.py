@@ -2,6 +2,8 @@
 
 A role is one job that a process performs, such as ``worker`` or ``web``. The console is the operators' web interface. Settings
 call the HTTP API the "entrance".
+
+Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""`pmp admin`: approve a site's first administrator, for whom nobody in the portal could do it (rule 10).
+"""`pmp admin`: approve a site's first administrator, for whom nobody in the portal could do it (rule 10 in docs/rules.md).
 
 An administrator's registration needs two steps: the program manager authorizes it, and another administrator approves it.
 This command sends both messages through RabbitMQ, as the portal would.

@@ -7,6 +7,8 @@ commands only print new values for these settings, which the operator must then 
 A ``KeyUse`` describes one key. Its ``needed_by`` counts the stored items that depend on the key, and ``needs`` says the same in
 words. ``does_not_open`` names the data that it fails to decrypt, and ``fault`` describes a missing or wrong key. ``FACTORS``
 stands for the secrets of multi-factor authentication (MFA).
+
+Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations

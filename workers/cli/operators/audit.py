@@ -1,4 +1,4 @@
-"""`pmp audit`: verify the audit trail (rule 60), and show who did what.
+"""`pmp audit`: verify the audit trail (rule 60 in docs/rules.md), and show who did what.
 
 The audit trail consists of several hash chains. An entry's ``place`` is its position in its chain, and a chain's head is its
 last entry. A break is a point at which a chain does not verify. Entries contain the hashes of changed fields, never values.

@@ -3,6 +3,8 @@
 The main source is the FDA's directory of National Drug Codes (NDCs), with the tables ``product.txt`` and ``package.txt``. Bulk
 ingredients, from which pharmacies compound drugs, are in a second archive. ``DrugFiles`` collects the contents of all files of
 one load. A remark is a message for the operator about one row.
+
+Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations

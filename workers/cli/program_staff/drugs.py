@@ -1,4 +1,4 @@
-"""`pmp drugs`: maintain the table of monitored drugs (rule 44).
+"""`pmp drugs`: maintain the table of monitored drugs (rule 44 in docs/rules.md).
 
 Drugs are identified by National Drug Code (NDC): labeler, product and package. The table is loaded from the FDA's directory and
 its list of bulk ingredients for compounding. A correction is an operator's own entry, which overrides the FDA's. A package

@@ -5,6 +5,8 @@ and it has a numbered list of them instead of a report. A report may also name s
 
 ``NotAnswered`` means that a reply came without a result: the request was rejected or deferred. It is not a timeout. FNU (first
 name unknown) is the placeholder for a person who has only one name. An NPI is a National Provider Identifier.
+
+Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""`pmp patients`: review possible patient matches and mix-ups (rules 117 to 119).
+"""`pmp patients`: review possible patient matches and mix-ups (rules 117 to 119 in docs/rules.md).
 
 A proposal says that two patients may be one person (a match), or that one patient may be two people (a mix-up, ``is_mix``). An
 administrator compares them side by side, and decides by the proposal's number. Each decision is sent as a message.

@@ -1,4 +1,4 @@
-"""`pmp submissions`: show the files and records that pharmacies sent, and their status reports (rules 46, 47).
+"""`pmp submissions`: show the files and records that pharmacies sent, and their status reports (rules 46, 47 in docs/rules.md).
 
 A submission is one file in the ASAP format, or one list of records. Its status report has counts for each pharmacy, and the
 validation errors (``faults``). Its verdict refines its status: it may be a test, a zero report (nothing was dispensed), or a

@@ -1,1 +1,4 @@
-"""Show a patient report inside an electronic health record system (EHR), using the SMART EHR launch (rule 123)."""
+"""Show a patient report inside an electronic health record system (EHR), using the SMART EHR launch (rule 123).
+
+Rule numbers refer to docs/rules.md.
+"""

@@ -6,6 +6,8 @@ result. The session is limited to that one search, which the back end calls a hi
 
 ``site`` holds the settings, the RabbitMQ connection and the clock. ``context.visitor`` is the signed-in user. A
 ``Failure`` carries a code that selects the error page's text, and ``convert_failures`` turns any exception into one.
+
+Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations

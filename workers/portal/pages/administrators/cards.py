@@ -1,4 +1,4 @@
-"""Let administrators load the registry's list of medical marijuana cards (rule 101).
+"""Let administrators load the registry's list of medical marijuana cards (rule 101 in docs/rules.md).
 
 To *end* a card is to make it invalid. The back end rejects a list that would end many valid cards (``ends_many_cards``)
 until the administrator confirms it. Ending the cards that are absent from the list is a separate step. ``as_of``, the

@@ -2,6 +2,8 @@
 
 ``form.send`` returns the back end's reply if the form was posted and took effect, and otherwise None. A field with
 ``is_sent=False`` stays out of the message.
+
+Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations

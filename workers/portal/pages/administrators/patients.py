@@ -1,4 +1,4 @@
-"""Let administrators merge or separate patients' records, and reverse those decisions (rules 117 to 119).
+"""Let administrators merge or separate patients' records, and reverse those decisions (rules 117 to 119 in docs/rules.md).
 
 A *proposal* has one of two kinds. A possible match (kind "merge") suggests that two patients are one person. A possible
 mix-up suggests that one patient's records belong to several people; to *tell apart* is to separate those records.
