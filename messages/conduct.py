@@ -28,6 +28,7 @@ __all__ = [
 ]
 
 What = Literal["unauthorised_use", "suspected_misuse", "policy_violation"]
+# The evidence supports the complaint, there is not enough evidence, or the reported conduct did not occur.
 Finding = Literal["substantiated", "unsubstantiated", "unfounded"]
 WHAT_NAMES: Final[dict[str, str]] = {
     "unauthorised_use": "Unauthorized use",

@@ -15,6 +15,8 @@ A DEA (Drug Enforcement Administration) number or an NPI (National Provider Iden
 An NCPDP (National Council for Prescription Drug Programs) number identifies a pharmacy. ``refuses_with`` is the type of the
 result that some rejections carry. An empty ``allow()`` means that there is no acting user, and ``WHOLE`` accepts 30.0 for 30.
 
+DSP is the ASAP dispensation segment. DSP01 is field 1 of DSP.
+
 Rule numbers refer to docs/rules.md.
 """
 

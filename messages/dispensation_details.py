@@ -2,6 +2,9 @@
 
 ASAP is the pharmacies' standard file format, in which PAT24 is field 24 of the patient segment. A ``Part`` is a nested
 model.
+
+ASAP segments include PHA (pharmacy), DSP (dispensation), PRE (prescriber) and AIR (additional information). PHA05 is field 5 of
+PHA.
 """
 
 from __future__ import annotations

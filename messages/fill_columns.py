@@ -7,6 +7,8 @@ file format, so that the same code validates tables and files. An ASAP record co
 An NDC (National Drug Code) identifies a drug package, and an NCPDP (National Council for Prescription Drug Programs) number a
 pharmacy.
 
+ASAP is the standard file format in which pharmacies report dispensations.
+
 Rule numbers refer to docs/rules.md.
 """
 

@@ -437,6 +437,7 @@ AuditedAct = Literal[
     "search", "activity", "copy", "released", "reopened", "refused", "query", "user_audit", "patient_audit"
 ]
 """The audited action. ``released`` is a report that followed a selection or an approval. ``query`` is ``review.requested``."""
+# This says whether any of the patient's records has a prescriber or dispenser number of the user (or of their supervisor).
 OwnFills = Literal["some", "none", "unknown"]
 
 

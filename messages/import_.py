@@ -16,6 +16,9 @@ An NCPDP (National Council for Prescription Drug Programs) number identifies a p
 
 An empty ``about`` means that there is no such record. ``allow()`` without arguments means that the sender acts on its own behalf,
 for no user. ``sample`` is an example body for the documentation.
+
+ASAP is the standard file format in which pharmacies report dispensations. Its segments include PHA (pharmacy), PAT (patient),
+PRE (prescriber), CDI (compound ingredient) and AIR (additional information).
 """
 
 from __future__ import annotations

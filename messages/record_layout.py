@@ -5,6 +5,8 @@ for each ingredient) and AIR (additional information), and PAT07 is the seventh 
 field's ASAP counterpart in an ``Asap`` annotation. A ``Part`` is a nested model. Validation errors are translated back to
 JSON names.
 
+ASAP segments include TH (transaction header) and PHA (pharmacy). TH02 is field 2 of TH.
+
 Rule numbers refer to docs/rules.md.
 """
 

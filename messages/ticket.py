@@ -43,7 +43,9 @@ __all__ = [
     "TicketResolved",
 ]
 
+# A ticket's category is its severity.
 Category = Literal["critical", "high", "medium", "low"]
+# A ticket is escalated to the system's vendor, or to the state's IT bureau.
 EscalationTarget = Literal["vendor", "state_bureau"]
 
 

@@ -4,6 +4,8 @@ A credential is a state controlled substance practitioner (CSP) registration, a 
 status is stored by credential number, whether or not an account has that number. An account has one main number for
 each kind of credential, on which its access depends. A prescriber may also have additional DEA numbers.
 
+``context.seq`` is the inbox sequence number of the message being handled.
+
 Rule numbers refer to docs/rules.md.
 """
 

@@ -63,6 +63,7 @@ async def start_launch_session(context: HandlerContext[SessionLaunched]) -> Done
     if not await launches.insert(tx, launch):
         # The message is then processed again, and the check above refuses it.
         raise Conflict("This EHR launch was just used by another request.")
+    # ``holder`` is the type of session, and ``holder_id`` is the account that it belongs to.
     session = await start_session(
         context, message.session, holder="launch", holder_id=account.account_id, address=account.email
     )

@@ -68,6 +68,7 @@ async def _describe_account_user(context: Context, account: Account, seconds_lef
 
 
 def _mfa_status(*, is_enrolled: bool, is_required: bool) -> Literal["enrolled", "needed", "none"]:
+    """Return ``needed`` if the user must still set up MFA, and ``none`` if it is neither set up nor required."""
     if is_enrolled:
         return "enrolled"
     return "needed" if is_required else "none"

@@ -4,6 +4,8 @@ A finding names a check that failed. The ledger turns it into a fault, which is 
 program's settings, and lists a limited number of faults. A run is a series of consecutive records with the same pharmacy
 and status. A pharmacy is referred to by its index in the submission, and is "barred" if nothing may be stored for it.
 It is "foreign" if it is registered for other submitters. The ledger's ``note`` returns None if a check is turned off.
+
+ASAP is the standard file format in which pharmacies report dispensations.
 """
 
 from __future__ import annotations

@@ -2,6 +2,8 @@
 
 An open error is a rejected record, a failed file or a gap in reporting that a pharmacy still has to correct. An
 ``ErrorsOfFile`` selects those of one pharmacy (``number``) in one file, and optionally of one type (``problem``).
+
+``context.seq`` is the inbox sequence number of the message being handled.
 """
 
 from __future__ import annotations

@@ -74,11 +74,11 @@ def _notify_previous_contacts(context: AnyContext, previous: ContactList, change
     # One import can change several dispensers that share a contact.
     occasion = f"{context.occasion}:{previous.dispenser}"
     for address in sorted(previous.addresses):
-        facts: dict[str, JsonValue] = {
+        template_vars: dict[str, JsonValue] = {
             "pharmacy": previous.name,
             "added": list(change.added),
             "removed": list(change.removed),
             "status": "removed" if address in change.removed else "kept",
             "changed_at_text": format_local_datetime(change.changed_at, context.policy),
         }
-        context.notify("submission.contacts_changed", address, facts, occasion=occasion)
+        context.notify("submission.contacts_changed", address, template_vars, occasion=occasion)

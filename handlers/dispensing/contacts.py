@@ -5,6 +5,8 @@ that a pharmacy dispensed nothing in a period. A pharmacy's numbers are its DEA 
 National Council for Prescription Drug Programs (NCPDP). A report's ``form`` is the type of submission, and ``read`` is a parsed
 submission.
 
+ASAP is the standard file format in which pharmacies report dispensations. PHA is its pharmacy segment. PHA01 is field 1 of PHA.
+
 Rule numbers refer to docs/rules.md.
 """
 

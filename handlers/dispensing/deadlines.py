@@ -2,6 +2,8 @@
 
 A day is covered once the dispenser has reported its records, or a zero report that says it dispensed nothing.
 ``covered_to`` is the last day through which everything is covered. A period is a pair of a first and a last day.
+
+ASAP is the standard file format in which pharmacies report dispensations. PHA is its pharmacy segment.
 """
 
 from __future__ import annotations

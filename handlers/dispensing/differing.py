@@ -3,6 +3,8 @@
 A new record is a duplicate if an active record has the same key: dispenser, prescription number, fill date, fill number,
 quantity and partial fill. The finding names the first ASAP field that differs. ``said_at`` is when a record was created.
 
+ASAP is the standard file format in which pharmacies report dispensations.
+
 Rule numbers refer to docs/rules.md.
 """
 

@@ -1,4 +1,7 @@
-"""Let a pharmacy's contact close the error of a rejected record that was never dispensed (rules 47, 61 in docs/rules.md)."""
+"""Let a pharmacy's contact close the error of a rejected record that was never dispensed (rules 47, 61 in docs/rules.md).
+
+``seq`` is a message's sequence number in the inbox.
+"""
 
 from __future__ import annotations
 

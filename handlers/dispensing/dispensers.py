@@ -4,6 +4,8 @@ A dispenser has up to three numbers: a DEA number, an NPI, and one from the Nati
 (NCPDP). Its field ``dispenser`` is its permanent key, which is one of the numbers that it was first registered with. Its
 submitters are the broker users that may report for it. Raising ``Defer`` makes a message wait. ``Done.brings`` names what a
 message has provided, so that deferred messages that wait for it are retried.
+
+``context.seq`` is the inbox sequence number of the message being handled.
 """
 
 from __future__ import annotations

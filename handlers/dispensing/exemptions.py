@@ -8,6 +8,9 @@
 The type of a dispenser is in its registration, or in PHA14 of ASAP 5.0. Assisted living (PAT21 = 05, 06) and hospice at home
 (PAT21 = 01) are never exempt. Long-term care (04) may be either, so it is reportable. An exempt record that is reported anyway is
 stored and marked ``exempt:<exemption>``.
+
+ASAP is the standard file format in which pharmacies report dispensations. Its segments include PHA (pharmacy) and DSP
+(dispensation).
 """
 
 from __future__ import annotations

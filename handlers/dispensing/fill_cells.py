@@ -2,6 +2,8 @@
 
 A fill's ``original`` is the record as it was sent, and its ``marks`` are flags such as late or exempt. A registrant holds
 the pharmacy's current name and contact details.
+
+ASAP is the standard file format in which pharmacies report dispensations. PAT is its patient segment.
 """
 
 from __future__ import annotations

@@ -5,6 +5,8 @@ has the register's entry for each of its pharmacies: ``known`` is the registered
 that the sender may not report for it. Nothing is stored for a "barred" pharmacy. A report's ``form`` is the type of
 submission. An open error stands for a rejected record or a failed file until it is corrected. ``contact`` is the person who
 uploaded the file, if any.
+
+``context.seq`` is the inbox sequence number of the message being handled.
 """
 
 from __future__ import annotations

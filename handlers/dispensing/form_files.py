@@ -2,6 +2,9 @@
 
 A correction may consist of a void and a new record. Either one alone would lose the fill or double it.
 A finding names a failed check, and the ledger collects findings as the errors and warnings of the status report.
+
+ASAP is the standard file format in which pharmacies report dispensations. DSP is its dispensation segment. DSP02 is field 2 of
+DSP.
 """
 
 from __future__ import annotations

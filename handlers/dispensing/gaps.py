@@ -1,4 +1,7 @@
-"""Record how far dispensers have reported, and keep track of the overdue days that they skipped (rule 42 in docs/rules.md)."""
+"""Record how far dispensers have reported, and keep track of the overdue days that they skipped (rule 42 in docs/rules.md).
+
+``context.seq`` is the inbox sequence number of the message being handled.
+"""
 
 from __future__ import annotations
 

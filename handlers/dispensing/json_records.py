@@ -5,6 +5,8 @@ others are converted to ASAP segments and get the full checks. The segments are 
 (dispensing), PRE (prescriber), CDI (compound ingredient) and AIR (additional information). ``pat[20]`` is the field PAT20.
 A finding names a failed check. The ledger turns it into a fault, which is an error or a warning.
 
+ASAP is the standard file format in which pharmacies report dispensations.
+
 Rule numbers refer to docs/rules.md.
 """
 

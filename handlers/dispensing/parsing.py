@@ -3,6 +3,8 @@
 ASAP is the format in which pharmacies report. Its segments include PAT (patient), DSP (dispensing) and PRE (prescriber),
 and ``pat[7]`` is the field PAT07. A fault is a validation error or warning. A run is a series of consecutive valid records
 with the same pharmacy and status. An open error stands for a rejected record until its correction arrives.
+
+PHA is the ASAP pharmacy segment. PHA01 is field 1 of PHA.
 """
 
 from __future__ import annotations

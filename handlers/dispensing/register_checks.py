@@ -4,6 +4,9 @@ Both tables are read once for a batch. A finding names a failed check and the AS
 A mark is a flag that is stored with a record: late, exempt or not reportable (rules 40, 43, 44). A submitter is a broker
 user that may report for a dispenser. NCPDP is a pharmacy's number from the National Council for Prescription Drug Programs.
 
+ASAP is the standard file format in which pharmacies report dispensations. Its segments include TH (transaction header) and PRE
+(prescriber). PRE02 is field 2 of PRE.
+
 Rule numbers refer to docs/rules.md.
 """
 

@@ -4,6 +4,8 @@ A pharmacy is "barred" if the first attempt stored nothing for it because of the
 Barred pharmacies are processed again, with the timestamp of the first attempt. All other pharmacies are "settled": they
 only appear in the status report. A fault is an error or a warning in that report. ``read`` is the parsed submission, and each
 of its ``runs`` is a series of valid records with one pharmacy and status.
+
+``seq`` is a message's sequence number in the inbox.
 """
 
 from __future__ import annotations

@@ -4,6 +4,8 @@ A fault is a validation error or warning. A zero report states that a pharmacy d
 ``form`` is the type of submission: records, zero_report, void (of a whole transaction), test or failed. One submission can
 cover several pharmacies, and a pharmacy's contact may only see the part about their own. A pharmacy is identified by its DEA
 number, its NPI, or its number from the National Council for Prescription Drug Programs (NCPDP).
+
+ASAP is the standard file format in which pharmacies report dispensations. PHA is its pharmacy segment.
 """
 
 from __future__ import annotations

@@ -2,6 +2,9 @@
 
 The quantity is part of a record's key, so a revision with another quantity is stored beside the record that it corrects.
 
+ASAP is the standard file format in which pharmacies report dispensations. DSP is its dispensation segment. DSP09 is field 9 of
+DSP.
+
 Rule numbers refer to docs/rules.md.
 """
 

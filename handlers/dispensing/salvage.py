@@ -1,5 +1,7 @@
 """Read what can be read from a failed file, so that its replacement can be recognized (rule 47). No fill is stored from it.
 
+ASAP is the standard file format in which pharmacies report dispensations.
+
 Rule numbers refer to docs/rules.md.
 """
 

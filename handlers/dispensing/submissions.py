@@ -4,6 +4,9 @@ A submission is an ASAP file or a JSON list of records. Its sender identifies it
 A zero report states that a pharmacy dispensed nothing in a period. A pharmacy is "barred" if nothing may be stored for
 it, because it is not in the register of dispensers or the sender may not report for it. ``context.seq`` is the sequence
 number of the message being handled, and also identifies the submission in the database.
+
+ASAP is the standard file format in which pharmacies report dispensations. TH is its transaction header segment. TH02 is field 2
+of TH.
 """
 
 from __future__ import annotations

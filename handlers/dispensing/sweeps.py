@@ -112,12 +112,12 @@ async def _send_reminder(context: Context, address: str, errors: Sequence[Uncorr
     faults = await submissions.load_open_validation_errors(
         context.tx, [error.seq for error in record_errors], limit=context.policy.faults_listed_max
     )
-    facts: dict[str, JsonValue] = {
+    template_vars: dict[str, JsonValue] = {
         "errors": sum(error.errors for error in listed),
         "files": [await _describe_error(context, error) for error in listed[:_ROWS_MAX]],
         "faults": [{name: fault.get(name) for name in _FAULT_FACTS} for fault in faults],
     }
-    context.notify("submission.error_reminder", address, facts)
+    context.notify("submission.error_reminder", address, template_vars)
 
 
 async def _describe_error(context: Context, error: UncorrectedSubmission) -> dict[str, JsonValue]:

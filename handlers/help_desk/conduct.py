@@ -3,6 +3,8 @@
 A case is opened by a complaint that someone misused the system. Each later action is stored as a step: a note, a
 referral to an outside agency, or the outcome that closes the case. People know a case by its ``reference`` number. An
 email's ``occasion`` is its deduplication key.
+
+``context.seq`` is the inbox sequence number of the message being handled.
 """
 
 from __future__ import annotations

@@ -6,6 +6,8 @@ recategorized.
 
 The requester gets an email about each step, except an assignment and the requester's own replies. The email never contains what
 people wrote, because that may name a patient (rule 27). An email's ``occasion`` is its deduplication key.
+
+``context.seq`` is the inbox sequence number of the message being handled.
 """
 
 from __future__ import annotations

@@ -2,6 +2,8 @@
 
 A handler stores the reply as a copy, which is encrypted with the site's report keys. After the commit, that copy is sealed:
 encrypted to the public key in the request (its ``answer_key``), so that only the client that asked can read it.
+
+``context.seq`` is the inbox sequence number of the message being handled.
 """
 
 from __future__ import annotations

@@ -2,6 +2,8 @@
 
 Each audit is itself recorded in the audit trail. The searches come in pages, newest first. A page's cursor has the time of its
 last search, in microseconds since 1970, and the sequence number of that search's message.
+
+``context.seq`` is the inbox sequence number of the message being handled.
 """
 
 from __future__ import annotations

@@ -2,6 +2,8 @@
 
 A fill's supply is the span of days that it covers, with its daily dose. MME is the opioid dose in morphine milligram
 equivalents. ``original(code)`` returns a field of the submitted record by its code in ASAP, the reporting format.
+
+DSP is the ASAP dispensation segment. DSP03 is field 3 of DSP.
 """
 
 from __future__ import annotations

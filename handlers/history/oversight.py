@@ -3,6 +3,8 @@
 Only administrators and, for accesses, the patient see these. A patient key is a hash of the patient's identifying details.
 A patient ID is that key, followed by a suffix if several persons share the key.
 
+``seq`` is a message's sequence number in the inbox.
+
 Rule numbers refer to docs/rules.md.
 """
 

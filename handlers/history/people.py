@@ -4,6 +4,8 @@ A fill is one dispensation, and an identity is one way in which pharmacies wrote
 ``fill.original(code)`` returns a field of the submitted record by its code in ASAP, the format in which pharmacies report.
 DEA, NPI and NCPDP numbers are the national identifiers of prescribers and pharmacies.
 
+ASAP segments include PAT (patient) and PRE (prescriber). PAT09 is field 9 of PAT.
+
 Rule numbers refer to docs/rules.md.
 """
 

@@ -2,6 +2,8 @@
 
 Each role has an access level (``History``), such as "treating", "investigator", or "animals" for veterinarians. A delegate is a
 user who searches on behalf of a supervisor. A check that fails raises ``Refuse``, which becomes the reply to the request.
+
+PRE is the ASAP prescriber segment. PRE05 is field 5 of PRE.
 """
 
 from __future__ import annotations

@@ -2,6 +2,8 @@
 
 A delegate is a user who searches on behalf of a supervisor. A launch is a session that was started from an electronic health
 record. A release is the stored evidence that a user got a patient's fills (dispensations).
+
+``context.seq`` is the inbox sequence number of the message being handled.
 """
 
 from __future__ import annotations
@@ -153,7 +155,7 @@ async def reopened(context: HandlerContext[HistoryReportReopened]) -> Done:
             "reopened",
             message.requester,
             message.reason,
-            subject=request.subject,
+            subject=request.subject,  # This is the prescriber or pharmacy, if the request was not about a patient.
             patient=Criteria.model_validate_json(request.criteria) if request.criteria else None,
             now=context.now,
             seq=context.seq,
@@ -175,7 +177,7 @@ def _describe_request(request: Request, user_names: Mapping[str, str]) -> Listed
         asked_at=request.asked_at,
         state=request.state,
         patient=Criteria.model_validate_json(request.criteria) if request.criteria else None,
-        subject=request.subject,
+        subject=request.subject,  # This is the prescriber or pharmacy, if the request was not about a patient.
         period=Period(from_on=request.from_on, to_on=request.to_on),
         case_number=request.case_number,
         reason=request.reason,

@@ -2,6 +2,8 @@
 
 A release is the stored evidence that a user got a patient's fills (dispensations). A review is the record that a prescriber
 checked a patient, as the law requires. It is stored under the patient key, a hash of the name, birth date and sex.
+
+``context.seq`` is the inbox sequence number of the message being handled.
 """
 
 from __future__ import annotations

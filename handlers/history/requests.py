@@ -6,6 +6,9 @@ as "treating" or "investigator". A review is the record that a prescriber checke
 
 With ``ReplyPolicy.private(sealed_answer)``, the reply is encrypted to the client's key after the commit, and is sent directly
 instead of through the outbox. ``check_repeat`` runs for a duplicate of an accepted message, and can refuse it.
+
+``context.seq`` is the inbox sequence number of the message being handled. PAT is the ASAP patient segment. PAT20 is field 20 of
+PAT.
 """
 
 from __future__ import annotations

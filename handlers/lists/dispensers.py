@@ -8,6 +8,8 @@ NCPDP is a pharmacy's number from the National Council for Prescription Drug Pro
 A list's decorator takes who may read it, the ``page`` size, and the ``states`` by which it can be filtered. ``query`` chooses
 the SQL statement, and ``values`` returns additional parameters for it. A list with ``is_slow`` is read in its own transaction,
 so that no writer waits. ``oldest_first`` only means ascending order, and a ``computed_list`` has no query.
+
+``seq`` is a message's sequence number in the inbox.
 """
 
 from __future__ import annotations

@@ -8,6 +8,8 @@ An "owner" is a key that selects the rows a reader may see, such as their accoun
 for each of the reader's owners. Paging uses a cursor: each row has a sort key in the column ``mark``, and a request's
 ``after`` is the cursor of the last row on the previous page. In a request, ``only`` selects one item by ID.
 
+``context.seq`` is the inbox sequence number of the message being handled.
+
 Rule numbers refer to docs/rules.md.
 """
 

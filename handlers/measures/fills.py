@@ -3,6 +3,8 @@
 A fill's supply starts on the day it was filled, even if an earlier supply has not run out. A ``Supply`` is a record with its
 drugs and days' supply looked up. An ``Original`` is the record as the pharmacy sent it: call it with the code of a field in the
 ASAP reporting format to get that field. A review is a prescriber's required check of the patient's prescription history.
+
+PAT is the ASAP patient segment. PAT15 is field 15 of PAT.
 """
 
 from __future__ import annotations

@@ -6,6 +6,8 @@ A review is a prescriber's required check of a patient's prescription history, a
 Whether a number really belongs to an account is known only at the end, when all fills have been compared with the account's
 name. So each number is counted separately, and an account keeps only what its numbers have counted twice. For example, a
 patient with opioids under both of an account's numbers counts once for each, and one is subtracted at the end.
+
+PRE is the ASAP prescriber segment. PRE05 is field 5 of PRE.
 """
 
 from __future__ import annotations

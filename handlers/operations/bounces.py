@@ -10,6 +10,8 @@ permanent.
 
 An email to a suppressed address is refused. It is not sent when the address is restored, because it would be out of
 date.
+
+``context.seq`` is the inbox sequence number of the message being handled.
 """
 
 from __future__ import annotations

@@ -7,6 +7,8 @@ blocking key are worth comparing: for example, a woman who changed her last name
 The same table also detects namesakes. There the patient key serves as the blocking key, and its holders are the IDs made from
 each set of traits (middle name, suffix and identity numbers) under that key.
 
+ASAP is the standard file format in which pharmacies report dispensations. PAT is its patient segment. PAT17 is field 17 of PAT.
+
 Rule numbers refer to docs/rules.md.
 """
 

@@ -4,6 +4,8 @@ A patient key is a hash of the names, birth date and sex. A patient ID is a key,
 separated ("told apart") the people who share that key. A proposal is a possible match between two patients, or a possible mix-up
 of two people under one ID. No decision loses data. A changed patient is flagged so that their treatments are recounted.
 
+``context.seq`` is the inbox sequence number of the message being handled.
+
 Rule numbers refer to docs/rules.md.
 """
 

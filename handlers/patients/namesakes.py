@@ -9,6 +9,8 @@ demand, so storing a record costs nothing extra.
 
 For example, three records of John Smith share a key. One has the middle name Paul, one has Peter, and one has the initial P.
 If nothing else links them, Paul and Peter are two people. The third record fits both, so it joins neither and is "unclear".
+
+ASAP is the standard file format in which pharmacies report dispensations. PAT is its patient segment. PAT09 is field 9 of PAT.
 """
 
 from __future__ import annotations

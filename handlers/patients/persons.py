@@ -11,6 +11,8 @@ same patient if they have the same key, with these exceptions:
 
 A ``ParsedRecord`` is a stored record with its parsed patient details.
 The projection is the background job that indexes new records.
+
+ASAP is the standard file format in which pharmacies report dispensations. PAT is its patient segment. PAT12 is field 12 of PAT.
 """
 
 from __future__ import annotations

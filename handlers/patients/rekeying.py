@@ -7,6 +7,9 @@ Few records change. Release 0.1.0 made a different key for a garbled name, or fo
 key is merged with the new one, so its reviews, alerts, merges and released reports stay valid. Releases up to 0.4.0 mistook some
 people for animals, and some animals for their owners. Such a record moves alone, because the others under its key may be right.
 
+``seq`` is a message's sequence number in the inbox. ASAP is the standard file format in which pharmacies report dispensations.
+PAT is its patient segment. PAT20 is field 20 of PAT.
+
 Rule numbers refer to docs/rules.md.
 """
 

@@ -4,6 +4,8 @@ A law enforcement agency sends in a list of its staff who may register, and they
 access. A new administrator needs the authorization of the program manager. Saving a registration recomputes its state
 from these facts.
 
+``context.seq`` is the inbox sequence number of the message being handled.
+
 Rule numbers refer to docs/rules.md.
 """
 

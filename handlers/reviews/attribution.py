@@ -10,6 +10,8 @@ Any other record stays under the number that was reported. ``shared_numbers.py``
 DEA numbers and National Provider Identifiers (NPI) identify prescribers. An ``AccountMatch`` links a reported DEA number and
 NPI to an account, and its ``counts_as`` is that account's main number. The projection is the background job that indexes
 records.
+
+PRE is the ASAP prescriber segment. PRE01 is field 1 of PRE.
 """
 
 from __future__ import annotations

@@ -3,6 +3,8 @@
 A review is a prescriber's check of a patient's prescription history, and a treatment is a series of fills for one patient from
 one prescriber. The projection is the background job that applies new records and reviews to the stored treatments.
 
+The ``facts`` of a reminder are the variables of its email template.
+
 Rule numbers refer to docs/rules.md.
 """
 

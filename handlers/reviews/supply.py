@@ -10,6 +10,8 @@ supply counts for 30 days. Codes such as DSP07 and CDI04 are fields of ASAP, the
 
 This code runs for every fill of a patient, so keys are unpacked instead of converted to ``FillKey``.
 
+ASAP segments include DSP (dispensation) and CDI (compound ingredient). DSP01 is field 1 of DSP.
+
 Rule numbers refer to docs/rules.md.
 """
 
@@ -66,6 +68,7 @@ _GRAMS: Final = "03"
 """The code for grams in DSP11, the unit of the quantity."""
 _SCHEDULES: Final = MappingProxyType({"01": "I", "02": "II", "03": "III", "04": "IV", "05": "V"})
 
+# This says how a fill identifies its product: by National Drug Code (NDC), by another code, as a compound, or as cannabis.
 Kind = Literal["ndc", "other_code", "compound", "cannabis"]
 _KINDS: Final[dict[str, Kind]] = {
     "02": "other_code",

@@ -6,6 +6,8 @@ because records with different spellings may belong to one person. MME stands fo
 
 Days in mappings are text (YYYY-MM-DD), and an empty day means "from the first record".
 
+ASAP is the standard file format in which pharmacies report dispensations. PAT is its patient segment. PAT12 is field 12 of PAT.
+
 Rule numbers refer to docs/rules.md.
 """
 

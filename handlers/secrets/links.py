@@ -66,4 +66,6 @@ def _decrypt_if_link(name: str, value: JsonValue, vault: Vault) -> JsonValue:
     try:
         return f"{value['path']}#{vault.decrypt(str(value['sealed'])).removeprefix(LINK_MARK)}"
     except SealBroken as error:
+        # The error's text completes the sentence, as in "cannot be opened: ...". ``facts`` is the outbox's name for the
+        # template variables.
         raise Invalid(f"The link {error}.", field=f"facts.{name}") from None

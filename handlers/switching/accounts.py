@@ -5,6 +5,8 @@ registration is the state's license for a controlled substance practitioner; the
 
 A row is either rejected (``RowRefused``) or stored, possibly with warnings. A cell that could not be read, or has an
 impossible value, is left out of the row with a warning, unless the account cannot work without it.
+
+``context.seq`` is the inbox sequence number of the message being handled.
 """
 
 from __future__ import annotations

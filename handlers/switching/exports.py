@@ -223,6 +223,7 @@ async def _export_merges(tx: Transaction, rows: Sequence[Row], _: Policy) -> Lin
     )
     lines = []
     for row in rows:
+        # ``undone_seq`` is the inbox sequence number of the message that undid the merge, if any.
         is_undone = row["undone_seq"] is not None
         values = [row["decided_at"], row["act"], is_undone, row["decided_by"], row["reason"]]
         values += _list_patient_values(row["patient_key"], patients)

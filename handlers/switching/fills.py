@@ -7,6 +7,8 @@ pharmacies report. It has the segments PHA (pharmacy), PAT (patient) and DSP (th
 Nobody can correct an old fill, so a row is rejected only if it cannot be identified or shown, or if it conflicts with an
 earlier row of its extract. All other problems are warnings. An imported fill is never late, opens no error, does not count
 as the pharmacy's report for a day, and causes no notification.
+
+``context.seq`` is the inbox sequence number of the message being handled.
 """
 
 from __future__ import annotations

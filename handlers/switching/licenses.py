@@ -6,6 +6,8 @@ when it lapses, and reinstated when it is active again.
 An import message is a batch of rows, and ``bulk=True`` passes several messages to the handler at once. ``store_row_by_row``
 calls ``store`` for each row, and then ``finish`` with the accepted rows by their position in the batch. ``Warnings`` yields
 such a position together with a ``FieldFault``, which here is a warning about one cell.
+
+``context.seq`` is the inbox sequence number of the message being handled.
 """
 
 from __future__ import annotations

@@ -3,6 +3,8 @@
 A review is a check of a patient's prescription history, made by a prescriber or by a delegate on the prescriber's behalf. A
 patient key is a hash of the name, birth date and sex. If two people share a key, ``part`` is the suffix that says which is
 meant.
+
+``context.seq`` is the inbox sequence number of the message being handled.
 """
 
 from __future__ import annotations
@@ -35,6 +37,7 @@ async def _store_review(context: AnyContext, row: ImportedReview) -> bool:
     if row.reviewed_at > context.now:
         raise RowRefused("reviewed_at", "is in the future")
     # ``row.patient`` has the name, birth date and sex, from which the key is computed.
+    # ``facts`` are the patient's identifying details, such as the name and birth date.
     patient = await resolve_patient(tx, NamedPatient(facts=row.patient))
     reviewed_on = context.policy.local_date(row.reviewed_at)
     is_stored = await imports.has_review(

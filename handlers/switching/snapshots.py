@@ -2,6 +2,8 @@
 
 An extract is a file of fills exported from the state's previous system. It may be imported several times before the
 cutover.
+
+``context.seq`` is the inbox sequence number of the message being handled.
 """
 
 from __future__ import annotations

@@ -11,6 +11,9 @@ Throughout, ``line`` is the number of a segment in the file.
 A DEA (Drug Enforcement Administration) number or an NPI (National Provider Identifier) identifies a prescriber or a pharmacy.
 An NCPDP (National Council for Prescription Drug Programs) number identifies a pharmacy.
 
+ASAP is the standard file format in which pharmacies report dispensations. Its segments include IS (information source) and TT
+(transaction trailer). IS03 is field 3 of IS.
+
 Rule numbers refer to docs/rules.md.
 """
 

@@ -6,6 +6,8 @@ with one CDI segment for each ingredient. A void withdraws a record that was rep
 
 An NDC (National Drug Code) identifies a drug package. ``show_code_or_describe`` shows a value only if it is a short code.
 
+ASAP is the standard file format in which pharmacies report dispensations. PAT is its patient segment. PAT18 is field 18 of PAT.
+
 Rule numbers refer to docs/rules.md.
 """
 

@@ -7,6 +7,9 @@ that might identify a patient are described ("8 digits") instead of shown.
 A DEA (Drug Enforcement Administration) number or an NPI (National Provider Identifier) identifies a prescriber or a pharmacy.
 An NCPDP (National Council for Prescription Drug Programs) number identifies a pharmacy.
 
+ASAP is the standard file format in which pharmacies report dispensations. Its segments include TH (transaction header) and CDI
+(compound ingredient). TH03 is field 3 of TH.
+
 Rule numbers refer to docs/rules.md.
 """
 

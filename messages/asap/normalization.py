@@ -6,6 +6,10 @@ reject.
 
 A DEA (Drug Enforcement Administration) number or an NPI (National Provider Identifier) identifies a prescriber or a pharmacy.
 An NCPDP (National Council for Prescription Drug Programs) number identifies a pharmacy.
+
+ASAP is the standard file format in which pharmacies report dispensations. Its segments include IS (information source), PHA
+(pharmacy), PAT (patient), DSP (dispensation), PRE (prescriber), CDI (compound ingredient) and AIR (additional information).
+PAT20 is field 20 of PAT.
 """
 
 from __future__ import annotations
@@ -43,7 +47,7 @@ def normalize_fields(fields: Sequence[str]) -> list[str]:
     """Return the normalized fields of a segment. ``fields`` must begin with the segment's ID and have its full width."""
     segment = fields[0]
     normalized = [text and normalize_value(f"{segment}{position:02}", text) for position, text in enumerate(fields)]
-    if segment == "PRE":
+    if segment == "PRE":  # This is the prescriber segment.
         normalized[PRE_DEA], normalized[PRE_DEA_SUFFIX] = split_dea_suffix(
             normalized[PRE_DEA], normalized[PRE_DEA_SUFFIX]
         )

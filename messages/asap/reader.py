@@ -3,6 +3,8 @@
 A ``Finding`` names a failed check of ``checks.csv``. The ``ErrorCollector`` turns findings into validation errors (``Fault``) for
 the file status report. A zero report states that a pharmacy dispensed nothing in a period.
 
+ASAP is the standard file format in which pharmacies report dispensations.
+
 Rule numbers refer to docs/rules.md.
 """
 

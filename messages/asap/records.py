@@ -8,6 +8,8 @@ valid. The others take the slow path, where they are normalized and go through e
 errors. It produces findings (failed checks), which the ledger turns into the validation errors (``Fault``) of the file
 status report.
 
+ASAP is the standard file format in which pharmacies report dispensations.
+
 Rule numbers refer to docs/rules.md.
 """
 

@@ -2,6 +2,8 @@
 
 A ``Fault`` is one validation error or warning. A zero report states that a pharmacy dispensed nothing in a period. A void
 withdraws records that were reported earlier. Senders parse the report's JSON form, so it must stay stable.
+
+ASAP is the standard file format in which pharmacies report dispensations.
 """
 
 from __future__ import annotations

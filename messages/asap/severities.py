@@ -2,6 +2,8 @@
 
 A check whose ID begins with F applies to a whole file, and one that begins with R to a single record.
 
+ASAP is the standard file format in which pharmacies report dispensations.
+
 Rule numbers refer to docs/rules.md.
 """
 

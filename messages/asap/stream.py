@@ -5,6 +5,9 @@ A record consists of the segments PHA (pharmacy), PAT (patient), DSP (dispensati
 
 Unlike ``reader.py``, this cannot scan the whole file first. It therefore does not verify the trailers' counts, and a
 misplaced segment rejects only the record that it affects.
+
+ASAP is the standard file format in which pharmacies report dispensations. Its segments include TH (transaction header), IS
+(information source), TP (pharmacy trailer) and TT (transaction trailer). TH09 is field 9 of TH.
 """
 
 from __future__ import annotations

@@ -12,6 +12,8 @@ The checks are: F03 (unknown terminator), F04 (missing terminator), F05 (incompl
 order), F08 (control number), F09 and F10 (segment counts), F13 (data after TT), F15 (size limits) and R16 (too many fields).
 ``fails=True`` rejects the file whatever severity is configured.
 
+ASAP segments include IS (information source), PRE (prescriber), CDI (compound ingredient) and AIR (additional information).
+
 Rule numbers refer to docs/rules.md.
 """
 

@@ -2,6 +2,8 @@
 
 A segment is one entry of a file, such as PAT for a patient. PAT07 is its seventh field. IDs such as R08 refer to
 ``checks.csv``.
+
+ASAP segments include DSP (dispensation) and PRE (prescriber). DSP04 is field 4 of DSP.
 """
 
 from __future__ import annotations

@@ -4,6 +4,8 @@ A check produces a ``Finding``. The ``ErrorCollector`` applies the configured se
 ``checks.csv``, and keeps the result as a ``Fault``. The severity ``file`` rejects the whole file, ``error`` one record,
 and ``warning`` nothing.
 
+ASAP is the standard file format in which pharmacies report dispensations. PHA is its pharmacy segment.
+
 Rule numbers refer to docs/rules.md.
 """
 

@@ -6,6 +6,8 @@ A file consists of segments, such as TH (header), PHA (pharmacy) and DSP (dispen
 A DEA (Drug Enforcement Administration) number or an NPI (National Provider Identifier) identifies a prescriber or a pharmacy.
 An NCPDP (National Council for Prescription Drug Programs) number identifies a pharmacy.
 
+ASAP is the standard file format in which pharmacies report dispensations.
+
 Rule numbers refer to docs/rules.md.
 """
 
@@ -22,6 +24,7 @@ from typing import Literal, NamedTuple, TypeVar
 from messages.asap.validation_errors import Fault, pharmacy_label
 from messages.values.identifiers import FIRST_YEAR, is_digits
 
+# A record reports a new dispensation, corrects an earlier one, or withdraws it.
 Status = Literal["new", "revise", "void"]
 V = TypeVar("V")
 

@@ -54,6 +54,7 @@ def _describe_json_error(raw: bytes) -> str:
         line = error.doc.count("\n", 0, offset) + 1
         column = offset - error.doc.rfind("\n", 0, offset)
         return f"{cause} at line {line}, column {column}" if error.doc.strip() else "it is empty"
+    # The standard library accepts the body, so it was rejected by pydantic's JSON parser, which is stricter in these ways.
     return "it is nested too deeply, or contains an invalid number or \\u escape"
 
 

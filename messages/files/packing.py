@@ -1,4 +1,7 @@
-"""Compress a pharmacy's file for sending. The CLI and the SFTP server share this, so both derive the same message ID."""
+"""Compress a pharmacy's file for sending. The CLI and the SFTP server share this, so both derive the same message ID.
+
+ASAP is the standard file format in which pharmacies report dispensations.
+"""
 
 from __future__ import annotations
 

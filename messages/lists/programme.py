@@ -9,6 +9,8 @@ from typing import Literal
 
 from messages.history_report import Shown
 
+# These are the steps that a role can require of an applicant. "agency_list" is being on an agency's staff list, and
+# "authorisation" is the program manager's authorization.
 Step = Literal["documents", "supervisor", "agency_list", "authorisation", "training"]
 
 

@@ -1,4 +1,7 @@
-"""Provide a valid sample body for each message type, for the documentation, the tests and the API guide."""
+"""Provide a valid sample body for each message type, for the documentation, the tests and the API guide.
+
+ASAP is the standard file format in which pharmacies report dispensations.
+"""
 
 from __future__ import annotations
 

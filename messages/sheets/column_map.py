@@ -94,6 +94,8 @@ def parse_column_map(document: Mapping[str, Any], sheet: Sheet) -> ColumnMap:
         raise Invalid(f"{unknown[0]} is not a known key. The valid keys are {', '.join(_KEYS)}.")
     values: dict[str, dict[str, str]] = {}
     for (*column_path, word), our_value in _walk_strings(document, "values"):
+        # Without a column path, the entry is directly under [values], so ``word`` stands where a column belongs. It is resolved
+        # first, so that an unknown column is reported ahead of the missing table.
         column = _resolve_column(column_path or [word], sheet, "values")
         values.setdefault(column, {})[word.strip().casefold()] = our_value
         if not column_path:

@@ -6,6 +6,8 @@ A ``FieldFault`` with the code ``understood`` is a warning that a cell was impor
 Council for Prescription Drug Programs) number identifies a pharmacy, and a CSP number is a practitioner's state controlled
 substance registration.
 
+ASAP is the standard file format in which pharmacies report dispensations.
+
 Rule numbers refer to docs/rules.md.
 """
 

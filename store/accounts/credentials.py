@@ -22,6 +22,7 @@ from store.contract import Row, Transaction, Value, format_db_timestamp
 from store.fields import build_from_row, full_name
 from store.paging import PageKey, SortColumn, paged
 
+# These are the state's controlled substance registration, the federal DEA registration, and the professional license.
 Kind = Literal["csp", "dea", "license"]
 _BY_CREDENTIAL: PageKey = MappingProxyType(
     {"after_no": SortColumn("no", starts_after=0), "after_account": SortColumn("account_id", starts_after="")}

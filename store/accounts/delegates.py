@@ -22,6 +22,7 @@ class SupervisorLink:
     """A supervisor whom a delegate named, and the state of the link."""
 
     supervisor_id: str
+    # A link is "asked" until the supervisor decides on it.
     state: Literal["asked", "approved", "refused", "ended"]
     is_supervisor_active: bool
     email: str

@@ -1,6 +1,8 @@
 """Store the emailed links that reset a password (rule 36 in docs/rules.md) or confirm a new address (rule 22).
 
 Only the hash of a link's secret is stored (rule 38).
+
+A name such as "resets.asked_since" refers to an SQL statement in ``store/sql/resets.sql``.
 """
 
 from __future__ import annotations
@@ -22,6 +24,7 @@ class SentLink:
     account_id: str
     """It is empty if a password reset was requested for an address that has no account."""
     secret_hash: str
+    # An "open" link is unused. It is "replaced" by a newer link, or when the password or address changes.
     state: Literal["open", "used", "replaced"]
     expires_at: datetime
     new_email: str = ""

@@ -4,6 +4,8 @@ An account can be suspended for several causes at once: by an administrator, or 
 is the state's controlled substance registration). When a user reports a change that may end their eligibility for an
 account, an administrator must check it.
 
+A name such as "standing.begin" refers to an SQL statement in ``store/sql/standing.sql``.
+
 Rule numbers refer to docs/rules.md.
 """
 
@@ -108,7 +110,10 @@ async def report_eligibility(tx: Transaction, account_id: str, reason: str, now:
 async def decide_eligibility(
     tx: Transaction, account_id: str, state: Literal["kept", "closed"], *, by: str, now: datetime
 ) -> bool:
-    """Store that an administrator checked the change. Return False if there is nothing to check."""
+    """Store that an administrator checked the change. Return False if there is nothing to check.
+
+    ``state`` says what happened to the account: it was ``kept``, or it was ``closed`` (revoked or deactivated).
+    """
     changed = await tx.run(
         "standing.decide_eligibility",
         account_id=account_id,

@@ -2,6 +2,9 @@
 
 A rejected record leaves an open error until the pharmacy corrects it. If there is nothing to correct, one of the pharmacy's
 contacts can dismiss the error instead.
+
+``seq`` is a message's sequence number in the inbox. A name such as "submissions.insert_closing" refers to an SQL statement in
+``store/sql/submissions.sql``.
 """
 
 from __future__ import annotations

@@ -8,6 +8,8 @@ record and then the void, so the record stays void.
 An ``identity`` is the record's key, as a mapping from column name to value. ``by_seq`` is the message that is recorded as
 having superseded a version.
 
+A name such as "dispensations.log" refers to an SQL statement in ``store/sql/dispensations.sql``.
+
 Rule numbers refer to docs/rules.md.
 """
 
@@ -22,6 +24,7 @@ from store.contract import Row, Transaction, Value, format_db_timestamp
 from store.dispensing.extracts import is_imported
 from store.dispensing.order import MessageOrder, MessageStamp
 
+# A record reports a new dispensation, corrects an earlier one, or withdraws it.
 Status = Literal["new", "revise", "void"]
 _AFTER_ALL_ROWS: Final = 1 << 62  # Greater than every row number.
 

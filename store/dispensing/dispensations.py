@@ -256,7 +256,11 @@ async def store_imported(
 def _classify_imported_row(
     content: Content, stored: _StoredRecord, this_message: MessageStamp
 ) -> Literal["none", "confirms", "replaces", "repeats_void", "changes_state"]:
-    """Return what a row of an extract does to the stored record with its key."""
+    """Return what a row of an extract does to the stored record with its key.
+
+    It has no effect (``none``), repeats an active record (``confirms``), changes its content (``replaces``), voids a record
+    that is already void (``repeats_void``), or voids or reactivates the record (``changes_state``).
+    """
     if not stored.is_imported or stored.last_message > this_message:
         return "none"
     is_active = content.state == "active"

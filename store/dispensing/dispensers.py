@@ -28,6 +28,7 @@ from store.paging import SortColumn, paged
 Kind = Literal["pharmacy", "practitioner", "veterinarian"]
 Period = tuple[date, date]
 """The first and the last day of a period."""
+# These are: none, a hospital or long-term care pharmacy, an opioid treatment program, and another licensed facility.
 Facility = Literal["", "institutional", "treatment_programme", "licensed_facility"]
 _NO_END_DATE: Final = "9999-12-31"
 _TEMPORARILY_CLOSED: Final = "temporarily_closed"

@@ -2,6 +2,8 @@
 
 A publisher is a RabbitMQ user that sends dispensation data, and ``name`` is its user name. A dispenser is usually a
 pharmacy, and its submitters are the users that may report for it.
+
+A name such as "dispensers.forget_submitters" refers to an SQL statement in ``store/sql/dispensers.sql``.
 """
 
 from __future__ import annotations

@@ -9,6 +9,8 @@ patients from the records as they were sent, so storing a record costs nothing e
 An NPI is a National Provider Identifier, and an NCPDP number is a pharmacy's ID from the National Council for Prescription
 Drug Programs. ASAP is the file format in which pharmacies report.
 
+``seq`` is a message's sequence number in the inbox.
+
 Rule numbers refer to docs/rules.md.
 """
 

@@ -8,6 +8,8 @@ Many patients share a row, because one row for each would make storing a file mu
 to patients, and is stored under its greatest sound. A message's last row has a fixed, maximal sound instead. As long as
 that row exists, the message counts as awaiting projection.
 
+A name such as "unread.add" refers to an SQL statement in ``store/sql/unread.sql``.
+
 Rule numbers refer to docs/rules.md.
 """
 

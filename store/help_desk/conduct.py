@@ -17,6 +17,7 @@ from store.fields import build_from_row, collect_parameters, read_one, run_with_
 from store.paging import PageKey, SortColumn, paged
 
 State = Literal["open", "referred", "closed"]
+# These are the steps taken on a case: it was referred, a note was added, or its outcome was recorded.
 Act = Literal["referred", "noted", "outcome_recorded"]
 
 

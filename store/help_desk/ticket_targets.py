@@ -20,6 +20,7 @@ from store.fields import build_from_row, collect_parameters
 from store.help_desk.tickets import Act, Ticket
 from store.paging import PageKey, SortColumn, paged
 
+# A ticket has a time limit for its first response, and one for its resolution.
 TargetName = Literal["response", "resolution"]
 
 

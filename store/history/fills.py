@@ -10,6 +10,8 @@ are called unread, and must be searched in other ways:
 A late message is one that stored its records after the projection had passed its number. It counts as unread too.
 
 An NPI is a National Provider Identifier. A month is a number such as 202612.
+
+A name such as "stream.page_end" refers to an SQL statement in ``store/sql/stream.sql``.
 """
 
 from __future__ import annotations

@@ -1,6 +1,8 @@
 """Find the stored patient reports that each encryption key protects (rule 112 in docs/rules.md).
 
 An encrypted ``ReportCopy`` of every report is kept as it was sent.
+
+A name such as "key_uses.reports" refers to an SQL statement in ``store/sql/key_uses.sql``.
 """
 
 from __future__ import annotations

@@ -3,6 +3,8 @@
 A request searches for a patient, and may first be answered with a list of candidates to choose from. Fills are "released"
 when a reply contains them. An investigator's request waits for an administrator's approval, and the investigator then
 collects the report. ``seq`` is the sequence number of the message being handled.
+
+A name such as "history.insert" refers to an SQL statement in ``store/sql/history.sql``.
 """
 
 from __future__ import annotations

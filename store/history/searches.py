@@ -18,6 +18,7 @@ from messages.history import Criteria
 from store.contract import Row, Transaction, parse_timestamp
 from store.fields import collect_parameters, run_with_attribute_parameters
 
+# Someone audited one user's searches, audited the searches about one patient, or reopened an earlier reply.
 AuditAct = Literal["user_audit", "patient_audit", "reopened"]
 
 

@@ -4,6 +4,8 @@ A patient key is a hexadecimal hash of the name, birth date and sex. The project
 by month and patient key. Each page can be read in a transaction of its own.
 
 An NPI is a National Provider Identifier.
+
+A name such as "measures.page_end" refers to an SQL statement in ``store/sql/measures.sql``.
 """
 
 from __future__ import annotations

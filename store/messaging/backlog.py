@@ -6,6 +6,8 @@ numbers. Bodies are stored in compressed chunks (the column ``part``).
 
 An ``Envelope`` is a message's raw body with its AMQP properties. Its ``key`` is the sender and the message ID, and its
 ``digest`` is a hash of its content.
+
+A name such as "receipts.place" refers to an SQL statement in ``store/sql/receipts.sql``.
 """
 
 from __future__ import annotations

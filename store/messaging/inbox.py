@@ -16,6 +16,7 @@ from typing import Literal, NamedTuple
 from messages.envelope import Envelope, Key
 from store.contract import Transaction, format_db_timestamp
 
+# A "waiting" message is deferred. A "dead" one failed permanently, and a "discarded" one was then given up by an operator.
 State = Literal["done", "refused", "waiting", "dead", "discarded"]
 
 

@@ -13,6 +13,8 @@ States of an outgoing message:
 
 A relay is the process that sends these messages. An answer is a reply to a sender. A message's ``facts`` are its payload: for
 an email, the template variables. The column ``no`` is the row number in the outbox.
+
+A name such as "withheld.one" refers to an SQL statement in ``store/sql/withheld.sql``.
 """
 
 from __future__ import annotations
@@ -30,6 +32,7 @@ from store.contract import Row, Transaction, Value, format_db_timestamp
 from store.fields import build_from_row
 from store.operations.audit import Operator, record_operator_action
 
+# An outgoing message is an email, a published event, or the reply to a sender.
 Channel = Literal["mail", "event", "answer"]
 State = Literal["due", "sent", "refused", "unknown", "held", "discarded"]
 RELEASABLE = frozenset({"held", "unknown", "refused"})

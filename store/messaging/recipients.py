@@ -8,6 +8,8 @@ An email's ``name`` is its type of notification, and ``no`` is its row number in
 
 To lease an email is to reserve it for a relay, the process that sends it, which ``leased_by`` names. A ``SendingOutcome``
 is the new state of a leased email.
+
+A name such as "outbox.sent_lately" refers to an SQL statement in ``store/sql/outbox.sql``.
 """
 
 from __future__ import annotations

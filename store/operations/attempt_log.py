@@ -14,6 +14,8 @@ from typing import Literal
 from messages.envelope import Key
 from store.contract import Transaction, format_db_timestamp
 
+# "begun" has no outcome yet, and "redelivered" stands for an earlier delivery that left none. "failed" will be retried, and
+# "waiting" was deferred until something else happens.
 LoggedOutcome = Literal["begun", "redelivered", "failed", "waiting"]
 
 

@@ -3,6 +3,8 @@
 Every received message has a row in the inbox. One that waits for a retry or a prerequisite is also deferred, and one
 that has failed permanently also has a dead letter. The backlog holds messages that are not processed yet, and the
 outbox holds outgoing emails, events and replies. A sweep is a scheduled job.
+
+A name such as "clocks.believed_runs" refers to an SQL statement in ``store/sql/clocks.sql``.
 """
 
 from __future__ import annotations

@@ -3,6 +3,8 @@
 All other tables keep their rows. ``tests/house/test_nothing_kept_is_deleted.py`` checks this for every statement.
 
 Each function handles at most ``page`` rows from before the time ``before``. Call it until it returns 0.
+
+``seq`` is a message's sequence number in the inbox.
 """
 
 from __future__ import annotations

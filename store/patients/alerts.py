@@ -8,6 +8,8 @@ calculated. An alert is raised on the day of the crossing, and noticed on the da
 A patient key is a hash of the patient's identifying details. If two people share a key, ``part`` is the suffix that says
 which of them is meant.
 
+``seq`` is a message's sequence number in the inbox.
+
 Rule numbers refer to docs/rules.md.
 """
 

@@ -2,6 +2,8 @@
 
 A blocking key (a "clue" in the schema) is a keyed hash of a value such as an ID number or a phone number. Patients who
 share one are compared with each other. A patient key is a hash of the patient's name, birth date and sex.
+
+A name such as "clues.records" refers to an SQL statement in ``store/sql/clues.sql``.
 """
 
 from __future__ import annotations

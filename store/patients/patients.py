@@ -6,6 +6,8 @@ change that in two ways:
 * A merge makes one key an alias of another patient, for example after a change of name.
 * A split ("told apart" in the schema) says that two people share a key. Each one's ID is the key plus a suffix, ``part``.
 
+A name such as "sharing.named" refers to an SQL statement in ``store/sql/sharing.sql``.
+
 Rule numbers refer to docs/rules.md.
 """
 

@@ -4,6 +4,8 @@ Both are called proposals. A match says that two patients may be one person. A m
 show two people. A patient ID is a patient key (a hash of the name, birth date and sex), followed by a suffix if the key was
 split between two people. After a merge, a patient has several keys, and old proposals still name the earlier IDs.
 
+``seq`` is a message's sequence number in the inbox.
+
 Rule numbers refer to docs/rules.md.
 """
 
@@ -23,6 +25,7 @@ from store.patients import patients
 from store.patients.patients import Decision
 from store.reviews.spans import Span
 
+# "declined" means that an administrator rejected the proposal, and "told_apart" that a mix-up's records were separated.
 State = Literal["open", "merged", "declined", "told_apart", "ended"]
 _KEY_DIGITS: Final = 32
 """The length of a patient key. The IDs of people who were split begin with the same key."""

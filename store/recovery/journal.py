@@ -2,6 +2,8 @@
 
 The journal is a RabbitMQ stream from which a restored backup is brought up to date. A change record (a note) holds the
 rows that were changed since the previous record. A box is an encrypted record.
+
+A name such as "age.has_table" refers to an SQL statement in ``store/sql/age.sql``.
 """
 
 from __future__ import annotations

@@ -13,6 +13,8 @@ ended.
 
 A message may take effect long after it was received, because it was deferred or replayed. Such a message is called late.
 Its number is stored, and it is read when it has an outcome.
+
+A name such as "stream.progress" refers to an SQL statement in ``store/sql/stream.sql``.
 """
 
 from __future__ import annotations

@@ -8,6 +8,8 @@ When a patient's records change, the patient is marked for a recount, which reca
 Days are text (YYYY-MM-DD), and months are numbers such as 202612.
 
 An NPI is a National Provider Identifier.
+
+A name such as "lists.reviews_due" refers to an SQL statement in ``store/sql/lists.sql``.
 """
 
 from __future__ import annotations

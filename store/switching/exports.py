@@ -1,4 +1,7 @@
-"""Read whole tables for ``pmp export``. Each page can have a transaction of its own, so none lasts for hours."""
+"""Read whole tables for ``pmp export``. Each page can have a transaction of its own, so none lasts for hours.
+
+``seq`` is a message's sequence number in the inbox.
+"""
 
 from __future__ import annotations
 

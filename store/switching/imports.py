@@ -5,6 +5,8 @@ substance practitioner. ``seq`` is the sequence number of the message that conta
 
 An NDC is a National Drug Code. ASAP is the file format in which pharmacies report.
 
+A name such as "dispensations.said" refers to an SQL statement in ``store/sql/dispensations.sql``.
+
 Rule numbers refer to docs/rules.md.
 """
 

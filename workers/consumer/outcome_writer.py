@@ -354,6 +354,7 @@ class OutcomeWriter:
                 channel="answer",
                 name=ANSWER_KIND,
                 destination=envelope.reply_to,
+                # The payload is already serialized, so it goes in ``facts_json`` instead.
                 facts={},
                 seq=seq,
                 correlation_id=envelope.own_id or None,  # This is the message id as the sender wrote it.

@@ -2,6 +2,8 @@
 
 A source *claims* its messages by entering them in the inbox, the table that detects duplicates. It removes its own rows in the
 same transaction, so a message is never in both places or in neither.
+
+``seq`` is a message's sequence number in the inbox.
 """
 
 from __future__ import annotations

@@ -7,6 +7,8 @@ header and draws a sample of the rows before anything is sent.
 ``build_layout`` returns the table under the vendor's column names, and our columns in the same order. In an opened ``Table``,
 ``absent`` names the expected columns that the file lacks, and ``unknown`` names its other columns. A ``FieldFault`` is a
 validation error or a warning about one cell.
+
+ASAP is the standard file format in which pharmacies report dispensations.
 """
 
 from __future__ import annotations

@@ -7,6 +7,8 @@ such as ``R09``, and may have cases such as ``R09.hyphens``. A cell with a warni
 A ``Record`` keeps each segment as a list of fields, in which index 0 is the segment's name: ``pat`` (patient), ``dsp``
 (dispensing), ``pre`` (prescriber) and ``air`` (additional information). ``cdi`` has one segment for each ingredient of a
 compound, and is empty for any other drug. ``pharmacy`` is an index into the batch's pharmacies.
+
+ASAP segments include PRE (prescriber), CDI (compound ingredient) and AIR (additional information).
 """
 
 from __future__ import annotations

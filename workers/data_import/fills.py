@@ -7,6 +7,8 @@ exported at one time. That time decides which of two versions of a fill wins.
 In an opened ``Table``, ``absent`` names the expected columns that the file lacks, and ``unknown`` names its other columns.
 ``REFUSAL_COLUMNS`` are those that an import adds to its file of refused rows. A row ``is_whole`` unless it is cut off or has the
 wrong number of cells.
+
+``seq`` is a message's sequence number in the inbox. TH is the ASAP transaction header segment. TH05 is field 5 of TH.
 """
 
 from __future__ import annotations

@@ -7,6 +7,8 @@ contains no patient data, and its memory is bounded.
 In a ``ReadBatch``, ``origins`` has the source row of each row that is sent, ``refused`` and ``faults`` have the rows that
 failed validation here, and ``empty`` counts the empty cells of each column. A pharmacy is identified by its DEA number, its
 National Provider Identifier (NPI), or its number from the National Council for Prescription Drug Programs (NCPDP).
+
+ASAP is the standard file format in which pharmacies report dispensations.
 """
 
 from __future__ import annotations
@@ -134,6 +136,8 @@ class Profile:
 
     def add(self, batch: ReadBatch, result: ImportedRows | None = None) -> list[_RowFault]:
         """Count a batch, with the workers' result if it was sent. Return the warnings of the accepted rows."""
+        # ``refused`` has one entry for each row that was not sent. ``faults`` has one for each error, including the errors of
+        # rows that are sent anyway, which are already in ``origins``.
         invalid_lines = {origin.line for origin, _ in (*batch.refused, *batch.faults)}
         conflicts = _find_conflicts(batch, result, invalid_lines)
         refused_lines = invalid_lines | {origin.line for origin, _ in conflicts}

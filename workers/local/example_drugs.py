@@ -1,4 +1,7 @@
-"""Load made-up drugs into a new local development site, so that its first patient report shows something."""
+"""Load made-up drugs into a new local development site, so that its first patient report shows something.
+
+``seq`` is a message's sequence number in the inbox.
+"""
 
 from __future__ import annotations
 

@@ -4,6 +4,8 @@ This gives every portal page something to show. A fill is one dispensed prescrip
 
 A prescriber is identified by a DEA number and a National Provider Identifier (NPI), and a drug by its National Drug Code (NDC).
 ASAP is the pharmacy industry's format for dispensation records.
+
+``seq`` is a message's sequence number in the inbox.
 """
 
 from __future__ import annotations

@@ -215,11 +215,13 @@ async def find_audit_key_problem(tx: Transaction, settings: Settings) -> str | N
 
     The trail consists of several hash chains, and a chain's head is its newest entry.
     """
-    keys = settings.keys_of_audit().by_id
+    keys = settings.keys_of_audit().by_id  # This always has the empty ID, even if the first key is not set.
+    # These are the keys that the next entry may need. A key has no heads while its chains are still empty.
     for key_id, chain_heads in (await audit.keys_in_use(tx)).items():
         if key_id not in keys:
             return f"The audit trail uses the key {key_id}, which is not in {AUDIT_SETTING}."
-        # An earlier release may have gone on with another value. That is a fault of the past, and no reason to stop.
+        # An earlier release may have kept appending entries with a wrong value for this key, so that only the newest or only
+        # the first entries verify. Either is enough to accept the key.
         head_results = [await audit.verifies_any_row(tx, keys[key_id], head, rows=1) for head in chain_heads]
         if not chain_heads or any(head_results) or await _verifies_trail(tx, key_id, keys[key_id]):
             continue

@@ -16,6 +16,7 @@ _CHARACTER_PIXELS: Final = 8
 """No common font needs more pixels for a character."""
 _GAP_PIXELS: Final = 3
 
+# These are the values of SVG's ``text-anchor``: the part of a label that lies at its position.
 Anchor = Literal["start", "middle", "end"]
 
 

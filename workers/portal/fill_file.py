@@ -6,6 +6,8 @@ for each record, and the trailers TP and TT with segment counts. A field is name
 record's status (new, revision or void), DSP07 the type of product ID, and DSP08 the product ID, here a National Drug
 Code (NDC).
 
+IS is the ASAP information source segment. IS01 is field 1 of IS.
+
 Rule numbers refer to docs/rules.md.
 """
 

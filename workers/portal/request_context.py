@@ -6,6 +6,8 @@ tokens and keys are derived from two cookie secrets: one for the session, and on
 sessions.
 
 A secret's ``lock`` and ``unlock`` encrypt and decrypt a text, and ``derive`` computes a key for one purpose.
+
+The ``code`` of a rejection is the back end's name for its cause.
 """
 
 from __future__ import annotations

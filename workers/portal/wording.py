@@ -1,5 +1,7 @@
 """Format dates, sizes, validation errors and the back end's rejections for display.
 
+The ``code`` of a rejection is the back end's name for its cause.
+
 Rule numbers refer to docs/rules.md.
 """
 

@@ -17,6 +17,7 @@ from messages.files.documents import parse_toml
 if TYPE_CHECKING:
     from pydantic_core import ErrorDetails
 
+# This says where the value of a setting came from.
 Origin = Literal["environment", "file", "default"]
 
 PREFIX = "PMP_"

@@ -48,6 +48,7 @@ class State(NamedTuple):
     is_ready: bool
 
 
+# "new_work" passes on the signal that a commit left work for the other components.
 Report = State | metrics.Commit | Misconfigured | Literal["new_work"]
 
 

@@ -346,7 +346,8 @@ def _schemas(*, plain_secrets: bool) -> Document:
     models = _collect_models()
     _, combined = models_json_schema([(model, "validation") for model in models], ref_template=_REFERENCE)
     schemas: dict[str, Any] = combined["$defs"]
-    # These two are plain dictionaries in Python, because released clients index them.
+    # A submitted file's status report and a rejected record's validation errors are plain dictionaries in Python, because
+    # released clients index them. Their schemas come from the models of these names in ``messages.results``.
     schemas["Submission"]["properties"]["report"] = _reference("SubmissionReport")
     schemas["OpenError"]["properties"]["faults"]["items"] = _reference("ReportedFault")
     for schema_name, schema in schemas.items():

@@ -6,6 +6,8 @@ length) are shown. To rehearse is to replay in a transaction that is rolled back
 
 ``apply_operator_action`` changes the selected rows and prints the result. Its ``words`` are the participle for the changed rows
 and the JSON key for the skipped ones, and ``extra`` provides each row's additional arguments.
+
+``seq`` is a message's sequence number in the inbox.
 """
 
 from __future__ import annotations

@@ -7,6 +7,8 @@ An email is "claimed" when a relay has taken it, and "handed_over" while the mai
 is for replies. ``choice_to_filter`` turns "any" into the empty string, which matches everything.
 
 In an option's ``Parameter``, ``negative=""`` keeps cyclopts from adding a negated form such as ``--no-NAME``.
+
+``seq`` is a message's sequence number in the inbox.
 """
 
 from __future__ import annotations

@@ -7,6 +7,8 @@ void of an earlier transaction. Other commands also use this module to print the
 A pharmacy is identified by its DEA number, its National Provider Identifier (NPI), or its number from the National Council for
 Prescription Drug Programs (NCPDP). ``transaction_control`` is the sender's own number for a file, and ``open_errors`` counts
 its records that still need correction.
+
+``seq`` is a message's sequence number in the inbox.
 """
 
 from __future__ import annotations

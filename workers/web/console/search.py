@@ -5,6 +5,8 @@ templates require. The filter ``before`` is the paging cursor.
 
 ``context.site`` is the state that all console pages share, including the program's rules (``programme.policy``).
 ``context.page`` renders a template with its keywords as variables.
+
+``seq`` is a message's sequence number in the inbox.
 """
 
 from __future__ import annotations

@@ -1,4 +1,7 @@
-"""Let administrators publish the terms of use."""
+"""Let administrators publish the terms of use.
+
+The ``errors`` of a form or field map the back end's rejection codes to the texts that the user sees.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""Serve the public pages about the service, the session keep-alive and the health check."""
+"""Serve the public pages about the service, the session keep-alive and the health check.
+
+The ``code`` of a rejection is the back end's name for its cause.
+"""
 
 from __future__ import annotations
 

@@ -2,6 +2,8 @@
 
 ``form.send`` returns the back end's reply if the form was posted and took effect, and otherwise None.
 ``context.visitor`` is the signed-in user or None, and a user's ``rights`` are permissions.
+
+The ``errors`` of a form or field map the back end's rejection codes to the texts that the user sees.
 """
 
 from __future__ import annotations

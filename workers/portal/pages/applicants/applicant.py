@@ -6,6 +6,8 @@ requirements that are still unmet. The *programme* holds the monitoring program'
 ``form.send`` returns the back end's reply if the form was posted and took effect, and otherwise None. ``parts`` has the
 registration's questions and documents, which the administrators' pages share. The second argument of ``@page`` says who may
 open the page.
+
+The ``errors`` of a form or field map the back end's rejection codes to the texts that the user sees.
 """
 
 from __future__ import annotations

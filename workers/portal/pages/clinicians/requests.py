@@ -5,6 +5,8 @@ investigator *collects* a report after an administrator has approved the request
 a reason. ``user.history`` is the user's type of access, such as "treating" or "investigator".
 
 ``form.send`` returns the back end's reply if the form was posted and took effect, and otherwise None.
+
+The ``errors`` of a form or field map the back end's rejection codes to the texts that the user sees.
 """
 
 from __future__ import annotations

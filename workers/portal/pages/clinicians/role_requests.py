@@ -7,6 +7,8 @@ requirements, such as a supervisor's approval. A request's ``needs`` are the req
 ``form.send`` returns the back end's reply if the form was posted and took effect, and otherwise None. ``parts`` has the
 registration's questions and documents. A DEA number is a Drug Enforcement Administration registration, and an NPI is a
 National Provider Identifier. A CSP number is a state controlled substance registration.
+
+The ``errors`` of a form or field map the back end's rejection codes to the texts that the user sees.
 """
 
 from __future__ import annotations

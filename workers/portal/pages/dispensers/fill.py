@@ -10,6 +10,8 @@ No page reads more of a stored fill than its key. Answers reach the next form by
 Each form posts its name in the hidden input ``_form``, and the main form has the default name "form".
 
 The second argument of ``@page`` says who may open the page.
+
+PAT is the ASAP patient segment. PAT23 is field 23 of PAT.
 """
 
 from __future__ import annotations

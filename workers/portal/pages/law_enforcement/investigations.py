@@ -7,6 +7,8 @@ each request.
 ``period.from_on`` is nested in the message.
 
 The second argument of ``@page`` is the permission that the page requires.
+
+The ``errors`` of a form or field map the back end's rejection codes to the texts that the user sees.
 """
 
 from __future__ import annotations
