@@ -54,7 +54,7 @@ async def test_a_report_stays_open_for_its_session_and_is_unreadable_on_the_disk
     doctor = await treats_maria(portal)
     browser = await searched(portal, doctor)
     address, report = browser.response.url, browser.text
-    await browser.follow("Post a patient alert")
+    await browser.follow("Report a concern about a patient")
     assert (await browser.follow("Back to the report")).text == (await browser.open(address)).text == report
     assert (requests_stored(portal), browser.response.headers["cache-control"]) == (1, "no-store")
     assert kept_files(portal)
@@ -144,7 +144,7 @@ async def test_a_ticket_keeps_its_text_when_another_tab_signs_out(portal):
 @pytest.mark.parametrize("cause", ["sign-out", "time-out", "colleague"])
 async def test_an_alert_that_was_not_sent_waits_for_its_author_alone(portal, cause):
     doctor = await treats_maria(portal)
-    browser = await (await searched(portal, doctor)).follow("Post a patient alert")
+    browser = await (await searched(portal, doctor)).follow("Report a concern about a patient")
     address = browser.path
     if cause == "time-out":
         portal.clock.later(minutes=16)
@@ -152,7 +152,7 @@ async def test_an_alert_that_was_not_sent_waits_for_its_author_alone(portal, cau
         other_tab = await sign_out(browser)
     if cause == "colleague":
         await sign_in(other_tab, await portal.person())
-    assert "not submitted" in (await browser.press("Post alert", ALERT)).text
+    assert "not submitted" in (await browser.press("Submit concern", ALERT)).text
     assert "early refills" not in browser.response.text
     if cause == "colleague":
         await sign_out(browser)
@@ -160,7 +160,7 @@ async def test_an_alert_that_was_not_sent_waits_for_its_author_alone(portal, cau
     await sign_in(browser, doctor)
     assert "not submitted" in browser.errors[0]
     assert "patient.alert_posted" not in portal.broker.kinds
-    assert "early refills" in (await browser.press("Post alert")).text
+    assert "early refills" in (await browser.press("Submit concern")).text
 
 
 async def test_new_terms_do_not_destroy_a_search(portal):

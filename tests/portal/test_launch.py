@@ -276,7 +276,7 @@ async def test_a_chart_that_lacks_something_is_not_searched(clinic):
         (patient("Aspen", born_on="1950"), None, "date of birth"),
         (patient("Aspen", born_on="1950-01"), None, "date of birth"),
         (patient("Aspen", born_on="2999-01-01"), None, "date of birth"),
-        (patient(), None, "first and last name"),
+        (patient(), None, "first or last name"),
         (None, practitioner(), "does not include an NPI"),
         (patient("Aspen") | {"id": "another"}, None, "not the one"),
         (patient("Aspen") | {"resourceType": "RelatedPerson"}, None, "not the one"),
@@ -291,7 +291,7 @@ async def test_no_report_follows_from_a_wrong_answer_of_the_ehr(clinic, monkeypa
         for what, changed, why in [
             ("error", "invalid_scope", "returned invalid_scope"),
             ("error", "call 555-0100", "did not authorize your sign-in"),
-            ("signing_key", key("another"), "No published key"),
+            ("signing_key", key("another"), "not signed with RS256"),
             ("claims", {"aud": "another"}, "Check aud"),
             ("claims", {"aud": "another", "azp": "pmp"}, "Check aud"),
             ("claims", {"iss": ehr.url}, "Check iss"),
@@ -305,7 +305,7 @@ async def test_no_report_follows_from_a_wrong_answer_of_the_ehr(clinic, monkeypa
             ("claims", {"fhirUser": "Patient/p1"}, "fhirUser"),
             ("tokens", {"patient": None}, "no usable patient"),
             ("tokens", {"patient": "../Practitioner/u1"}, "no usable patient"),
-            ("tokens", {"id_token": "no token"}, "No published key"),
+            ("tokens", {"id_token": "no token"}, "not signed with RS256"),
             ("answers", {"/token": Response(status_code=401)}, "status 401"),
             ("answers", {"/token": RedirectResponse(f"{stranger.url}/token")}, "status 307"),
             ("answers", {"/keys": Response("<html>")}, "no usable JSON"),
@@ -318,7 +318,7 @@ async def test_no_report_follows_from_a_wrong_answer_of_the_ehr(clinic, monkeypa
         ehr.behave()
         clinic.assert_nothing_searched(await page.open(f"/launch?iss={stranger.fhir_url}&launch=1"), "not been set up")
         assert stranger.paths == []
-    clinic.assert_nothing_searched(await page.open(f"/launch?iss={ehr.fhir_url}"), "did not identify the patient")
+    clinic.assert_nothing_searched(await page.open(f"/launch?iss={ehr.fhir_url}"), "did not specify which patient")
     callback = await clinic.callback(page)
     clinic.assert_nothing_searched(await page.open(f"{callback}0"), "different browser")
     assert "different browser" in (await page.open(callback.replace("/back/mercy", "/back/other"))).text

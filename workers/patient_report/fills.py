@@ -187,7 +187,7 @@ def remarks(fill: Fill, report: HistoryReport) -> Iterator[str]:
     if fill.sold_on and fill.sold_on != fill.filled_on:
         yield f"sold {format_long_date(fill.sold_on, today)}"
     if fill.starts_on not in (fill.filled_on, fill.sold_on):
-        yield f"supply counted from {format_long_date(fill.starts_on, today)}"
+        yield f"supply assumed to start on {format_long_date(fill.starts_on, today)}"
     if fill.filled_on < report.period.from_on:
         yield "filled before the report period"
     yield from _describe_flags(fill, report)

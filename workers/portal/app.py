@@ -59,7 +59,7 @@ _ERROR_TEXTS: Final = {
         "Page not found",
         "Please check the web address. If you copied it from an email, make sure you copied the entire link.",
     ),
-    413: ("Your form is too long", "Please go back, shorten the text and submit the form again."),
+    413: ("Your entry is too long", "Please go back, shorten the text and submit the form again."),
     429: (
         "Too many requests",
         "Too many forms have been submitted from your network. Your entries have been kept on this page. Please try "

@@ -21,7 +21,9 @@ from workers.portal.fields import Field, Group, Mistake
 from workers.portal.request_context import RequestContext
 from workers.portal.sending import Refused
 
-NOT_SENT = "Your form was not submitted because your session ended or changed. Please review it and submit it again."
+NOT_SENT = (
+    "Your form was not submitted because your session is no longer valid. Please review the form and submit it again."
+)
 
 
 class Form:

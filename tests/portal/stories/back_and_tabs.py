@@ -25,7 +25,7 @@ async def test_back_reload_and_other_tabs_lose_nothing_and_leave_nothing(site):
     report = await page.context.new_page()
     await report.goto(page.url)
 
-    await press(page, "Post a patient alert")
+    await press(page, "Report a concern about a patient")
     await observed.fill("Asked for early refills.")
     await page.go_back()
     await expect(heading).to_contain_text(last_name)
@@ -36,7 +36,7 @@ async def test_back_reload_and_other_tabs_lose_nothing_and_leave_nothing(site):
     await other.goto("/search")
     await press(other, "Sign out")
     await expect(report.get_by_role("heading", level=1)).to_have_text("Sign in")
-    await press(page, "Post alert")
+    await press(page, "Submit concern")
     await fill(page, {"Email address": doctor.email, "Password": doctor.password})
     await page.get_by_role("button", name="Show password").click()
     await expect(page.get_by_label("Password")).to_have_attribute("type", "text")

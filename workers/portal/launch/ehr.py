@@ -292,7 +292,7 @@ async def _explain_status(response: httpx2.Response, description: str) -> EhrFai
     error_code = None
     with suppress(EhrFailed, httpx2.HTTPError):  # The status is worth reporting even if the body is unreadable.
         error_code = oauth.read_error_code(await _read_body(response, description))
-    text = f"{description} has the HTTP status {response.status_code}."
+    text = f"{description} could not be retrieved: HTTP status {response.status_code}."
     if error_code:
         text += f" The EHR returned {error_code}."
     if error_code in ("invalid_client", "unauthorized_client") or response.status_code == httpx2.codes.UNAUTHORIZED:
@@ -306,4 +306,4 @@ def _verify_signature(id_token: str, key_set: _KeySet) -> jwt.Token:
     for key in key_set.keys:
         with suppress(JoseError, ValueError, TypeError, KeyError):
             return jwt.decode(id_token, RSAKey.import_key(key), registry=registry)
-    raise EhrFailed("No published key has signed the ID token with RS256.")
+    raise EhrFailed("The ID token is not signed with RS256 by any of the EHR's published keys.")

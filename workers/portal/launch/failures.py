@@ -29,10 +29,10 @@ _AGAIN: Final = "Please reopen the report from the patient's chart."
 _ASK_IT: Final = "If the problem continues, contact your IT help desk."
 _NOT_SET_UP: Final = "This EHR has not been set up for PMP access. Please contact your IT help desk."
 _BIRTH_DATE: Final = "The date of birth in the chart is missing, incomplete or invalid. Please correct it in the EHR."
-_NAME: Final = "The chart does not have a searchable first and last name. Please correct the name in the EHR."
+_NAME: Final = "The patient's first or last name is missing or invalid. Please correct the name in the EHR."
 _REASONS: Final = {
     "unknown_ehr": (400, _NOT_SET_UP),
-    "no_launch": (400, f"The EHR did not identify the patient. {_AGAIN} {_ASK_IT}"),
+    "no_launch": (400, f"The EHR did not specify which patient to search for. {_AGAIN} {_ASK_IT}"),
     "wrong_state": (
         400,
         f"This link has expired or was opened in a different browser, or your browser is blocking cookies. {_AGAIN}",
@@ -54,7 +54,7 @@ _REASONS: Final = {
         403,
         "The identifiers in your EHR profile match more than one PMP account. Please contact the program office.",
     ),
-    "not_treating": (403, "Only users who treat patients can open a report from a chart."),
+    "not_treating": (403, "Only users who treat patients can open a PMP report from the EHR."),
     "terms_not_accepted": (
         403,
         f"You have not accepted the current terms of use. Please sign in to the PMP portal and accept them. {_AGAIN}",

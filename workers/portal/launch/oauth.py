@@ -79,7 +79,7 @@ def describe_missing_scopes(granted: object) -> str:
     missing = [scope for scope in SCOPES if not _is_granted(scope, granted_scopes)]
     if not missing:
         return ""
-    return f"The EHR did not grant these scopes: {', '.join(missing)}. Register the app with them, as SMART v1 scopes."
+    return f"The EHR did not grant these scopes: {', '.join(missing)}. Add them to the app's registration as SMART v1 scopes."
 
 
 def _is_granted(scope: str, granted_scopes: list[str]) -> bool:

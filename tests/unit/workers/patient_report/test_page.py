@@ -114,7 +114,7 @@ def test_an_early_refill_makes_the_supply_longer() -> None:
     early = fill(1, 2, **OXYCODONE, starts_on=TODAY + timedelta(days=1), ends_on=TODAY + timedelta(days=30))
     both = report(early, fill(2, 29, **OXYCODONE))
     assert "Active today          Oxycodone 10 mg, 45 MME/day, supply through January 6, 2027\n" in report_summary(both)
-    assert "Supply counted from December\u00a08" in report_page(both)
+    assert "Supply assumed to start on December\u00a08" in report_page(both)
 
 
 def test_rule_93_an_unknown_strength_is_named() -> None:

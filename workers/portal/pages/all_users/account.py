@@ -107,7 +107,7 @@ async def change_address(context: RequestContext) -> Response:
                 "address_unchanged": "This is already your email address.",
             },
         ),
-        Password("current_password", "Current password", errors={"wrong": "The password is incorrect."}),
+        Password("current_password", "Current password", errors={"wrong": "The current password is incorrect."}),
         button="Send link",
     )
     if await form.send(AccountEmailChangeRequested):

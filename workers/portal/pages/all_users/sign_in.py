@@ -38,10 +38,11 @@ EMAIL_FIELD = Text(
     type="email",
     autocomplete="username",
     errors={
+        "missing": "Enter your email address.",
         "too_many_requests": (
             "Too many links have been requested for this email address. Use the link in the most recent email, or "
             "try again in an hour."
-        )
+        ),
     },
 )
 _LOW_RECOVERY_CODES = 3
@@ -53,7 +54,7 @@ async def sign_in(context: RequestContext) -> Response:
     form = Form(
         context,
         EMAIL_FIELD,
-        Password("password", "Password"),
+        Password("password", "Password", errors={"missing": "Enter your password."}),
         button="Sign in",
         errors={
             "wrong": "The email address or password is incorrect.",
@@ -97,7 +98,7 @@ async def enter_code(context: RequestContext) -> Response:
     errors = {
         "missing": "Enter the verification code.",
         "code_wrong": "The code is incorrect or has already been used. Wait for a new code and try again.",
-        "code_unusable": "We cannot accept codes from your app right now. Enter a recovery code.",
+        "code_unusable": "We cannot accept codes from your authenticator app right now. Enter a recovery code.",
     }
     hint = "Enter the 6-digit code from your authenticator app."
     code = Text("code", "Verification code", hint=hint, autocomplete="one-time-code", is_numeric=True, errors=errors)
@@ -188,7 +189,7 @@ async def open_link(context: RequestContext) -> Response:
     form = Form(context, LinkSecret("token"), button="Continue")
     if answer := await form.send(SessionLinkOpened, link_id=context.path["id"], session=context.new_session):
         context.begin_session()
-        advice = "To work as an administrator, sign out and create an account with the Admin role."
+        advice = "To get administrator access, sign out and create an account with the Admin role."
         return context.redirect(
             context.remembered_page, advice if parse_result(answer, SignedIn).needs_admin_account else ""
         )

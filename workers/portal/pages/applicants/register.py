@@ -141,17 +141,19 @@ async def _handle_review_step(
 
 def _build_review_form(context: RequestContext, programme: ListedProgramme, *, has_terms: bool) -> Form:
     """Return the form for the password and the consent, and check that both passwords match."""
-    consent = "I will use this service only as the law allows"
+    consent = "I agree to use the PMP only as permitted by law"
     if has_terms:
         consent = "I have read the terms of use and agree to them"
     *requirements, last_requirement = programme.password.needs
     hint = f"Your password must have {', '.join(requirements)} and {last_requirement}."
     form = Form(
         context,
-        Password("password", "Password", hint=hint, autocomplete="new-password"),
+        Password(
+            "password", "Password", hint=hint, autocomplete="new-password", errors={"missing": "Enter a password."}
+        ),
         Password("again", "Confirm password", autocomplete="new-password", is_sent=False),
         Hidden("terms", is_sent=False),
-        Checkbox("agreed", consent, is_sent=False, errors={"missing": "Check the box to agree."}),
+        Checkbox("agreed", consent, is_sent=False, errors={"missing": "Check this box to continue."}),
         name="review",
         button="Submit registration",
         initial={"terms": programme.terms_version or _NO_TERMS},

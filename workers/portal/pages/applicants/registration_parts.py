@@ -63,7 +63,12 @@ _FIELDS_BY_HEADING: Final[dict[str, tuple[Field, ...]]] = {
         Text(
             "npi", "NPI", hint="Your individual 10-digit National Provider Identifier.", is_short=True, errors=_IN_USE
         ),
-        Text("csp_number", "CSP number", hint="Your state controlled substance registration number.", is_short=True),
+        Text(
+            "csp_number",
+            "State controlled substance registration (CSP) number",
+            hint="Some states call this a CSR or CDS number. It is not the same as a DEA number.",
+            is_short=True,
+        ),
         SPECIALTY,
     ),
     "Your employer": (
@@ -139,13 +144,23 @@ def build_role_fields(role: OfferedRole, current_form: Applicant | None = None) 
     for heading, fields in _FIELDS_BY_HEADING.items():
         role_fields = [
             # The prefix puts the value into the message's nested ``applicant`` object.
-            replace(field, name=f"applicant.{field.name}", is_optional=field.name not in required)
+            replace(
+                field,
+                name=f"applicant.{field.name}",
+                is_optional=field.name not in required,
+                errors={"missing": _ask_for_own_value(field), **field.errors},
+            )
             for field in fields
             if field.name in included
         ]
         if role_fields:
             groups.append(Group(heading, *role_fields))
     return groups
+
+
+def _ask_for_own_value(field: Field) -> str:
+    """Return the error for an empty field, addressed to the applicant: "Enter your date of birth."."""
+    return field.if_missing.replace("Enter the ", "Enter your ", 1).replace("the person has", "you have")
 
 
 def answers(form: Applicant) -> list[tuple[str, str]]:

@@ -58,8 +58,8 @@ def render_no_supervisor(context: RequestContext) -> Response:
     """Tell a delegate why no patient can be looked up."""
     context.status = 403 if context.posted.texts else 200  # A submitted form is refused. A plain visit is no error.
     reason = (
-        "To search for patients, you need a supervisor who has approved you and has an active account. You do not "
-        "currently have one."
+        "To search for patients, you must be approved by a supervisor with an active account. You do not "
+        "currently have an active supervisor."
     )
     return context.render(
         "message.html", "You need an active supervisor", paragraphs=[reason], link=("View supervisors", "/delegates")

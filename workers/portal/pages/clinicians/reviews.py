@@ -80,19 +80,19 @@ async def post_alert(context: RequestContext) -> Response:
         context,
         Choice("concern", "Concern", options=_CONCERNS, hints=hints),
         Text("text", "What did you observe?", rows=6),
-        button="Post alert",
+        button="Submit concern",
         errors={
             # An administrator has since separated these records, because they belong to different people.
-            "told_apart": "This patient's records have changed. Please search again and post the alert from the new report."
+            "told_apart": "This patient's records have changed. Please run a new search, and then report your concern."
         },
     )
     if await form.send(PatientAlertPosted, alert_id=context.new_id(), patient={"patient_id": request.patient_ids[0]}):
         return context.redirect(
-            "/alerts/posted", "Your alert has been posted and is visible to program administrators."
+            "/alerts/posted", "Your concern has been saved as a patient alert and is visible to program administrators."
         )
     return context.render(
         "reviews/post.html",
-        "Post a patient alert",
+        "Report a concern about a patient",
         form=form,
         asked=describe_search_subject(request),
         back=await build_back_link(context, request.request_id),

@@ -188,7 +188,7 @@ def read_period(context: RequestContext, form: Form, last_day: object = None) ->
     last = form.values.get("until")
     if first is None:
         if last is not None:
-            form.fail("Enter a start date to go with the end date.", "period")
+            form.fail("Enter a start date, or leave both dates blank.", "period")
         return None
     last = last or last_day or context.today
     if last < first:
