@@ -26,7 +26,7 @@ from messages.results import EndedCards
 from store.history import cards
 from store.history.cards import Card, CardList
 
-_NO_ROSTER = "Unable to determine whether this card is valid, because the program has not received a card list yet."
+_NO_ROSTER = "The card's status is unknown because the program has not yet received the list of registered cardholders."
 _ENDED_SHARE_MAX: Final = 0.2
 """Few cards are revoked between two lists. An old list, or one with shifted birth dates, ends most of them."""
 

@@ -203,7 +203,7 @@ async def _compare_with_accounts(context: AnyContext, registration: Registration
         labels = join_with_and([NUMBER_LABELS[name] for name in conflicting_fields])
         question = (
             f"Another account already has the {labels} that you entered. "
-            "If you made a typing error, please correct your information. "
+            "If you made a typo, please correct your information. "
             "If that account is yours, withdraw this registration and sign in to that account. "
             "Otherwise, please explain in your response."
         )

@@ -129,7 +129,7 @@ async def request_dea_number(context: HandlerContext[AccountDeaNumberRequested])
     personal_numbers = await reviews.load_prescriber_numbers(context.tx, account.account_id)
     current_numbers = filter(None, [*personal_numbers, registration.applicant.institution_dea_number])
     if normalize_identifier(number) in map(normalize_identifier, current_numbers):
-        raise Refuse("number_not_needed", "This account already has this number.", field="dea_number")
+        raise Refuse("number_not_needed", "This DEA number is already on your account.", field="dea_number")
     request = ChangeRequest(
         change_id=message.change_id,
         account_id=account.account_id,

@@ -30,7 +30,9 @@ async def test_a_resident_graduates_and_adds_a_number(portal):
     await own.follow("Request a role change")
     assert "Admin" not in own.text
     await own.press("Continue", {"New role": PRESCRIBER})
-    await own.press("Submit request", {"DEA number": "AB1234567", "NPI": new["npi"], "CSP number": new["csp_number"]})
+    await own.press(
+        "Submit request", {"DEA number": "AB1234567", "NPI": new["npi"], "State controlled": new["csp_number"]}
+    )
     assert (bool(own.error_at("DEA number")), own.value("NPI")) == (True, new["npi"])
     await own.press("Submit request", {"DEA number": new["dea_number"]})
     assert f"Role {RESIDENT}" in (await own.open("/account")).text
@@ -128,7 +130,7 @@ async def test_a_reported_name_is_confirmed(portal):
     assert f"against the registered name, {doctor.name}" in (await staff.open(f"/admin/accounts/{doctor.id}")).text
     await (await staff.follow("Confirm new name")).press("Confirm new name", {"Reason": "Saw the new license."})
     assert "The new name has been confirmed" in staff.text
-    assert ("Registered as" in staff.text, "Confirm new name" in staff.text) == (False, False)
+    assert ("Name at registration" in staff.text, "Confirm new name" in staff.text) == (False, False)
 
 
 async def test_a_user_learns_why_a_correction_ended_a_request_and_nothing_of_a_rejected_one(portal):
@@ -216,7 +218,7 @@ async def test_the_pages_of_a_role_request_show_the_license_that_the_licensing_s
     await own.press("Continue", {"New role": PRESCRIBER})
     assert 'value="1060606"' in own.response.text
     form = made_up().form
-    numbers = {"DEA number": form["dea_number"], "NPI": form["npi"], "CSP number": form["csp_number"]}
+    numbers = {"DEA number": form["dea_number"], "NPI": form["npi"], "State controlled": form["csp_number"]}
     await own.press("Submit request", numbers)
     await portal.does(CredentialChanged, **license_report, number="1070707")
     staff = await from_today(await portal.browser(await portal.person(ADMIN)), resident)

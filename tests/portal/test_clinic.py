@@ -143,8 +143,8 @@ async def test_a_veterinarian_gets_the_animal_and_not_its_owner(portal, doctor):
     browser = await searched(portal, vet, owner | {"Animal's name": "Rex"})
     assert browser.title.startswith("Rex")
     assert "Oxycodone" not in browser.text
-    await browser.follow("Post a patient alert")
-    await browser.press("Post alert", {"Concern": "Diversion", "What did": "Lost twice."})
+    await browser.follow("Report a concern about a patient")
+    await browser.press("Submit concern", {"Concern": "Diversion", "What did": "Lost twice."})
     assert "Lost twice." in browser.text
 
 
@@ -153,8 +153,8 @@ async def test_an_alert_is_posted_and_withdrawn_and_a_mix_reported(portal, docto
     await browser.follow("Report a patient mix-up")
     await browser.press("Submit", {"What did you notice": "Fill 1 is her sister's."})
     assert "An administrator will review" in browser.text
-    await browser.follow("Post a patient alert")
-    await browser.press("Post alert", {"Concern": "Misuse", "What did": "<script>x</script>"})
+    await browser.follow("Report a concern about a patient")
+    await browser.press("Submit concern", {"Concern": "Misuse", "What did": "<script>x</script>"})
     assert "Maria Quillfeather" in browser.text
     assert "<script>x</script>" in browser.text
     assert "<script>x" in (await (await portal.browser(await portal.person(ADMIN))).open("/alerts/posted")).text

@@ -196,9 +196,9 @@ async def test_a_veterinarian_finds_the_form_and_reports_for_each_of_her_practic
     practice = Practice(portal, practice.vet, await portal.browser(practice.vet))
     assert (await practice.enter()).error_at("Pharmacy or practice")
     for kind in numbers:
-        assert f"Clinic {kind} has not reported for" in (await practice.browser.open("/reports")).text
+        assert f"Clinic {kind} is missing data from" in (await practice.browser.open("/reports")).text
         assert (await practice.enter({"Pharmacy or practice": f"Clinic {kind}"})).title == STORED
-    assert "has not reported for" not in (await practice.browser.open("/reports")).text
+    assert "is missing data from" not in (await practice.browser.open("/reports")).text
     assert sorted(practice.stored("dispenser")) == sorted((number,) for number in numbers.values())
 
 
@@ -372,7 +372,7 @@ async def test_each_way_in_leads_to_reporting_without_an_account(portal):
 async def test_an_empty_form_asks_in_plain_words(practice):
     page = await (await practice.browser.open("/reports/fill")).press(ENTER, {"Patient type": []})
     assert page.error_at("Patient type") == "Select the patient type: human or animal."
-    assert "If you cannot create one, call" in page.text
+    assert "If you cannot create an ASAP file, call" in page.text
     assert (
         (await practice.enter({"DEA number": ""}))
         .error_at("DEA number")

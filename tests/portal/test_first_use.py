@@ -58,8 +58,8 @@ async def test_no_row_of_today_or_the_daily_e_mail_is_a_bare_id(portal):
     await portal.catch_up()
     own = await page_of(portal, doctor, "/search")
     await own.press("Search", asking("Maria", "Quill"))
-    assert "Other prescribers and pharmacists will not" in (await own.follow("Post a patient alert")).text
-    await own.press("Post alert", {"Concern": "Misuse", "What did": "Lost three times."})
+    assert "Other prescribers and pharmacists will not" in (await own.follow("Report a concern about a patient")).text
+    await own.press("Submit concern", {"Concern": "Misuse", "What did": "Lost three times."})
 
     staff = await page_of(portal, admin, "/admin/today")
     for row in (

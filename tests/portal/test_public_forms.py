@@ -20,7 +20,7 @@ async def form_of(portal, role):
 
 async def register(portal, answers, role=DELEGATE):
     browser = await (await form_of(portal, role)).press("Continue", answers)
-    return await browser.press("Submit", {"Password": PASSWORD, "Confirm password": PASSWORD, "I will use": True})
+    return await browser.press("Submit", {"Password": PASSWORD, "Confirm password": PASSWORD, "I agree to use": True})
 
 
 async def signed_in(portal):

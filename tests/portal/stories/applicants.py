@@ -26,7 +26,7 @@ async def test_a_dentist_registers_with_a_wrong_dea_number(site):
     await fill(page, {
         "Email address": dana.email, "First name": "Dana", "Last name": dana.form["last_name"],
         "Date of birth": date(1980, 1, 31), "Phone number": "860-555-0100", "License number": "DEN.4711",
-        "DEA number": "AB1234564", "NPI": dana.form["npi"], "CSP number": dana.form["csp_number"],
+        "DEA number": "AB1234564", "NPI": dana.form["npi"], "State controlled": dana.form["csp_number"],
         "Employer’s name": "Elm Dental", "Employer’s address": "1 Elm Street, Hartford",
     })  # fmt: skip
     await press(page, "Continue")

@@ -70,7 +70,7 @@ async def _users(site, page, come_in):
     await (await graduate.open("/account/role")).press("Continue", {"New role": PRESCRIBER})
     await graduate.press(
         "Submit request",
-        {"DEA number": numbers["dea_number"], "NPI": numbers["npi"], "CSP number": numbers["csp_number"]},
+        {"DEA number": numbers["dea_number"], "NPI": numbers["npi"], "State controlled": numbers["csp_number"]},
     )
 
     await come_in()
