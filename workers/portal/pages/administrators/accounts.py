@@ -88,13 +88,15 @@ _ACTIONS: Final = {
     "keep": _Action(
         AccountEligibilityKept,
         "Keep account open",
-        "Continue only if you have verified that the user is still eligible. This task will be removed from the dashboard.",
+        "Continue only if you have verified that the user is still eligible. The eligibility review will then be removed "
+        "from your dashboard.",
         "The account will remain open.",
     ),
     "confirm-numbers": _Action(
         AccountCorrected,
         "Confirm credential numbers",
-        "A closed account has the same credential numbers. Continue only if you have verified that they belong to this user.",
+        "This user’s DEA number or NPI also appears on a closed account. Continue only if you have verified that the "
+        "number belongs to this user.",
         "The credential numbers have been confirmed.",
         (CORRECTION_REASON,),
         values={"numbers_confirmed": True},
@@ -102,15 +104,16 @@ _ACTIONS: Final = {
     "confirm-name": _Action(
         AccountCorrected,
         "Confirm new name",
-        "Verify this name against the user’s ID. It will replace the registered name for matching prescriptions to this user.",
+        "Check the new name against the user’s photo ID. Once you confirm the name, it will be used to match "
+        "prescriptions to this user.",
         "The new name has been confirmed.",
         _NAME_FIELDS,
     ),
     "name": _Action(
         AccountCorrected,
         "Correct name",
-        "Verify the name against the user’s ID. It will replace the name on the approved registration, which is used "
-        "to match prescriptions to this user.",
+        "Check the name against the user’s photo ID. The corrected name will replace the one on the user’s "
+        "registration and will be used to match prescriptions to this user.",
         "The name has been corrected.",
         _NAME_FIELDS,
         errors={"nothing_changed": "You have not changed the name."},
@@ -144,7 +147,8 @@ _ACTIONS: Final = {
     "training": _Action(
         ApprovalTrainingCompleted,
         "Record training",
-        "Recording the in-person training gives the user full access. This action cannot be undone.",
+        "Enter the date the user completed in-person training. The user will then have full access. This action cannot "
+        "be undone.",
         "The training has been recorded. The user will be notified by email.",
         (
             Date(
@@ -238,7 +242,8 @@ async def find_accounts(context: RequestContext) -> Response:
         Text(
             "search",
             "Name, email address or ID number",
-            hint="You can enter part of a name. DEA, NPI, CSP and license numbers must be entered in full.",
+            hint="You can enter part of a name. Enter a DEA number, NPI, license number or state controlled substance "
+            "registration number in full.",
             is_optional=True,
         ),
         Choice("state", "Status", options={"any": "All accounts"} | states),

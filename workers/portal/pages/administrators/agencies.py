@@ -125,12 +125,13 @@ async def _record_list(context: RequestContext, current_agency: ListedAgency | N
             is_optional=current_agency is not None,
             hint="Enter one person per line: name, then email address. You can paste from a spreadsheet, with or "
             "without the header row.",
+            errors={"too_long": "This roster is too long. A roster can include up to 2,000 people."},
         ),
         Group(
             "Roster provided by",
-            Text("official_name", "Name of the highest-ranking official"),
+            Text("official_name", "Name of the highest-ranking official", hint="For example, the chief of police."),
             Text("official_title", "Official's title"),
-            Date("sent_on", "Roster date"),
+            Date("sent_on", "Roster date", hint="The date the agency sent the roster."),
         ),
         # The user must check this box to submit the form.
         Checkbox("is_whole", "This is the complete roster, and it replaces any previous roster", is_sent=False),
@@ -143,8 +144,8 @@ async def _record_list(context: RequestContext, current_agency: ListedAgency | N
     )
     if await form.send(ApprovalAgencyListReceived, **fixed_fields):
         notice = (
-            "The roster has been saved, and registrations that were pending this roster can now proceed. Accounts of "
-            "people who are not on the roster are not closed automatically."
+            "The roster has been saved. Any registrations that were waiting on this roster can now move forward. "
+            "Removing someone from a roster does not automatically close their account."
         )
         return context.redirect(
             f"/admin/agencies/{current_agency.agency_id}" if current_agency else "/admin/agencies", notice

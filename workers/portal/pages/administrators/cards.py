@@ -40,12 +40,13 @@ _FILE: Final = File(
     "file",
     "Card list file",
     bytes_max=_BYTES_MAX,
-    hint="A CSV file or an Excel workbook with the columns Card number, Date of birth and Valid until. Status is optional.",
+    hint="Upload a CSV or Excel file with the columns “Card number”, “Date of birth” and “Valid until”. A “Status” "
+    "column is optional.",
     errors={"missing": "Choose the card list file."},
 )
 _CONFIRMED: Final = Checkbox(
     "is_confirmed",
-    "I have checked the file and confirm that it should deactivate a large number of cards",
+    "I have checked the file and understand that it will deactivate a large number of cards",
     is_optional=True,
 )
 
@@ -123,5 +124,5 @@ def _describe_load(total: int, valid_count: int, ended_count: int, ignored_colum
     if ended_count:
         text += f" This list deactivated {format_count(ended_count, 'card')} that had previously been valid."
     if ignored := ", ".join(ignored_columns)[:_NOTICE_CHARS_MAX]:
-        text += f" These columns or parts of the file were ignored: {ignored}."
+        text += f" The following data in the file was not imported: {ignored}."
     return text

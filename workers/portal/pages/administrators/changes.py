@@ -151,8 +151,8 @@ async def correct_numbers(context: RequestContext) -> Response:
         )
     name = f"{account.first_name} {account.last_name}"
     lead = (
-        f"These numbers determine which prescriptions are attributed to {name}, and who can search under that name "
-        f"from an EHR. {_NEEDS_SECOND} To remove an optional number, clear the field."
+        f"These numbers determine which prescriptions are attributed to {name}. They also identify this user in "
+        f"searches from an electronic health record (EHR). {_NEEDS_SECOND} To remove an optional number, clear the field."
     )
     if any(request.what == "numbers" for request in account.requests or ()):
         lead += " Another correction is already pending, and yours will replace it."
@@ -173,7 +173,7 @@ def _build_numbers_form(
     context: RequestContext, account: ListedAccount, current_numbers: dict[str, str | None]
 ) -> Form:
     errors = {
-        "number_in_use": "Another open account has this number. Correct or close that account first.",
+        "number_in_use": "Another open account has this number. Please correct or close that account first.",
         "missing": "This number cannot be removed. Enter the correct number, or close the account.",
     }
     fields: list[Field] = []
@@ -196,7 +196,8 @@ def _build_numbers_form(
         *fields,
         Checkbox(
             "numbers_confirmed",
-            "I have verified that any number previously used by a closed account belongs to this user",
+            "I have verified that these numbers belong to this user",
+            hint="Required only if one of the numbers also appears on a closed account under another name.",
             is_optional=True,
             errors={"numbers_not_confirmed": unconfirmed},
         ),

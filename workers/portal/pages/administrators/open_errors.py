@@ -65,16 +65,16 @@ async def nothing_dispensed(context: RequestContext) -> Response:
             "Days on which nothing was dispensed",
             options={key: _describe_gaps(gaps) for key, gaps in gaps_by_error.items()},
             is_multiple=True,
-            errors={"missing": "Select the days."},
+            errors={"missing": "Select the days that the zero report covers."},
         ),
         Text(
             "reason",
-            "Who confirmed this?",
+            "Who confirmed that nothing was dispensed?",
             hint="Note who you spoke with and what they said. Do not include patient names.",
             rows=3,
             errors={"missing": "Enter who confirmed that nothing was dispensed."},
         ),
-        button="Record that nothing was dispensed",
+        button="Submit zero report",
         initial={"errors": list(gaps_by_error)} if len(gaps_by_error) == 1 else {},
         is_dangerous=True,
     )
@@ -84,10 +84,10 @@ async def nothing_dispensed(context: RequestContext) -> Response:
         chosen.append(first_gap.model_dump(include={"file", "number"}))
     # ``nothing_dispensed`` records a zero report for these days, instead of only stopping the reminders.
     if await form.send(DispenserErrorsClosed, errors=chosen, nothing_dispensed=True):
-        return context.redirect(pharmacy_path, "We recorded that nothing was dispensed on those days.")
+        return context.redirect(pharmacy_path, "The zero report has been recorded for the days you selected.")
     return context.render(
         "dispensers/nothing_dispensed.html",
-        "Record that nothing was dispensed",
+        "Enter a zero report for this pharmacy",
         form=form,
         pharmacy=pharmacy,
         back=(pharmacy.name, pharmacy_path),
@@ -117,7 +117,7 @@ async def _close_errors(context: RequestContext, **filters: str) -> Response:
             "Reason",
             hint="Note who you spoke with and what they said. Do not include patient names.",
             rows=3,
-            errors={"missing": "Enter the reason these records do not need to be corrected."},
+            errors={"missing": "Enter the reason for closing these errors."},
         ),
         button="Close errors",
         initial={"errors": list(files)} if len(files) == 1 else {},
@@ -177,5 +177,5 @@ def _format_hint(file: UncorrectedFile) -> str:
         return f"Open since {wording.format_date(file.reported_on)}."
     # ``transaction`` is the sender's control number for the file.
     name = file.file_name or file.transaction or "(unnamed)"
-    origin = f"File {name} from {file.sender}, open since {wording.format_date(file.reported_on)}."
+    origin = f"File {name}, submitted by {file.sender}. Open since {wording.format_date(file.reported_on)}."
     return " ".join([origin, *(_CAUSES[check] for check in file.checks if check in _CAUSES)])

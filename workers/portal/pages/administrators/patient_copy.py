@@ -62,8 +62,8 @@ async def make_copy(context: RequestContext) -> Response:
             "document",
             "Scan or photo of the ID",
             bytes_max=documents.BYTES_MAX,
-            hint="The file itself is not stored, only a digital fingerprint of it. Keep the original file with the "
-            "patient's request.",
+            hint="The PMP does not keep a copy of this file, only a checksum that identifies it. Keep the original "
+            "file with the patient's request.",
             errors={"missing": "Choose the scan or photo of the ID."},
         ),
         button="Create report",
@@ -83,7 +83,7 @@ async def make_copy(context: RequestContext) -> Response:
             return _show_copy(context, answer)
     lead = (
         "Use this form when a patient requests their own report. Verify the patient's ID first, and then print the "
-        "report for them. It lists their prescriptions and who has viewed them."
+        "report for them. The report lists their prescriptions and everyone who has viewed their records."
     )
     return context.render("form.html", _TITLE, form=form, lead=lead)
 

@@ -73,20 +73,20 @@ _DECISIONS: Final = {
     "close": _Decision(
         PatientMergeDeclined,
         "This is one patient",
-        "Close as one patient",
-        "The mix-up has been closed. These records will be treated as one patient.",
+        "Keep as one patient",
+        "The review has been closed. These records will be treated as one patient.",
     ),
     "corrected": _Decision(
         PatientMergeDeclined,
         "A pharmacy has corrected the fills",
         "Close as corrected",
-        "The mix-up has been closed. The remaining records will be treated as one patient.",
+        "The review has been closed. The remaining records will be treated as one patient.",
     ),
     "reopen": _Decision(
         PatientMixReopened,
         "This needs further review",
         "Reopen for review",
-        "The mix-up has been reopened and is pending review.",
+        "The review has been reopened.",
     ),
     "tell_apart_after_all": _Decision(
         PatientToldApart, "These are different patients after all", "Separate records", _TOLD_APART
@@ -100,14 +100,14 @@ _DECISIONS: Final = {
     "moved": _Decision(PatientMerged, "One of these patients has moved", "Merge selected records", _MERGED),
 }
 """A decision that reverses another has a name of its own, so that a stale form cannot overrule a colleague."""
-_TOO_LATE: Final = "Your decision was not saved because this item has changed. Please review its current status."
+_TOO_LATE: Final = "Your decision was not saved because these records have changed. Please review their current status."
 _REFUSALS: Final = dict.fromkeys(("not_open", "not_merged", "not_closed"), _TOO_LATE) | {
     "merged": "Some of these records were merged. Undo those merges first.",
     "told_apart": "These records were separated by another decision. You can find it under “Previous decisions”.",
     "not_told_apart": "These records were recombined by another decision. You can find it under “Previous decisions”.",
 }
 _EVIDENCE: Final = {
-    "two persons in one report": "a user reported another person's fills in a patient report",
+    "two persons in one report": "a user reported that a patient report included someone else's prescriptions",
     "chosen as one patient": "a user selected both records as the same patient",
     "one prescription": "the same prescription was reported under both names",
     "same birth date": "same date of birth",
@@ -229,7 +229,7 @@ def _list_decisions_after_separation(proposal: Proposal) -> list[str]:
 
 
 def _build_decision_form(context: RequestContext, name: str, proposal: Proposal) -> Form:
-    hint = "For example, what the pharmacy told you. This will be saved with your decision."
+    hint = "For example, note what the pharmacy told you. Your reason will be saved with the decision."
     missing = "Enter the reason for your decision."
     fields: list[Field] = [Text("reason", "Reason for your decision", hint=hint, rows=2, errors={"missing": missing})]
     if name == "moved":  # Records are selected by ZIP code, because a new fill can change their order.

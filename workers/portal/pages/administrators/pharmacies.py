@@ -55,7 +55,7 @@ _EXEMPTIONS: Final = {
     "temporarily_closed": "Temporarily closed",
     "inpatient": "Dispenses only to inpatients",
     "treatment": "Dispenses only to treat opioid dependency",
-    "short_supply": "Dispenses only short supplies at a licensed facility",
+    "short_supply": "Dispenses no more than a 48-hour supply at a licensed facility",
     "administered": "Only administers drugs directly to patients",
     "sample": "Dispenses only samples",
 }
@@ -89,7 +89,7 @@ class _AddressesField(Text):
 
 
 def _build_number_field(name: str, label: str, advice: str) -> Text:
-    taken = f"This {label} is or was assigned to another pharmacy. Search for it under Pharmacies."
+    taken = f"This {label} is already on file for another pharmacy. You can search for it on the Pharmacies page."
     errors = dict.fromkeys(("not_valid", "too_short", "too_long"), advice) | {"number_taken": taken}
     return Text(name, label, is_optional=True, is_short=True, errors=errors)
 
@@ -101,7 +101,7 @@ _DETAIL_FIELDS: Final[Sequence[Field | Group]] = (
         "facility",
         "Facility type",
         options=_FACILITIES,
-        hint="These facilities are exempt from reporting certain dispensations.",
+        hint="The facility types listed below are exempt from some reporting requirements.",
         errors={"missing": "Select a facility type or “None of these”."},
     ),
     Group(
@@ -174,8 +174,8 @@ async def add_pharmacy(context: RequestContext) -> Response:
     senders_field = Choice(
         "submitters",
         "Other authorized submitters",
-        hint="These are accounts that software uses to send files. The pharmacy’s contacts can report through this "
-        "portal either way.",
+        hint="Select any software vendor or corporate accounts that will send files for this pharmacy. The pharmacy’s "
+        "contacts do not need one of these accounts to report through the web portal.",
         options=options,
         is_multiple=True,
         is_optional=True,
@@ -264,8 +264,8 @@ async def change_pharmacy(context: RequestContext) -> Response:
             "Your changes have been saved. Any new contacts will receive reporting instructions by email.",
         )
     advice = (
-        "If you change the contacts, all previous contacts will be notified by email. Authorized submitters are not "
-        "affected."
+        "If you add or remove a contact, the existing contacts will be notified by email. The pharmacy’s authorized "
+        "data submitters will not change."
     )
     return _render_action_form(context, pharmacy, form, "Edit details", advice)
 
@@ -332,7 +332,7 @@ async def end_exemption(context: RequestContext) -> Response:
             f"The pharmacy must resume reporting after {wording.format_date(form.values['ended_on'])}.",
         )
     return _render_action_form(
-        context, pharmacy, form, "End exemption", "The pharmacy must report all dispensations after this date."
+        context, pharmacy, form, "End exemption", "The pharmacy must resume reporting the day after the exemption ends."
     )
 
 
@@ -347,8 +347,8 @@ async def close_pharmacy(context: RequestContext) -> Response:
     stop_reminders_field = Checkbox(
         "stops_reminders",
         "Stop sending reminders for missing submissions",
-        hint="Select this if no one is available to submit the data. Those prescriptions will remain missing from "
-        "patient reports.",
+        hint="Check this box if no one at the pharmacy is available to submit the overdue data. Unreported "
+        "prescriptions will not appear in patient reports.",
         is_optional=True,
     )
     last_day_field = Date("closed_on", "Last day of dispensing", hint="", errors=errors)
@@ -365,9 +365,9 @@ async def close_pharmacy(context: RequestContext) -> Response:
     if await form.send(DispenserClosed, dispenser=pharmacy.number):
         return _redirect_to_pharmacy(context, pharmacy, "The closure has been recorded.")
     advice = (
-        "Use this form if the pharmacy is closing permanently. Otherwise, go back and select “Add exemption or "
-        "temporary closure”. "
-        "The pharmacy must report through its last day. Its records will be retained, and its contacts can still submit data."
+        "Use this form only if the pharmacy is closing permanently. For a temporary closure, go back and select “Add "
+        "exemption or temporary closure”. The pharmacy must report through its last day of dispensing. Its records "
+        "will be retained, and its contacts will still be able to submit data."
     )
     return _render_action_form(context, pharmacy, form, "Close pharmacy", advice)
 

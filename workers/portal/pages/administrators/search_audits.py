@@ -89,7 +89,7 @@ async def user_searches(context: RequestContext) -> Response:
     form = _build_audit_form(context)
     if answer := await form.send(HistoryUserAudited, account_id=account_id, before=_get_page_cursor(context)):
         return _render_audit(context, "User search audit", answer, user_audited=user_description, account_id=account_id)
-    lead = f"View the searches run by this user, or by delegates on their behalf: {user_description}."
+    lead = f"You are auditing {user_description}. The audit includes searches run by this user and by their delegates."
     return context.render("form.html", "User search audit", form=form, lead=lead, back=_build_back_link(context))
 
 
@@ -147,7 +147,7 @@ def _build_audit_form(context: RequestContext, *fields: Field) -> Form:
             "period.to_on": context.today,
             "reason": f"Complaint {case}" if case else None,
         },
-        errors={"own_account": "This was your own account. Another administrator must audit it."},
+        errors={"own_account": "You cannot audit your own account. Another administrator must audit it."},
     )
     first_day = form.values.get("period.from_on")
     last_day = form.values.get("period.to_on")

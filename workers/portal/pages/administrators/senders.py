@@ -28,18 +28,25 @@ async def choose_senders(context: RequestContext) -> Response:
         "sender_unknown": "No submitter has this username. Check the spelling, or ask your system operator to add it.",
     }
     login_field = Text(
-        "sender", "Submitter’s username", hint="The username used for SFTP or the API.", is_short=True, errors=errors
+        "sender",
+        "Submitter’s username",
+        hint="The username of the submitter’s SFTP or API account.",
+        is_short=True,
+        errors=errors,
     )
     # The first form adds a typed username. The other two are the buttons beside each listed sender.
-    login_form = Form(context, login_field, button="Add submitter", name="login")
+    login_form = Form(context, login_field, button="Authorize submitter", name="login")
     allow_form = Form(context, Hidden("sender"), name="allow")
     stop_form = Form(context, Hidden("sender"), name="stop")
     for form in (login_form, allow_form, stop_form):
         if await form.send(DispenserSenderDecided, dispenser=pharmacy.number, is_allowed=form is not stop_form):
+            sender = form.values["sender"]
+            is_portal = sender == context.site.publisher.user
+            subject = "The pharmacy’s contacts are" if is_portal else f"The submitter “{sender}” is"
             notice = (
-                "This submitter’s records for this pharmacy will now be rejected."
+                f"{subject} no longer authorized. Their future submissions for this pharmacy will be rejected."
                 if form is stop_form
-                else "This submitter is now authorized."
+                else f"{subject} now authorized to report for this pharmacy."
             )
             return context.redirect(f"{pharmacy_path}/senders", notice)
     sender_rows = await context.read_list("senders")

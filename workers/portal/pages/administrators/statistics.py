@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
+from typing import Final
+
 from starlette.exceptions import HTTPException
 from starlette.responses import Response
 
@@ -10,6 +13,12 @@ from workers.portal.request_context import RequestContext
 from workers.portal.routing import page
 from workers.portal.trends import build_trend, format_measure
 
+_NOTE_WORDING: Final = {
+    "long_acting_new and multiple_providers": "the counts of opioid-naive patients and of patients with multiple providers",
+    "Set PMP_PROGRAMME__BEGINS_ON to exclude them.": "To exclude them, ask your system operator to set PMP_PROGRAMME__BEGINS_ON.",
+}
+"""Replacements for the parts of a stored note that address a system operator."""
+
 
 @page("/admin/figures", "administer")
 async def show_statistics(context: RequestContext) -> Response:
@@ -17,7 +26,21 @@ async def show_statistics(context: RequestContext) -> Response:
     statistics = await context.read_one("figures", ListedFigures)
     has_figures = any(quarter.all for quarter in statistics.quarters)  # ``all`` has the values for all patients.
     trends = [build_trend(measure, statistics.quarters) for measure in statistics.measures] if has_figures else []
-    return context.render("figures.html", "Statistics", listed=statistics, trends=trends, figure_text=format_measure)
+    return context.render(
+        "figures.html",
+        "Statistics",
+        listed=statistics,
+        trends=trends,
+        figure_text=format_measure,
+        notes_text=_format_notes,
+    )
+
+
+def _format_notes(notes: Iterable[str]) -> str:
+    text = " ".join(notes)
+    for stored, shown in _NOTE_WORDING.items():
+        text = text.replace(stored, shown)
+    return text
 
 
 @page("/admin/figures/{quarter}", "administer")

@@ -57,7 +57,7 @@ _STEPS: Final = {
                 "target",
                 "Escalation contact",
                 options=_ESCALATION_TARGETS,
-                hint="They will not be notified automatically, so please contact them directly.",
+                hint="The team you select will not be notified automatically, so please contact them directly.",
             ),
             Text("reason", "Reason for escalating", rows=3, hint=_INTERNAL_HINT),
         ),
@@ -78,7 +78,14 @@ _STEPS: Final = {
     "assigned": Step(
         TicketAssigned,
         "Assign",
-        (Text("assignee", "Assignee's email address", type="email", hint="Please let them know directly."),),
+        (
+            Text(
+                "assignee",
+                "Assignee's email address",
+                type="email",
+                hint="The assignee will not be notified automatically, so please let them know.",
+            ),
+        ),
         button="Assign ticket",
         notice="The ticket has been assigned.",
     ),

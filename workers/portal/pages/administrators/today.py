@@ -78,7 +78,7 @@ async def follow_up(context: RequestContext) -> Response:
         is_multiple=True,
         is_sent=False,
         errors={
-            "missing": "Select each completed task. If you already did, the list has since changed, so please review it again."
+            "missing": "Select each completed task. If your selection was cleared, the list has been updated. Please review it."
         },
     )
     errors = {"own_account": "One of these tasks is about you. Another administrator must handle it."}
