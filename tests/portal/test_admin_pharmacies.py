@@ -59,11 +59,11 @@ async def test_a_veterinarian_is_added_reports_and_loses_access_when_removed(por
     await browser.follow("Edit details")
     await browser.press("Save changes", {"Phone number": "860-555-0199", "Additional contacts": ""})
     assert "860-555-0199" in browser.text
-    assert "This portal Submitter account “vet-sftp”" in browser.text
+    assert "Pharmacy contacts (web portal) Submitter account “vet-sftp”" in browser.text
     assert (await nurse.open("/reports")).status == 403
 
     await (await browser.open("/admin/pharmacies/new")).press("Add pharmacy", VET | {"DEA number": dea})
-    assert browser.error_at("DEA number").startswith("This DEA number is or was assigned to another pharmacy")
+    assert browser.error_at("DEA number").startswith("This DEA number is already on file for another pharmacy")
     for words, is_found in (("elan clinic", True), (dea.lower(), True), ("vet@", True), ("elan drugs", False)):
         await (await browser.open("/admin/pharmacies")).press("Search", {"Name, email": words})
         assert (VET["Name"] in browser.text) == is_found
@@ -171,10 +171,10 @@ async def test_refused_records_end_with_a_registration_and_the_sender_gets_a_con
 async def test_only_a_known_sender_is_allowed(portal, admin):
     own, browser = await pharmacy(portal, submitters=("portal",)), await portal.browser(admin)
     await (await browser.open(f"/admin/pharmacies/{own.dea}")).follow("Manage submitters")
-    await browser.press("Add submitter", {"Submitter’s username": "tset"})
+    await browser.press("Authorize submitter", {"Submitter’s username": "tset"})
     assert browser.error_at("Submitter’s username").startswith("No submitter has this username")
-    await (await browser.press("Authorize test")).press("Remove This portal")
-    assert "This portal Not authorized" in browser.text
+    await (await browser.press("Authorize test")).press("Remove Pharmacy contacts (web portal)")
+    assert "Pharmacy contacts (web portal) Not authorized" in browser.text
     assert (await submit(portal, own, own.record("1"))).status == "accepted"
     for path in ("AB0000000", "%C3%A9/change", "senders/nobody", "senders/", "files/%C3%A9"):
         assert (await browser.open(f"/admin/pharmacies/{path}")).status == 404

@@ -85,7 +85,7 @@ async def test_mixed_up_patients_are_told_apart_and_joined_again(portal):
     assert "Not all are his." in admin.text
     assert "Different: ZIP code" in admin.text
     assert not re.search("[0-9a-f]{32}", admin.text)
-    await admin.press("Close as one patient", WHY)
+    await admin.press("Keep as one patient", WHY)
     assert "Confirmed as one patient" in admin.text
     await admin.press("Separate records", WHY)
     assert "Mix-up 1 Separated" in admin.text
@@ -111,7 +111,7 @@ async def test_a_report_of_mixed_up_fills_leads_to_its_user_and_can_be_reopened(
     await (await admin.open("/admin/patients/1")).follow("View the patient report")
     assert "Elm Street Pharmacy" in (await admin.press("View saved report", {"Reason": "Mixed up?"})).text
 
-    await (await admin.open("/admin/patients/1")).press("Close as one patient", WHY)
+    await (await admin.open("/admin/patients/1")).press("Keep as one patient", WHY)
     await admin.press("Reopen for review", WHY)
     assert "Pending review" in admin.text
     assert MIXES in await today(admin)
@@ -138,7 +138,7 @@ async def test_every_proposal_is_on_one_page_and_old_ones_stay_on_today(portal):
     assert list(map(int, listed)) == [28, *sorted(range(1, 28), key=lambda no: (no % 5, no), reverse=True)]
     assert "nothing to compare" in (await admin.open("/admin/patients/1")).text
     assert "Separate records" not in (await admin.open("/admin/patients/28")).text
-    await admin.press("Close as one patient", WHY)
+    await admin.press("Keep as one patient", WHY)
     assert MIXES not in await today(admin)
 
 
@@ -203,7 +203,7 @@ async def test_a_list_of_cards_is_loaded_and_ends_none_unnoticed(portal, monkeyp
     assert "until a list has been uploaded" in admin.text
     assert not await load(future, future, future)
     assert re.search(
-        "3 valid, 0 expired or revoked. These .* ignored: Name.* File cards.csv Uploaded .* Cards 3", admin.text
+        "3 valid, 0 expired or revoked. The .* not imported: Name.* File cards.csv Uploaded .* Cards 3", admin.text
     )
     assert "I have checked" not in admin.text
     assert "No cards were imported. This list would deactivate or change the date of birth on 2 of 2" in await load(

@@ -71,7 +71,7 @@ async def test_what_happens_while_the_page_is_open_is_not_marked(portal):
     portal.clock.later(minutes=1)
     await refuse(portal, doctor)
     await admin.press("Mark as done", {"Which tasks have you completed?": doctor.name})
-    assert "the list has since changed" in admin.error_at("Which tasks have you completed?")
+    assert "the list has been updated" in admin.error_at("Which tasks have you completed?")
 
 
 async def test_nobody_ends_a_task_about_themselves(portal):
