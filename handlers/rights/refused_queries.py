@@ -44,8 +44,8 @@ async def record_refused_query(
                 ground=refusal.code,
                 about=requester,
                 text=(
-                    f"The account {requester} was denied access to patient records "
-                    f"{refusal_count} times in one week: {refusal.text}"
+                    f"This user was denied access to patient records {refusal_count} times in one week. "
+                    f"The most recent attempt returned this message: {refusal.text}"
                 ),
                 account_id=requester,
             )

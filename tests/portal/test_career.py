@@ -108,7 +108,7 @@ async def test_a_user_without_password_and_mailbox_gets_back_in_with_two_adminis
         await user.open(link)
         assert expected in (await user.press("Confirm email address", {"Link from the email": link})).text
     assert await nothing_waits(first)
-    assert "Pending another administrator" in (await first.open("/admin/changes")).text
+    assert "Awaiting another administrator" in (await first.open("/admin/changes")).text
     assert f"Current email address {doctor.email}" in (await first.follow(doctor.name)).text
     assert "I have personally verified" not in first.text
     assert "No other administrator" not in first.text

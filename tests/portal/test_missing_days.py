@@ -27,7 +27,9 @@ async def test_an_administrator_ends_the_reminders_and_later_records_that_nothin
     assert "Open errors" not in browser.text
 
     await browser.open(f"{home}/nothing-dispensed")
-    await browser.press("Record that nothing was dispensed", {"Who confirmed this?": "The owner. It was closed."})
+    await browser.press(
+        "Submit zero report", {"Who confirmed that nothing was dispensed?": "The owner. It was closed."}
+    )
     assert "did not report for" not in browser.text
     assert "Nothing was dispensed" in browser.text
 
