@@ -220,8 +220,8 @@ def _check_intake(status: Status, _: Sequence[Pause], __: Policy) -> Iterator[Op
         since = f"The problem started {format_age(failure.since_at, status.seen_at)} ago."
         if name == "queues_unchecked":
             detail = (
-                f"{since} Checking the queue size requires RabbitMQ's management API, which is not configured or did "
-                "not report it."
+                f"{since} Checking the queue size requires RabbitMQ's management API. "
+                "The API is not configured or did not return the size."
             )
             yield OperatorAlert(name, "today", failure.error, detail, "pmp doctor")
         elif name == "intake_blocked":
@@ -237,9 +237,7 @@ def _check_outbox(status: Status, pauses: Sequence[Pause], _: Policy) -> Iterato
     is_all_mail_refused = status.last_reply.endswith(ALL_RECIPIENTS_SUFFIX)
     if is_all_mail_refused and "mail" not in explained_services:
         smtp_code = status.last_reply[:3]
-        detail = (
-            f"The server is returning {smtp_code} for every recipient. The emails remain queued and will be retried."
-        )
+        detail = f"The server is returning error {smtp_code} for every recipient. The emails remain queued and will be retried."
         yield OperatorAlert(
             "mail_stands_still", "now", "The mail server is rejecting all emails", detail, "pmp outbox list"
         )
@@ -254,8 +252,8 @@ def _check_outbox(status: Status, pauses: Sequence[Pause], _: Policy) -> Iterato
         name = "mail_stands_still" if is_mail else "events_stand_still"
         plural = _CHANNEL_LABELS[group.channel][1]
         text = (
-            f"{plural.capitalize()} are not being sent: {format_capped_count(group.count)} pending, the oldest for "
-            f"{format_age(group.oldest_at, status.seen_at)}"
+            f"{plural.capitalize()} are not being sent: {format_capped_count(group.count)} pending "
+            f"for up to {format_age(group.oldest_at, status.seen_at)}"
         )
         yield OperatorAlert(name, "now", text, _explain_stalled_outbox(status, group.channel), "pmp outbox list")
 
@@ -277,9 +275,9 @@ def _explain_stalled_outbox(status: Status, channel: str) -> str:
     """Return the likely reason. Only the code of an SMTP reply is shown, because its text may contain an address."""
     relays = [process for process in list_running_processes(status) if "relay" in process.roles]
     if not relays:
-        return "No relay process is running. Start a relay."
+        return "No relay process is running, so nothing in the outbox can be sent. Start a relay."
     if channel == "mail" and (code := re.match(r"[2-5]\d\d\b", status.last_reply)):
-        return f"The mail server is returning {code[0]}."
+        return f"The mail server is returning error {code[0]}."
     return "A relay process is running but is not sending anything. Check its log."
 
 
@@ -305,7 +303,7 @@ def _check_backlog(status: Status, pauses: Sequence[Pause], _: Policy) -> Iterat
     oldest_at = backlogs[0].oldest_at  # The sender with the oldest submission comes first.
     if status.seen_at - oldest_at > _BACKLOG_LATE:
         submissions = format_count(sum(backlog.count for backlog in backlogs), "submission")
-        text = f"{submissions} received but not yet processed, the oldest for {format_age(oldest_at, status.seen_at)}"
+        text = f"{submissions} received but not yet processed (oldest: {format_age(oldest_at, status.seen_at)} ago)"
         yield OperatorAlert(
             "backlog_late",
             "today",
@@ -342,7 +340,7 @@ def _check_sweeps(status: Status, pauses: Sequence[Pause], policy: Policy) -> It
         return
     text = f"The scheduled job {late[0]} is overdue" if len(late) == 1 else f"{len(late)} scheduled jobs are overdue"
     if any("scheduler" in process.roles for process in list_running_processes(status)):
-        detail = f"A scheduler is running. Check its log for {', '.join(late[:3])}."
+        detail = f"A scheduler is running. Check its log for errors in {', '.join(late[:3])}."
         yield OperatorAlert("sweep_missed", "now", text, detail, f"pmp sweep {late[0]}")
     else:
         yield OperatorAlert("sweep_missed", "now", text, "No scheduler is running. Start a scheduler.", "pmp scheduler")
@@ -370,7 +368,9 @@ def _check_uploads(status: Status, _: Sequence[Pause], __: Policy) -> Iterator[O
     for failure in status.troubles:
         key = parse_alert_key(failure.part)
         if key.alert in _UPLOAD_ALERTS:
-            detail = f"The files are on the SFTP server {key.subject}. Their senders may believe that the files were submitted."
+            detail = (
+                f"The files are on the SFTP server {key.subject}. The submitters may believe that they were received."
+            )
             yield OperatorAlert(key.alert, _UPLOAD_ALERTS[key.alert], failure.error, detail, "pmp sftp --waiting")
 
 
@@ -458,7 +458,7 @@ def _check_held_messages(status: Status, _: Sequence[Pause], __: Policy) -> Iter
 def _check_pauses(status: Status, pauses: Sequence[Pause], _: Policy) -> Iterator[OperatorAlert]:
     for pause in pauses:
         if status.seen_at - pause.since_at > _LONG_PAUSE:
-            text = f"{pause.part} has been paused for {format_age(pause.since_at, status.seen_at)}"
+            text = f"The component {pause.part} has been paused for {format_age(pause.since_at, status.seen_at)}"
             yield OperatorAlert(
                 "paused",
                 "today",
@@ -488,8 +488,8 @@ def _check_drug_table(
     elif newest is None:
         text = "The drug table contains only sample data" if loaded else "The drug table is empty"
         detail = (
-            "Patient reports cannot assess drugs that are not in the table, and fills of those drugs do not trigger "
-            "PMP reviews. Load the FDA's NDC Directory."
+            "Drugs that are not in the table appear as unknown in patient reports, and prescribers are not reminded to check "
+            "the PMP for them. Load the FDA's NDC Directory."
         )
         yield OperatorAlert("drugs_missing", "today", text, detail, command)
     elif now - newest > timedelta(days=policy.drug_table_days_max):
@@ -503,7 +503,7 @@ def _check_bounces(recipients_by_status: Mapping[str, int]) -> Iterator[Operator
     for code, number in recipients_by_status.items():
         text = f"Emails to {format_capped_count(number)} recipients bounced with status {code}"
         detail = (
-            "These emails were not delivered. This many bounces suggests a problem with the sending domain or a mail "
+            "These emails were not delivered. The number of bounces suggests a problem with the sending domain or a mail "
             "server, so no addresses were suppressed."
         )
         yield OperatorAlert("bounces_for_site", "today", text, detail, "pmp mail test ADDRESS", code)

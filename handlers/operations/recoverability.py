@@ -65,7 +65,7 @@ def _explain_old_backup(coverage: Coverage, now: datetime) -> str | None:
         return "The last backup is dated in the future, so its age is unknown"
     if now - backup.made_at > _JOURNAL_RETENTION:
         return (
-            f"The last backup is {format_age(backup.made_at, now)} old, but the journal keeps only "
+            f"The last backup is {format_age(backup.made_at, now)} old, but the journal keeps changes for only "
             f"{_JOURNAL_RETENTION.days} days"
         )
     return None

@@ -34,14 +34,14 @@ OUTCOME_LABELS: Final[Mapping[Outcome, str]] = {
 _BETWEEN_ATTEMPTS = ("redelivered", "given_up", "replayed")
 _CAUSES = {
     "begun": "The attempt is still running, or its process exited and no other process has picked up the message yet.",
-    "lost": "The attempt started, but no outcome was saved. Its process exited, or lost its lease or its connection.",
+    "lost": "The attempt started, but no outcome was saved. The process exited, timed out or lost its connection.",
     "redelivered": (
         "No outcome was saved for an earlier delivery, possibly because of a crash or a lost connection. "
         "It is not known whether processing had started."
     ),
     "not_recorded": (
-        "Earlier attempts, if any, were not recorded. "
-        "This message was processed by a release before 0.4.0, or its retention period has ended."
+        "No details are available about any earlier attempts. "
+        "The attempt history has expired, or the message was processed by a version earlier than 0.4.0."
     ),
 }
 

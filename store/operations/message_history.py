@@ -19,6 +19,15 @@ from store.operations.message_attempts import PastAttempt, list_attempts
 
 _AFTER_ALL_ROWS = 1 << 62
 _EVENT_BY_CHANNEL = {"mail": "email", "event": "event", "answer": "answered"}
+_OUTBOX_STATE_LABELS = {
+    "due": "waiting to be sent",
+    "claimed": "being sent",
+    "handed_over": "being sent",
+    "refused": "rejected",
+    "unknown": "delivery unconfirmed",
+    "held": "on hold",
+}
+"""What people read for an outgoing message's state. ``sent`` and ``discarded`` are shown as they are."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -64,8 +73,8 @@ async def trace_in_backlog(tx: Transaction, message_id: str) -> tuple[MessageHis
     histories = []
     for message in await unprocessed.find_by_message_id(tx, message_id):
         text = (
-            f"{message.kind}, {message.body_bytes} bytes, from {message.sender}. It is in the backlog, not yet processed. "
-            f"Messages ahead of it from this sender: {message.ahead:,}. Attempts started: {message.attempts}."
+            f"{message.kind}, {message.body_bytes} bytes, from {message.sender}. It is waiting in the backlog. "
+            f"Earlier messages from this sender: {message.ahead:,}. Attempts so far: {message.attempts}."
         )
         events = (Event(message.received_at, "received", text),)
         histories.append(
@@ -128,7 +137,7 @@ async def build_history(tx: Transaction, message: Row) -> MessageHistory:
 def _describe_dead_letter(row: Row) -> Event:
     field = f", field {row['field']}" if row["field"] else ""
     code_location = f" Code location: {row['place']}." if row["place"] else ""
-    text = f"dead letter {row['no']}: {row['text']} ({row['code']}{field}) Attempts: {row['attempts']}.{code_location}"
+    text = f"{row['text']} ({row['code']}{field}) Saved as dead letter {row['no']}. Attempts: {row['attempts']}.{code_location}"
     return Event(parse_timestamp(row["died_at"]), "dead", text)
 
 
@@ -160,10 +169,11 @@ def _explain_outcome(answer: str | None) -> str:
 def _describe_outgoing(row: Row) -> Event:
     event_code = _EVENT_BY_CHANNEL[row["channel"]]
     reply = f" ({row['reply']})" if row["reply"] else ""
+    state = _OUTBOX_STATE_LABELS.get(row["state"], row["state"])
     return Event(
         parse_timestamp(row["settled_at"] or row["created_at"]),
         event_code,
-        f"{row['name']} to {format_destination(row['destination'])}: {row['state'].replace('_', ' ')}{reply}",
+        f"{row['name']} to {format_destination(row['destination'])}: {state}{reply}",
     )
 
 

@@ -62,7 +62,7 @@ async def test_nobody_enters_without_a_group(tmp_path: Path, groups: list[str] |
     """The provider knows everybody in the organisation."""
     async with served(tmp_path, Provider("", {**ANA, "groups": groups})) as browser:
         page = await browser.get("/sign-in", follow_redirects=True)
-        assert (page.status_code, "none of your groups" in page.text) == (403, True)
+        assert (page.status_code, "could not be given access" in page.text) == (403, True)
         assert (await browser.get("/")).status_code == 401
 
 
@@ -83,7 +83,7 @@ async def test_the_answer_of_the_provider_works_only_in_the_browser_that_asked(t
         (Provider("", {**ANA, "exp": 1}), "ID token is not valid"),
         (Provider("", {**ANA, "iss": "https://other.example.org"}), "(invalid_claim, iss)"),
         (Provider("", {"sub": "4711"}), "no groups in the claim groups"),
-        (Provider("", {"sub": "4711", "_claim_names": {"groups": "src1"}}), "there are too many"),
+        (Provider("", {"sub": "4711", "_claim_names": {"groups": "src1"}}), "too many groups"),
         (Provider("", {**ANA, "groups": ["/ops", "/ana"]}), "differs from ops"),
         (Provider("", {**ANA, "groups": ["0f8fad5b-d9cb-469f-a165-70867728950e"]}), "1 group by ID"),
         (Provider("", {**ANA, "groups": ["ana", "everybody"]}), "2 groups, but"),

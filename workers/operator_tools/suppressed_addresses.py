@@ -45,7 +45,8 @@ async def find_suppressed_addresses(store: Store, filters: Mapping[str, str], zo
         raise WrongFilter("domain", "Enter a domain such as example.org.")
     if status and not _STATUS.fullmatch(status):
         raise WrongFilter(
-            "status", f"Enter a status code such as 5.1.1, a prefix such as 5.4, or the word {_DOUBTFUL}."
+            "status",
+            f'Enter a status code such as 5.1.1, a prefix such as 5.4, or "{_DOUBTFUL}" for mailboxes that may still exist.',
         )
 
     async def find_matches(tx: Transaction) -> list[SuppressedAddress]:
@@ -62,8 +63,12 @@ async def find_suppressed_addresses(store: Store, filters: Mapping[str, str], zo
 def describe_bounce_cause(suppressed: SuppressedAddress) -> str:
     """Return what the status of a stopped address says, in words."""
     if suppressed.status is None:
-        return "no status given"
-    return "mailbox does not exist" if is_mailbox_gone(suppressed.status) else f"{_DOUBTFUL}: the mailbox may exist"
+        return "no status code provided"
+    return (
+        "mailbox does not exist"
+        if is_mailbox_gone(suppressed.status)
+        else "undeliverable, but the mailbox may still exist"
+    )
 
 
 def _matches_filters(suppressed: SuppressedAddress, domain: str, status: str, period: Search) -> bool:

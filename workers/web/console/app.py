@@ -102,7 +102,7 @@ async def _sign_in(site: ConsoleState, request: Request) -> Response:
         return signed_out_page(
             site,
             403,
-            "This sign-in link has already been used or is more than 10 minutes old. Please request a new link.",
+            "This sign-in link has expired or has already been used. Please follow the instructions below to sign in.",
         )
     return redirect_signed_in(site, cookie)
 

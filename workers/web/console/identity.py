@@ -96,7 +96,9 @@ class IdentityProvider:
             cause = explain_missing_permissions(claims, self._settings)
             log.warning("sign_in_failed", reason=cause)
             return signed_out_page(
-                self._site, 403, f"You are signed in, but none of your groups has access to the console. {cause}"
+                self._site,
+                403,
+                f"Your identity was verified, but you could not be given access to the console. {cause}",
             )
         session_cookie = self._site.sessions.begin(format_operator_name(claims), rights)
         return redirect_signed_in(self._site, session_cookie)

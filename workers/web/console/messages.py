@@ -35,10 +35,10 @@ from workers.web.console.request_context import ConsoleContext
 from workers.web.console.safe_text import SafeText
 
 _FOUND_MAX: Final = 20
-_NOT_RECEIVED: Final = "No message with this ID, number or file name has been received."
+_NOT_RECEIVED: Final = "No message with this ID, ticket number or file name has been received."
 _NOT_PROCESSED: Final = (
-    "No processed message has this ID, number or file name. "
-    "It may be in a file that is still waiting to be processed, which can be found only by its message ID."
+    "No processed message matches your search. "
+    "Some files are still waiting to be processed. To find one of them, search by its message ID."
 )
 REVEALED_SECONDS: Final = 120
 

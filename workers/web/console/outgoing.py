@@ -84,11 +84,11 @@ def _count_sent_emails(status: Status) -> int:
 
 
 def _describe_due(group: OutboxCount, now: datetime) -> SafeText:
-    """Return a phrase such as "3 events pending, the oldest for 4 min"."""
+    """Return a phrase such as "3 events pending for up to 4 min"."""
     singular, plural = _NOUNS[group.channel]
     text = f"{safe_text.capped_number(group.count)} {plural if group.count > 1 else singular} pending"
     if group.oldest_at is not None and group.oldest_at < now:
-        text += f", the oldest for {format_age(group.oldest_at, now)}"
+        text += f" for up to {format_age(group.oldest_at, now)}"
     return safe_text.sentence(text)
 
 

@@ -24,7 +24,7 @@ async def pause(context: ConsoleContext) -> Response:
     )
     if not was_changed:
         return context.refuse(
-            path, f"No changes were made. {component} is {'not' if is_resuming else 'already'} paused."
+            path, f"No changes were made, because {component} is {'not' if is_resuming else 'already'} paused."
         )
     effect = "has been resumed" if is_resuming else "will be paused on all servers within 10 seconds"
-    return context.redirect(path, f"{component} {effect}.")
+    return context.redirect(path, f"The component {component} {effect}.")

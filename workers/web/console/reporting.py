@@ -30,10 +30,13 @@ async def reporting_page(context: ConsoleContext) -> Response:
     else:
         title = "No pharmacies are overdue"
     pharmacies = safe_text.pluralize(pharmacy_count, "pharmacy", "pharmacies")
+    note = f"As of {format_date(today, weekday=True)}, reporting is overdue for {len(late):,} of {pharmacies}."
+    if not pharmacy_count and not late:
+        note = "Pharmacies will be monitored here once they are added to the pharmacy registry."
     return await context.page(
         "reporting",
         title,
-        note=SafeText(f"Overdue as of {format_date(today, weekday=True)}: {len(late):,} of {pharmacies}."),
+        note=SafeText(note),
         errors=open_error_count,
         late=sorted(late, key=lambda pharmacy: (-pharmacy.business_days, pharmacy.name)),
     )

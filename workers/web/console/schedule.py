@@ -86,25 +86,26 @@ async def _run_for_date(context: ConsoleContext, scheduler: Scheduler, sweep: An
     count = await run_sweep(context.site.store, scheduler, sweep, run_date, decision)
     if count is None:
         return context.refuse(
-            "/schedule", f"No changes were made. {sweep.name} has already run for {format_date(run_date)}."
+            "/schedule", f"No changes were made. The {sweep.name} job has already run for {format_date(run_date)}."
         )
-    noun = "row" if isinstance(sweep, ChoreSweep) else "message"
+    verb, noun = ("cleaned up", "row") if isinstance(sweep, ChoreSweep) else ("queued", "message")
     return context.redirect(
-        "/schedule", f"{sweep.name} ran for {format_date(run_date)}: {safe_text.pluralize(count, noun)}."
+        "/schedule",
+        f"The {sweep.name} job ran for {format_date(run_date)} and {verb} {safe_text.pluralize(count, noun)}.",
     )
 
 
 def _describe_dry_run(sweep: AnySweep, run_date: date, notification_counts: Counter[str]) -> str:
     if isinstance(sweep, ChoreSweep):
-        return f"{sweep.name} does not send any messages. It deletes expired data."
+        return f"The {sweep.name} job does not send any messages. It deletes expired data."
     summary = "no messages."
     if notification_counts:
-        details = ", ".join(f"{count:,} {name}" for name, count in sorted(notification_counts.items()))
+        details = ", ".join(f"{count:,} of type {name}" for name, count in sorted(notification_counts.items()))
         summary = (
-            f"{safe_text.pluralize(notification_counts.total(), 'message')}: {details}. "
+            f"{safe_text.pluralize(notification_counts.total(), 'message')} ({details}). "
             "This was a dry run, so nothing was sent."
         )
-    return f"For {format_date(run_date)}, {sweep.name} would send {summary}"
+    return f"For {format_date(run_date)}, the {sweep.name} job would send {summary}"
 
 
 def _today(context: ConsoleContext) -> date:

@@ -58,14 +58,14 @@ def explain_failure(error: Exception) -> str:
         )
     if isinstance(error, KeyError) and error.args == ("userinfo",):
         return "The provider did not send an ID token. PMP_OIDC_SCOPES must include openid."
-    return "The provider's response is not valid OpenID Connect. Check PMP_OIDC_ISSUER."
+    return "The provider did not return a valid OpenID Connect response. Check PMP_OIDC_ISSUER."
 
 
 def _explain_oauth_error(error: OAuthError) -> str:
     if error.error == "mismatching_state":
         return (
-            "The sign-in was not started in this browser at PMP_CONSOLE_URL, it timed out, or the console was "
-            f"restarted. {_TRY_AGAIN}"
+            "The sign-in attempt timed out, or the console was restarted. This error also occurs if you started "
+            f"in another browser or at an address other than PMP_CONSOLE_URL. {_TRY_AGAIN}"
         )
     code = str(error.error)
     if code not in _REMEDIES:
@@ -94,12 +94,10 @@ def explain_missing_permissions(claims: Mapping[str, object], settings: WebSetti
     if not claim_value:
         if _has_too_many_groups(claims, claim):
             return (
-                "The provider omitted your groups because there are too many. "
-                "Configure it to send only the groups assigned to this application."
+                "You belong to too many groups for the identity provider to send the list. "
+                "Ask your system administrator to configure the provider to send only the groups assigned to this application."
             )
-        return (
-            f"The provider sent no groups in the claim {claim}. Configure it to send them, or correct PMP_OIDC_GROUPS."
-        )
+        return f"The provider sent no groups in the claim {claim}. Add a groups claim, or correct PMP_OIDC_GROUPS."
     if not isinstance(claim_value, str | list):
         return f"The claim {claim} is neither a string nor a list. Correct PMP_OIDC_GROUPS."
     groups = [claim_value] if isinstance(claim_value, str) else [str(group) for group in claim_value]

@@ -27,6 +27,7 @@ _PATH: Final = "/outgoing/stopped"
 _LISTED_MAX: Final = 100
 _FILTERS: Final = ("domain", "status", "since", "until", "only")
 """``only`` is the number of one address. The address itself is personal, so it never gets into a URL."""
+_FILTER_LABELS: Final = {"since": "From", "until": "To"}
 
 
 async def suppressed_page(context: ConsoleContext) -> Response:
@@ -98,7 +99,8 @@ async def _find_suppressions(context: ConsoleContext, filters: Mapping[str, str]
 
 
 def _reject_filter(context: ConsoleContext, error: WrongFilter) -> Response:
-    return context.refuse(_PATH, f'The filter "{error.field}" is not valid, so all addresses are listed. {error.text}')
+    label = _FILTER_LABELS.get(error.field, error.field.capitalize())
+    return context.refuse(_PATH, f"The {label} filter is not valid, so all addresses are listed. {error.text}")
 
 
 def _list_url(filters: Mapping[str, str]) -> str:

@@ -208,7 +208,7 @@ async def test_the_facts_count_messages_from_their_first_try_and_know_a_clean_st
     assert re.search(r'>7 min</td>\s*<td data-label="Last seen">Stopped ', pages["/"])
     assert pages["/"].count("Last heartbeat") == 1
     assert "First attempt: 7:09 AM EDT" in pages[f"/failures/{cause}"]
-    assert "Restart before you replay" not in pages[f"/failures/{cause}"]
+    assert "restart these relays first" not in pages[f"/failures/{cause}"]
 
 
 async def test_a_missed_sweep_is_tested_and_then_run(desk: Desk) -> None:
@@ -217,7 +217,9 @@ async def test_a_missed_sweep_is_tested_and_then_run(desk: Desk) -> None:
     await fail(desk.site.store, 1)
     day = desk.site.programme.policy.local_date(datetime.now(UTC))
     form = {"part": "administrators_digest", "on": day.isoformat()}
-    assert "would send 1 message: 1 administrators.digest" in await desk.said("/schedule", form | {"do": "rehearse"})
+    assert "would send 1 message (1 of type administrators.digest)" in await desk.said(
+        "/schedule", form | {"do": "rehearse"}
+    )
     assert "Please enter a reason" in await desk.said("/schedule", form | {"do": "run"})
     assert await rows(desk.site.store, "SELECT name FROM outbox") == []
     run = form | {"do": "run", "why": "The scheduler was down."}

@@ -104,6 +104,7 @@ async def test_files_that_wait_for_their_turn_are_found(desk):
     page = await desk.said("/messages", {"sender": "elm"})
     assert (">3 messages</a>" in page, "No messages match" in page) == (True, False)
     assert (
-        "Messages ahead of it from this sender: 2." in (await desk.browser.post("/find", {"reference": "file-2"})).text
+        "behind 2 earlier messages from the same sender."
+        in (await desk.browser.post("/find", {"reference": "file-2"})).text
     )
-    assert "may be in a file that is still waiting" in await desk.said("/find", {"reference": "week.dat"})
+    assert "Some files are still waiting" in await desk.said("/find", {"reference": "week.dat"})
