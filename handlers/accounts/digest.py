@@ -74,7 +74,8 @@ async def expired_credentials(context: DigestContext) -> SectionRows:
 @follow_up_section(
     42,
     "Prescribers without an account",
-    "Remind these prescribers to register. If any of them have retired, notify the licensing office.",
+    "These prescribers have a state controlled substance registration (CSP) but no PMP account. Please remind them to "
+    "register. If any of them have retired, notify the licensing office.",
     about="CSP number",
 )
 async def unregistered_holders(context: DigestContext) -> list[DigestEntry]:
@@ -90,7 +91,8 @@ async def unregistered_holders(context: DigestContext) -> list[DigestEntry]:
 @digest_section(
     43,
     "Profile changes made by users",
-    "Open the account to see whether a name change needs to be confirmed. Other changes need review only if they affect access.",
+    "If a user changed their name, open the account to see whether the new name needs your confirmation. Other changes "
+    "need review only if they affect access.",
     page="admin_account",
     needs_you=False,
 )

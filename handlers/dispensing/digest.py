@@ -45,7 +45,8 @@ async def _records_kept_out(context: DigestContext) -> SectionRows:
 @digest_section(
     22,
     "Overdue submissions",
-    "These dispensers have not responded to email reminders. Call them, or mark them as exempt or closed.",
+    "These dispensers have not responded to email reminders. Please call them. If a dispenser is exempt or has closed, "
+    "update its entry on the Pharmacies page.",
     page="admin_pharmacy",
 )
 async def dispensers_overdue(context: DigestContext) -> SectionRows:
@@ -111,7 +112,8 @@ async def _uncorrected_entries(
 @digest_section(
     24,
     "File status reports with no recipient",
-    "Add a contact email address for each authorized data submitter listed here.",
+    "We could not send these data submitters their file status reports because they have no contact email address on "
+    "file. Please add one for each submitter that is authorized to report.",
     page="admin_sender",
 )
 async def reports_to_nobody(context: DigestContext) -> SectionRows:
@@ -124,7 +126,8 @@ async def reports_to_nobody(context: DigestContext) -> SectionRows:
 @digest_section(
     25,
     "Prescriptions with unrecognized drug codes",
-    "These prescriptions cannot be assessed in patient reports. Ask your system operator to update the drug table.",
+    "These prescriptions cannot be included in MME totals because their NDCs are not in the drug table. Please ask your "
+    "system operator to update the table.",
     needs_you=False,  # The section is only for information, so the email's subject does not count it.
 )
 async def drugs_unknown(context: DigestContext) -> SectionRows:

@@ -36,7 +36,7 @@ async def tickets_past_target(context: DigestContext) -> SectionRows:
 @digest_section(
     71,
     "New tickets",
-    "Each ticket needs a response by its deadline. If your program has no help desk staff, please respond yourself.",
+    "These tickets are awaiting a response. If your program has no help desk staff, please respond to them yourself.",
     page="admin_ticket",
     needs_you=False,
 )

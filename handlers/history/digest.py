@@ -77,8 +77,8 @@ async def requests_waiting(context: DigestContext) -> SectionRows:
 @digest_section(
     46,
     "Possible patient mix-ups",
-    "A user flagged a patient report that may combine two different patients. Compare the records, and separate them "
-    "if they belong to different patients. Otherwise, close the item.",
+    "A user flagged a patient report that may combine two different patients. Compare the records. Select “Separate "
+    "records” if they belong to different patients, or “Close as one patient” if they do not.",
     page="admin_proposal",
     about="Possible mix-up",
 )

@@ -67,13 +67,13 @@ async def addresses_marked(context: DigestContext) -> list[DigestEntry]:
     for account_id, bounced_at in await bounces.list_suppressed_with_accounts(context.tx):
         if account_id:
             entries.append(
-                DigestEntry("is not receiving email", reference=account_id, task=account_id, newest=bounced_at)
+                DigestEntry("email could not be delivered", reference=account_id, task=account_id, newest=bounced_at)
             )
         else:
             other_bounce_times.append(bounced_at)
     if other_bounce_times:
         count = len(other_bounce_times)
-        text = f"{format_count(count, 'address', 'addresses')} of pharmacies, applicants, or former users"
+        text = f"{format_count(count, 'address', 'addresses')} belonging to a pharmacy, applicant, or former user"
         # These addresses share one row, and ``number`` says how many items it stands for.
         entries.append(DigestEntry(text, task="(others)", newest=max(other_bounce_times), number=count))
     return entries

@@ -28,7 +28,7 @@ _CHANGE_LABELS = {
     "role": "new role",
     "dea_number": "additional DEA number",
     "address": "new email address",
-    "numbers": "correction of identifiers",
+    "numbers": "correction to license or ID numbers",
 }
 
 
@@ -37,7 +37,7 @@ async def _list_waiting_registrations(how_late: Lateness, context: DigestContext
 
     def build_entry(registration: WaitingRegistration) -> DigestEntry:
         duration_text = context.format_days_since(registration.since)  # "today", "1 day" or "12 days"
-        waiting = "pending since today" if duration_text == "today" else f"pending for {duration_text}"
+        waiting = "new today" if duration_text == "today" else f"pending for {duration_text}"
         return DigestEntry(
             f"{role_title(registration.role)}, {waiting}{_WAITING_SUFFIXES[registration.state]}",
             reference=registration.registration_id,
@@ -86,7 +86,7 @@ async def waiting_changes(context: DigestContext) -> SectionRows:
 
 @digest_section(
     30,
-    "Users no longer on their agency's staff list",
+    "Users no longer on their agency's roster",
     "Check with the agency, and then decide whether to keep or deactivate each account.",
     page="admin_account",
 )
@@ -95,7 +95,7 @@ async def delisted_accounts(context: DigestContext) -> SectionRows:
     return await collect_rows(
         agencies.delisted_accounts(context.tx),
         lambda account: DigestEntry(
-            f"{account.agency}, not on the staff list dated {format_date(account.dropped_on)}",
+            f"{account.agency}, not on the roster dated {format_date(account.dropped_on)}",
             reference=account.account_id,
         ),
     )

@@ -30,7 +30,8 @@ from store.registration.registrations import Registration
 
 _FIELD_LABELS = {
     "phone": "Phone", "specialty": "Specialty", "employer_name": "Employer", "employer_address": "Employer address",
-    "agency_name": "Agency", "badge_number": "Badge number", "csp_number": "CSP number", "dea_number": "DEA number",
+    "agency_name": "Agency", "badge_number": "Badge number",
+    "csp_number": "State controlled substance registration (CSP) number", "dea_number": "DEA number",
     "npi": "NPI", "license_number": "License number", "license_type": "License type", "ncpdp": "NCPDP number",
     "institution_dea_number": "Institutional DEA number", "institution_dea_suffix": "DEA suffix",
 }  # fmt: skip

@@ -23,7 +23,9 @@ from store.reviews import reviews, treatments
 _MISSED_DAYS = 30
 
 
-@follow_up_section(50, "New patient alerts", "Review each alert, and remove any that are inappropriate.", about="Alert")
+@follow_up_section(
+    50, "New patient alerts", "Review each alert, and withdraw any that are inappropriate.", about="Alert"
+)
 async def alerts_posted(context: DigestContext) -> list[DigestEntry]:
     """Return the alerts since the last digest that were not withdrawn, without their text (rules 27, 28)."""
     from_at, to_at = context.since_last
@@ -62,9 +64,9 @@ async def queries_refused(context: DigestContext) -> list[DigestEntry]:
 @follow_up_section(
     60,
     "Prescribers with no matching PMP search",
-    f"For these prescriptions, written in the last {_MISSED_DAYS} days, no matching search was found, or the patient "
-    "appeared in the search results but the report was not opened. The prescriber may have searched under a name or date "
-    "of birth that differs from the pharmacy's record, so contact the prescriber before drawing any conclusions. "
+    f"These prescribers wrote prescriptions in the last {_MISSED_DAYS} days for which no matching search was found. A "
+    "search does not count if the patient report was not opened. A prescriber may have searched under a different name "
+    "or date of birth than the pharmacy reported, so please contact the prescriber before drawing any conclusions. "
     "Prescribers cannot see this list.",
     about="Prescriber",
 )

@@ -113,4 +113,4 @@ async def test_the_e_mail_says_if_these_are_one_person_and_names_nobody(william)
     mails = await bench.sweep(day(1), "clinical_alerts")
     (place,) = (place for place, mail in enumerate(mails) if mail.destination.startswith(f"{account.lower()}@"))
     assert mails[place].facts | {"name": ""} == {"name": "", "alert_count": 1, "doubtful_count": 1}
-    assert b"only if these records belong to the same patient" in b" ".join(bench.written[place].content.split())
+    assert b"If they do not, the alert threshold has not been met" in b" ".join(bench.written[place].content.split())

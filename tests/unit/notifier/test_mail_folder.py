@@ -53,7 +53,7 @@ async def test_the_folder_can_be_read(tmp_path: Path, renderer: Renderer) -> Non
     assert (first.to, last.to) == ("jörg1@example.org", "jörg2@example.org")
     assert last.notice == "account.locked"
     assert last.subject == "Your account is locked for 10 minutes"
-    assert "Hello Robin Example," in last.text
+    assert "Hello Robin Alvarez," in last.text
 
 
 def test_no_folder_is_an_empty_list(tmp_path: Path) -> None:

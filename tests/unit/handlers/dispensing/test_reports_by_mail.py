@@ -157,7 +157,7 @@ async def test_rule_49_a_void_of_an_unknown_transaction_counts_no_record(bench: 
     subject, text = await text_of(bench, write_void("4.2B", "T9", CREATED))
     assert subject == "No records voided – file T9 was not found"
     assert "We have not received a file from you with transaction control number T9." in text
-    assert "If an older file with this number arrives later" in text
+    assert "If the original file arrives later" in text
     assert "Total records" not in text
 
 
@@ -189,7 +189,7 @@ async def test_rule_47_errors_are_listed_before_any_number_of_warnings(bench: Be
     body = file("T1", *(dispensing(f"{number}", PAT16="1") for number in range(150)), last)
     (preview,) = await emails_about(bench, body)
     text = " ".join(preview.text.split())
-    assert "Only 100 of the 151 errors and warnings are shown. Errors take priority over warnings." in text
+    assert "Only 100 of the 151 errors and warnings are shown, starting with the errors." in text
     assert "Prescription last, filled on June 12" in text
     assert sum(row[2] == "last" for row in attached(bench)["faults.csv"]) == 1
     assert len(attached(bench)["faults.csv"]) == 101

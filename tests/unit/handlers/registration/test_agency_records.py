@@ -120,8 +120,8 @@ async def test_rule_8_a_new_list_replaces_the_old_one(bench: Bench) -> None:
     assert await _state(bench, "REG-2") == "agency_list"
     assert await _dropped(bench) == [DelistedAccount("REG-1", "Example Police", date(2026, 6, 20))]
     await bench.sweep(bench.today, "administrators_digest")
-    assert bench.digest["Users no longer on their agency's staff list (1)"] == [
-        "REG-1, Example Police, not on the staff list dated June 20, 2026"
+    assert bench.digest["Users no longer on their agency's roster (1)"] == [
+        "REG-1, Example Police, not on the roster dated June 20, 2026"
     ]
     await bench.send(agency_list(JO, sent_on=bench.today, agency="Other Police"))
     assert await _dropped(bench) == []
