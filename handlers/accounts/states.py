@@ -32,7 +32,7 @@ REASON_TEXTS: Mapping[str, str] = MappingProxyType({
 """The text in emails for each reason of rule 20."""
 
 CREDENTIAL_NAMES: Mapping[str, str] = MappingProxyType({
-    "csp": "controlled substance registration",
+    "csp": "state controlled substance registration",
     "dea": "DEA registration",
     "license": "state license",
 })  # fmt: skip

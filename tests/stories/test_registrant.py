@@ -203,16 +203,16 @@ async def loses_and_renews_the_csp(system: RunningSystem) -> None:
     for days_left in (30, 14, 7, 1):
         await system.day_comes(lapses_on - timedelta(days=days_left))
         left = "1 day left" if days_left == 1 else f"{days_left} days left"
-        await system.reads_one(DANA.email, f"Renew your controlled substance registration – {left}")
+        await system.reads_one(DANA.email, f"Renew your state controlled substance registration – {left}")
         if days_left > 7:
             await system.days_pass_until(system.today + timedelta(days=1))
             assert await system.reads(DANA.email) == []
     await system.days_pass_until(lapses_on)
-    await system.reads_one(DANA.email, "Account suspended: renew your controlled substance registration")
+    await system.reads_one(DANA.email, "Account suspended: renew your state controlled substance registration")
     assert await logs_in(system, RENEWED) == "not_active"
     await system.days_pass_until(lapses_on + timedelta(days=1))
     digest = await system.reads(ADMINISTRATOR)
-    assert "Dana: controlled substance registration" in digest[-1].text
+    assert "Dana: state controlled substance registration" in digest[-1].text
     renewed = await system.portal.does(CredentialChanged, **csp, expires_on=lapses_on + timedelta(days=730))
     assert renewed["accounts_changed"] == 1
     await system.reads_one(DANA.email, "Your account has been reinstated")

@@ -109,11 +109,11 @@ async def morning_digest(system: RunningSystem) -> ReadMail:
 
 async def is_dropped_from_the_list(system: RunningSystem) -> None:
     """The access does not end by itself. The email lists Jo until an administrator decides (rules 8, 20)."""
-    assert "not on the staff list" not in (await morning_digest(system)).text
+    assert "not on the roster" not in (await morning_digest(system)).text
     await the_agency_lists(system, MAX)
     for _ in range(2):
-        assert f"Jo, {JO.agency}, not on the staff list dated March 5, 2026" in (await morning_digest(system)).text
+        assert f"Jo, {JO.agency}, not on the roster dated March 5, 2026" in (await morning_digest(system)).text
     await system.portal.does(AccountDeactivated, account_id=JO.name, administrator=ADMINISTRATOR, ground="not_eligible")
     await system.reads_one(JO.email, "Your account has been deactivated")
     assert await queries(system, case_number=CASE) == "account_not_active"
-    assert "not on the staff list" not in (await morning_digest(system)).text
+    assert "not on the roster" not in (await morning_digest(system)).text

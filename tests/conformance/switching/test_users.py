@@ -71,7 +71,7 @@ async def test_a_revocation_finds_its_account_in_every_form_and_nobody_is_invite
     doctors = [account(f"D{place}", csp_number=form) for place, form in enumerate((*FORMS, "2016.0"))]
     warnings = await switch.imports(ACCOUNTS, *doctors)
     assert set(warnings) == {(place, "state") for place in range(len(doctors))}
-    assert "suspended in this system, because its controlled substance registration" in warnings[0, "state"]
+    assert "suspended in this system, because its state controlled substance registration" in warnings[0, "state"]
     assert (await switch.office.send(ImportInvitations(per_day=10))).result == {"sent": 0, "waiting": 0}
     assert len(await switch.office.store.read(lambda tx: numbers.find_license_holders(tx, "02016"))) == len(doctors)
 

@@ -250,7 +250,7 @@ def test_a_notice_is_looked_at(site: Path, pmp: Pmp, monkeypatch: pytest.MonkeyP
     assert (code, "Subject: Change your password before " in out, "help@example.org" in out) == (0, True, True)
     assert json.loads(pmp("mail", "preview", "account.password_expiring", "--json")[1])["text"] in out + "\n"
     assert pmp("mail", "preview", "account.password_expiring", "--html", "mail.html")[0] == 0
-    assert "Robin Example" in Path("mail.html").read_text()
+    assert "Robin Alvarez" in Path("mail.html").read_text()
     assert pmp("mail", "preview", "account.password_expiring", "--open-page", "page.html")[0] == 0
     assert opened == [Path("page.html").resolve().as_uri()]
     assert "<iframe sandbox" in Path("page.html").read_text()
