@@ -128,11 +128,11 @@ class FromAdministrator(Message):
 
 
 class AccountLoginAttempted(FromAddress):
-    """Someone tries to sign in with an email address and a password.
+    """Checks a user's email address and password at sign-in.
 
-    The workers check the password, count failures and reply (rules 34–37). If ``session`` is set, a session begins, and
-    applicants can sign in too (rule 120). ``code`` is required for an account with multi-factor authentication (rule
-    122).
+    The system verifies the password and counts failed attempts (rules 34–37). Set ``session`` to start a session, which also
+    allows applicants to sign in (rule 120). ``code`` is the verification code, which is required if the account uses
+    multi-factor authentication (rule 122).
     """
 
     refusals = codes(
@@ -149,7 +149,7 @@ class AccountLoginAttempted(FromAddress):
 
 
 class AccountLoginSucceeded(FromAddress):
-    """Someone signed in at a portal that checks passwords itself (rule 34)."""
+    """Records a successful sign-in at a portal that verifies passwords itself (rule 34)."""
 
     refusals = codes(
         "code_not_readable", "code_required", "code_unusable", "code_wrong", "expired", "locked", "not_active", "wrong",
@@ -162,7 +162,7 @@ class AccountLoginSucceeded(FromAddress):
 
 
 class AccountLoginFailed(FromAddress):
-    """A sign-in failed at a portal that checks passwords itself (rule 37)."""
+    """Records a failed sign-in at a portal that verifies passwords itself (rule 37)."""
 
     refusals = codes("locked", "wrong")
     events = publishes("account.locked")
@@ -170,7 +170,7 @@ class AccountLoginFailed(FromAddress):
 
 
 class AccountPasswordResetRequested(FromAddress):
-    """Someone requests a password reset link (rule 36).
+    """Emails a password reset link to a user (rule 36).
 
     The reply is the same whether or not the address has an account.
     """
@@ -180,7 +180,7 @@ class AccountPasswordResetRequested(FromAddress):
 
 
 class AccountPasswordReset(Message):
-    """Someone sets a new password through a reset link (rules 36 and 38).
+    """Sets a new password for a user who has clicked a password reset link (rules 36 and 38).
 
     ``reset_id`` and ``token`` come from the link.
     """
@@ -201,7 +201,7 @@ class AccountPasswordReset(Message):
 
 
 class AccountPasswordSet(FromUser):
-    """A user sets a new password (rules 30, 31 and 38). A wrong ``current_password`` counts as a failed sign-in."""
+    """Changes a user's password. An incorrect ``current_password`` counts as a failed sign-in (rules 30, 31 and 38)."""
 
     rights = allow(account_id="active_holder")
     refusals = codes(
@@ -218,11 +218,11 @@ class AccountPasswordSet(FromUser):
 
 
 class AccountFactorAdded(FromUser):
-    """A user enrolls an authenticator app for multi-factor authentication, and confirms it with a ``code`` (rule 122).
+    """Enrolls a user's authenticator app for multi-factor authentication (MFA) (rule 122).
 
-    The portal generates the ``seed`` (160 random bits in base32) and ten ``recovery_codes`` (80 random bits each,
-    separated by spaces). Replacing an existing app requires ``current_password``. All of the account's sessions end,
-    except ``session``.
+    Your application generates the ``seed`` (160 random bits in Base32) and ten ``recovery_codes`` (80 random bits each, in one
+    string, separated by spaces). ``code`` is the current code from the user's app. To replace an existing app, also send
+    ``current_password``. The user is signed out of every session except the one in ``session``.
     """
 
     rights = allow(account_id="active_holder")
@@ -235,16 +235,16 @@ class AccountFactorAdded(FromUser):
         "locked",
         "wrong",
         factor_too_weak=(
-            "The seed or the recovery codes are not in the required format.",
+            "The authenticator app's secret (`seed`) or the recovery codes are not in the required format.",
             "Use the format given in the error message.",
         ),
         seed_not_readable=(
-            "The seed was encrypted with a different key, or for a different message.",
-            "Encrypt it again.",
+            "The authenticator app's secret (`seed`) was encrypted with the wrong key or for a different message.",
+            "Encrypt it again for this message, using the current key from `pmp keys public`. The HTTP API does this for you.",
         ),
         recovery_codes_not_readable=(
-            "The codes were encrypted with a different key, or for a different message.",
-            "Encrypt them again.",
+            "The recovery codes were encrypted with the wrong key or for a different message.",
+            "Encrypt them again for this message, using the current key from `pmp keys public`. The HTTP API does this for you.",
         ),
     )
     events = publishes("account.locked")
@@ -259,7 +259,7 @@ class AccountFactorAdded(FromUser):
 
 
 class AccountFactorRemoved(FromAdministrator):
-    """An administrator resets multi-factor authentication for a user who has lost the device (rule 122)."""
+    """Resets multi-factor authentication (MFA) for a user who has lost their device. Administrators only (rule 122)."""
 
     refusals = codes(
         no_factor=("Multi-factor authentication (MFA) is not set up for this account.", "No action is needed.")
@@ -270,9 +270,9 @@ class AccountFactorRemoved(FromAdministrator):
 
 
 class AccountProfileChanged(FromUser):
-    """A user reports a new name, phone number, workplace, job, specialty or employment status (rule 22).
+    """Updates a user's name, phone number, workplace, job, specialty or employment status (rule 22).
 
-    Omitted fields are left unchanged. A user who reports that the employment or the role has ended is no longer eligible.
+    Omitted fields are left unchanged. Users who report that they have left their job or role are no longer eligible for access.
     """
 
     refusals = codes("account_closed")
@@ -297,16 +297,16 @@ class AccountProfileChanged(FromUser):
 
 
 class AccountEligibilityKept(FromAdministrator):
-    """An administrator confirms that a user is still eligible (rules 8, 22).
+    """Records an administrator's confirmation that a user is still eligible for access (rules 8, 22).
 
-    This resolves the review that begins when the user reports a change, or is missing from an agency's list.
+    This completes the eligibility review that begins when a user reports a change or is dropped from an agency's roster.
     """
 
     refusals = codes("nothing_to_look_at")
 
 
 class AccountEmailChangeRequested(FromUser):
-    """A user requests a new email address for the account (rule 22).
+    """Submits a user's request to change the email address on their account (rule 22).
 
     The new address takes effect when the user opens the link that is sent to it.
     """
@@ -324,7 +324,7 @@ class AccountEmailChangeRequested(FromUser):
 
 
 class AccountEmailChangeConfirmed(Message):
-    """A user confirms a new email address through a link (rules 22, 38 and 125).
+    """Confirms a user's new email address after the user clicks the link that was sent to it (rules 22, 38 and 125).
 
     ``change_id`` and ``token`` come from the link.
     """
@@ -341,9 +341,9 @@ class AccountEmailChangeConfirmed(Message):
 
 
 class AccountEmailChangeStarted(FromAdministrator):
-    """An administrator starts an email address change for a user who cannot sign in (rule 125).
+    """Starts an email address change, on behalf of an administrator, for a user who cannot sign in (rule 125).
 
-    It takes effect once the link sent to the new address is opened and a second administrator has approved it.
+    The change takes effect after the user clicks the link sent to the new address and a second administrator approves it.
     """
 
     refusals = codes("account_closed", "address_in_use", "address_unchanged", "change_exists")
@@ -367,7 +367,7 @@ class ChangeOfUser(FromUser):
 
 
 class AccountRoleRequested(ChangeOfUser):
-    """A user requests another role, and keeps the current one until the decision (rule 125).
+    """Submits a user's request for a different role. The current role applies until the request is approved (rule 125).
 
     ``applicant`` is the registration form for the new role, with the same name and date of birth as the approved form.
     """
@@ -395,11 +395,11 @@ class AccountRoleRequested(ChangeOfUser):
 
 
 class AccountDeaNumberRequested(ChangeOfUser):
-    """A user requests that a DEA number be added to the account (rules 21 and 125)."""
+    """Submits a user's request to add a DEA number to their account (rules 21 and 125)."""
 
     refusals = codes(
         number_not_needed=(
-            "The account already has this number, or its role does not prescribe.",
+            "The DEA number is already on the account, or the user's role cannot prescribe.",
             "Check the number, or request a different role.",
         ),
     )
@@ -409,7 +409,7 @@ class AccountDeaNumberRequested(ChangeOfUser):
 
 
 class AccountChangeWithdrawn(FromUser):
-    """A user withdraws a change request, or cancels an email change that an administrator started (rule 125)."""
+    """Withdraws a user's change request, or cancels an email change that an administrator started (rule 125)."""
 
     refusals = codes("nothing_asked")
     sample = '{"account_id": "REG-1", "change_id": "C-1"}'
@@ -418,10 +418,10 @@ class AccountChangeWithdrawn(FromUser):
 
 
 class AccountChangeDecided(FromAdministrator):
-    """An administrator approves or rejects a new role, DEA number or email address, or a correction (rule 125).
+    """Records an administrator's decision on a new role, DEA number or email address, or on a correction (rule 125).
 
-    Set ``numbers_confirmed`` to confirm that an NPI or DEA number belongs to this user, although a closed account had it
-    under another name (rule 3).
+    Set ``numbers_confirmed`` to confirm that an NPI or DEA number belongs to this user, even though it appears on a closed
+    account under a different name (rule 3).
     """
 
     refusals = codes(
@@ -465,14 +465,14 @@ RemovableNumber = Literal["institution_dea_number", "institution_dea_suffix", "n
 
 
 class AccountCorrected(FromAdministrator):
-    """An administrator corrects a user's name or identifiers, and the user is told the reason (rule 125).
+    """Corrects a user's name or identifiers on behalf of an administrator. The user is notified of the reason (rule 125).
 
-    If an identifier changes, the whole correction is pending until a second administrator sends
-    ``account.change_decided``. It replaces any correction that is already pending. Omitted fields are left unchanged.
+    Omitted fields are left unchanged. If an identifier changes, the entire correction is pending until a second administrator
+    sends ``account.change_decided``. A new correction replaces any pending one.
 
-    ``removed`` lists identifiers to remove from the form, and ``removed_dea_numbers`` additional DEA numbers to remove.
-    Set ``numbers_confirmed`` to confirm that identifiers which a closed account had belong to this user (rule 3).
-    ``csp_number`` is the state's controlled substance registration.
+    ``removed`` lists the identifiers to remove, and ``removed_dea_numbers`` lists the additional DEA numbers to remove.
+    ``csp_number`` is the state controlled substance registration number. Set ``numbers_confirmed`` to confirm that the
+    identifiers belong to this user, even though they appear on a closed account (rule 3).
     """
 
     refusals = codes(
@@ -503,10 +503,10 @@ class AccountCorrected(FromAdministrator):
 
 
 class AccountSuspended(FromAdministrator):
-    """An administrator suspends an account (rule 20).
+    """Suspends a user account, on behalf of an administrator (rule 20).
 
-    The suspension ends at the start of the date ``until``. Without that date, it lasts until an administrator ends it.
-    ``ground`` is the category of the reason.
+    The suspension ends at the start of the day given in ``until``. If you omit ``until``, the account stays suspended until an
+    administrator reinstates it.
     """
 
     refusals = codes("not_possible", "until_is_past")
@@ -519,7 +519,7 @@ class AccountSuspended(FromAdministrator):
 
 
 class AccountRevoked(FromAdministrator):
-    """An administrator revokes an account (rule 20)."""
+    """Revokes a user's access, on behalf of an administrator (rule 20)."""
 
     refusals = codes("not_possible")
     events = publishes("account.revoked")
@@ -530,7 +530,7 @@ class AccountRevoked(FromAdministrator):
 
 
 class AccountDeactivated(FromAdministrator):
-    """An administrator deactivates an account that is no longer needed (rule 20)."""
+    """Deactivates a user account that is no longer needed, on behalf of an administrator (rule 20)."""
 
     refusals = codes("not_possible")
     events = publishes("account.deactivated")
@@ -541,7 +541,7 @@ class AccountDeactivated(FromAdministrator):
 
 
 class AccountReinstated(FromAdministrator):
-    """An administrator restores an account's access (rule 20)."""
+    """Restores a user's access to their account, on behalf of an administrator (rule 20)."""
 
     refusals = codes("address_in_use", "credential_lapsed", "not_possible", "number_in_use")
     events = publishes("account.reinstated")
@@ -551,7 +551,7 @@ class AccountReinstated(FromAdministrator):
 
 
 class AccountTermsPublished(Message):
-    """An administrator publishes new terms of use, which take effect on a date (rule 26). ``text`` is what users read."""
+    """Publishes a new version of the terms of use, with its effective date and the text that users will see (rule 26)."""
 
     about = "version"
     rights = allow(administrator="administrator")
@@ -565,7 +565,7 @@ class AccountTermsPublished(Message):
 
 
 class AccountTermsAccepted(FromUser):
-    """A user accepted a version of the terms of use (rule 26)."""
+    """Records that a user has accepted a version of the terms of use (rule 26)."""
 
     refusals = codes("terms_unknown")
 

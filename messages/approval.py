@@ -64,7 +64,7 @@ class FromAdministrator(Message):
 
 
 class ApprovalSupervisorDecided(Message):
-    """A supervisor approves or rejects a delegate's registration (rule 7)."""
+    """Records a supervisor's approval or rejection of a delegate's registration (rule 7)."""
 
     builds_on = "registration_id"
     about = "registration_id"
@@ -79,7 +79,7 @@ class ApprovalSupervisorDecided(Message):
 
 
 class ApprovalDocumentJudged(FromAdministrator):
-    """An administrator accepts a document or lists its deficiencies (rule 4)."""
+    """Records an administrator's review of an applicant's document, either accepting it or listing its problems (rule 4)."""
 
     refusals = codes("document_unknown", "not_ready")
     events = publishes("approval.document_judged")
@@ -96,12 +96,12 @@ class ApprovalDocumentJudged(FromAdministrator):
 
 
 class ApprovalAdministratorDecided(FromAdministrator):
-    """An administrator approves or rejects a registration, or asks the applicant a question (rule 6).
+    """Approves or rejects a registration, or sends the applicant a question, on behalf of an administrator (rule 6).
 
-    ``form_version`` identifies the form that the administrator read. If the form has changed since, an approval is
-    rejected. Set ``numbers_confirmed`` to confirm that an NPI or DEA number belongs to this applicant, although a closed
-    account had it under another name (rule 3). ``agency_confirmed`` names the agency whose list has the applicant's email
-    address, and replaces the agency on the form (rule 8).
+    ``form_version`` is the version of the form that the administrator reviewed. The registration cannot be approved if the form
+    has changed since then. Set ``numbers_confirmed`` to confirm that an NPI or DEA number belongs to this applicant, even
+    though it appears on a closed account under a different name (rule 3). ``agency_confirmed`` is the agency whose roster
+    includes the applicant's email address. It replaces the agency on the form (rule 8).
     """
 
     refusals = codes("form_changed", "not_ready", "number_in_use", "numbers_not_confirmed")
@@ -133,7 +133,7 @@ class ListedPerson(Part):
 
 
 class ApprovalAgencyListReceived(Message):
-    """An agency sent a new list of people who may apply (rule 8)."""
+    """Records an agency's new roster of staff who are authorized to apply for access (rule 8)."""
 
     about = "agency"
     rights = allow(administrator="administrator")
@@ -157,10 +157,10 @@ class DoneTask(Part):
 
 
 class ApprovalFollowedUp(Message):
-    """An administrator marks tasks in the list ``today`` as done, after a conversation or a call (rule 11).
+    """Marks tasks on the administrators' dashboard as done, for example after a phone call (rule 11).
 
-    This is for tasks that no other message completes. ``section`` is the ``follow_up`` value of their section. A task
-    reappears if something new happens, or after 30 days if its cause persists.
+    Use this message for tasks that no other message completes. Set ``section`` to the ``follow_up`` value of the dashboard
+    section. A task reappears if there is new activity, or after 30 days if the problem is still unresolved.
     """
 
     about = "section"
@@ -168,7 +168,10 @@ class ApprovalFollowedUp(Message):
     refusals = codes(
         "not_an_administrator",
         "own_account",
-        section_unknown=("No dashboard section has tasks under this name.", "Send the section's follow_up value."),
+        section_unknown=(
+            "The administrators' dashboard has no task section with this name.",
+            "Set `section` to the `follow_up` value of the section.",
+        ),
     )
     sample = (
         '{"section": "reviews-missed", "tasks": [{"key": "BM5550125", "newest": "2026-01-02"}],'
@@ -181,7 +184,7 @@ class ApprovalFollowedUp(Message):
 
 
 class ApprovalTrainingCompleted(FromAdministrator):
-    """An applicant or user completed the 30-minute training in person (rule 8)."""
+    """Records that an applicant or user has completed the 30-minute in-person training (rule 8)."""
 
     refusals = codes("already_trained", "in_the_future")
     events = publishes("approval.training_completed")
@@ -190,7 +193,7 @@ class ApprovalTrainingCompleted(FromAdministrator):
 
 
 class ApprovalAdminAuthorised(Message):
-    """The program manager authorizes an applicant to become an administrator (rule 10)."""
+    """Records the program manager's authorization for an applicant to become an administrator (rule 10)."""
 
     builds_on = "registration_id"
     about = "registration_id"

@@ -49,7 +49,7 @@ class Card(Part):
 
 
 class CardRosterReceived(Message):
-    """The state sends a list of medical marijuana cards (rule 101).
+    """Loads a list of medical marijuana cards from the state's registry system (rule 101).
 
     Split a long list into several messages. Data with a later ``as_of`` takes precedence.
     """
@@ -62,11 +62,11 @@ class CardRosterReceived(Message):
 
 
 class CardListLoaded(Message):
-    """An administrator loads the registry's list of cards (rule 101).
+    """Loads a list of medical marijuana cards that an administrator has uploaded (rule 101).
 
-    A list of ``total`` cards is split into messages with the same ``as_of``. ``source`` is a label, such as the file's
-    name. Cards that are not on the list are left unchanged. A message that would end more than a fifth of its valid cards
-    requires ``is_confirmed``.
+    Split a long list into several messages with the same ``as_of``, and set ``total`` to the number of cards in the entire
+    list. ``source`` is a label, such as the file name. Cards that are not on the list are left unchanged. Set ``is_confirmed``
+    if the message would invalidate more than 20% of the currently valid cards that it lists.
     """
 
     about = ""
@@ -75,8 +75,8 @@ class CardListLoaded(Message):
     refusals = codes(
         "not_an_administrator",
         ends_many_cards=(
-            "This list would invalidate many cards that are currently valid.",
-            "Check the list. If it is correct, resend it with is_confirmed.",
+            "The list would invalidate many medical marijuana cards that are currently valid.",
+            "Check the list. If it is correct, resend it with `is_confirmed` set to true.",
         ),
     )
     sample = """{"administrator": "administrators@example.org", "as_of": "2026-11-24T14:00:00Z", "source": "cards.csv",
@@ -91,9 +91,9 @@ class CardListLoaded(Message):
 
 
 class CardUnlistedEnded(Message):
-    """An administrator ends the cards that are missing from the newest list (rule 101).
+    """Invalidates the medical marijuana cards that are missing from the latest list. Administrators only (rule 101).
 
-    ``as_of`` identifies that list. A later list that includes the cards makes them valid again.
+    ``as_of`` identifies the latest list. A card becomes valid again if a later list includes it.
     """
 
     about = ""
@@ -102,7 +102,7 @@ class CardUnlistedEnded(Message):
     refusals = codes(
         "not_an_administrator",
         not_the_whole_list=(
-            "This is not the most recent list, or part of the list is missing.",
+            "The list of medical marijuana cards is incomplete or is not the most recent one.",
             "Upload the list again.",
         ),
     )
@@ -113,7 +113,7 @@ class CardUnlistedEnded(Message):
 
 
 class CardChecked(Message):
-    """A registry user checks whether a card is valid (rule 101). The reply is encrypted to ``answer_key``."""
+    """Checks whether a medical marijuana card is valid, on behalf of a user with the registry role (rule 101)."""
 
     about = "request_id"
     rights = allow(requester="card_checker")

@@ -49,7 +49,7 @@ class FromAdministrator(Message):
 
 
 class ConductReported(Message):
-    """Someone files a complaint of misconduct, optionally anonymously (rule 25).
+    """Files a complaint of misconduct. The complaint can be anonymous (rule 25).
 
     ``what`` is the type of misconduct. ``account_id`` or ``account_email`` identifies the subject of the complaint. The
     reply does not reveal whether that account exists.
@@ -71,7 +71,7 @@ class ConductReported(Message):
 
 
 class ConductReferred(FromAdministrator):
-    """An administrator referred a misconduct case to an agency (rule 64)."""
+    """Refers a complaint of misconduct to an outside agency, on behalf of an administrator (rule 64)."""
 
     refusals = codes("case_closed")
     events = publishes("conduct.referred")
@@ -82,13 +82,13 @@ class ConductReferred(FromAdministrator):
 
 
 class ConductNoted(FromAdministrator):
-    """An administrator added a note to a misconduct case."""
+    """Adds an administrator's note to a complaint of misconduct."""
 
     note: Prose
 
 
 class ConductOutcomeRecorded(FromAdministrator):
-    """An administrator recorded the outcome of a misconduct case and closed it (rule 25)."""
+    """Records the outcome of a complaint of misconduct and closes it, on behalf of an administrator (rule 25)."""
 
     refusals = codes("case_closed")
     events = publishes("conduct.outcome_recorded")

@@ -54,14 +54,15 @@ Status = Literal["active", "lapsed", "suspended", "surrendered", "revoked"]
 
 
 class CredentialChanged(Message):
-    """A credential was issued or renewed, or is no longer valid (rule 21).
+    """Reports a status change for a license, DEA registration or state controlled substance registration (rule 21).
 
-    ``number`` identifies the credential. If ``account_id`` is set, the credential belongs to that account from now on.
-    Without ``number``, the message applies to the credential that the account already has. ``expires_on`` is the first
-    day on which it is not valid. Data with a later ``as_of`` takes precedence, regardless of the order of arrival.
+    ``number`` is the license or registration number. If you also send ``account_id``, the number is assigned to that account.
+    If you omit ``number``, the change applies to the number already on the account. ``expires_on`` is the first day on which
+    the credential is no longer valid. The message with the latest ``as_of`` takes precedence, regardless of the order of
+    arrival.
 
-    One of the account's additional DEA numbers replaces the primary one only if it is valid and the primary one has
-    lapsed. When a new DEA number arrives, the previous one is kept as an additional number, unless it has lapsed.
+    An additional DEA number on the account becomes the primary number only if it is valid and the primary number has lapsed.
+    When you report a new DEA number, the previous one is kept as an additional number unless it has lapsed.
     """
 
     builds_on = "account_id"
@@ -131,10 +132,10 @@ def _drop_invalid_fields(raw_holder: object) -> object:
 
 
 class CredentialRosterReceived(Message):
-    """The licensing system lists holders of CSP (state controlled substance) registrations (rule 5).
+    """Loads the licensing system's list of state controlled substance registrations (rule 5).
 
-    Split a long list into several messages. A holder's status is stored even if ``name``, ``email`` or ``npi`` is
-    invalid, or if ``expires_on`` is invalid for a registration that has ended.
+    Split a long list into several messages. A registrant's status is saved even if ``name``, ``email`` or ``npi`` is invalid.
+    An invalid ``expires_on`` is tolerated only for a registration that has ended.
     """
 
     rights = allow()

@@ -20,9 +20,10 @@ __all__ = ["DelegateConfirmed", "DelegateDecided", "DelegateLinked", "DelegateUn
 
 
 class DelegateLinked(Message):
-    """A delegate requests a link to a supervisor, or the supervisor adds it.
+    """Adds a delegate to a supervisor's account, or submits a delegate's request to be added.
 
-    ``by`` says which of them is acting. A link that the supervisor adds is approved immediately (rule 23).
+    ``by`` indicates whether the delegate or the supervisor is making the request. A delegate added by the supervisor is
+    approved immediately (rule 23).
     """
 
     about = "delegate"
@@ -36,10 +37,10 @@ class DelegateLinked(Message):
 
 
 class DelegateDecided(Message):
-    """A supervisor approves or rejects a delegate's request for a link (rules 7 and 23).
+    """Records a supervisor's approval or rejection of a request to become their delegate (rules 7 and 23).
 
-    ``linked_id`` is the delegate's ID in the list ``delegates``. It is required only if two rows have the same email
-    address.
+    ``linked_id`` is the delegate's ID from the ``delegates`` list (see ``list.requested``). It is required only if two
+    delegates have the same email address.
     """
 
     about = "delegate"
@@ -55,10 +56,11 @@ class DelegateDecided(Message):
 
 
 class DelegateUnlinked(Message):
-    """A delegate or supervisor ends their link immediately (rule 23).
+    """Removes a delegate relationship immediately, at the request of the delegate or the supervisor (rule 23).
 
-    ``by`` says which of them is acting. The other party may be an applicant or a closed account, and ``linked_id`` is
-    that party's ID in the list ``delegates``. Without it, all links between these email addresses end.
+    ``by`` indicates who is making the request. The other party can be an applicant or a user whose account is closed.
+    ``linked_id`` is the other party's ID from the ``delegates`` list (see ``list.requested``). If you omit it, all
+    relationships between the two email addresses are removed.
     """
 
     about = "delegate"
@@ -75,7 +77,10 @@ class DelegateUnlinked(Message):
 
 
 class DelegateConfirmed(Message):
-    """A supervisor confirms the complete roster of delegates: the approved rows of the list ``delegates`` (rule 23)."""
+    """Records a supervisor's confirmation that their list of approved delegates is complete and current (rule 23).
+
+    Set ``delegates`` to the approved delegates that ``list.requested`` returns for the ``delegates`` list.
+    """
 
     about = "supervisor"
     rights = allow(supervisor="supervisor")

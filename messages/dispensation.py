@@ -78,7 +78,7 @@ _ZERO_DAYS_MAX = 366  # as in a file (check R12)
 
 
 class DispensationFileSubmitted(Message):
-    """A sender submits an ASAP file. The message body is the file itself."""
+    """Submits dispensation records as an ASAP file. The message body is the file itself."""
 
     content_type: ClassVar[str] = ASAP
     rights = allow()
@@ -94,11 +94,11 @@ class DispensationFileSubmitted(Message):
 
 
 class DispensationFileUploaded(Message):
-    """A pharmacy's contact submits an ASAP file through a portal, for their own pharmacies only (rule 61).
+    """Submits an ASAP file that a pharmacy contact uploaded to a portal. It must be for their own pharmacies (rule 61).
 
-    ``contact`` is that person's email address, and ``content`` is the file in Base64. Set ``is_from_form`` for a file
-    that was generated from a web form. It is then dated when it is received, and is accepted or rejected as a whole (rule
-    49).
+    ``contact`` is the email address of the person who uploaded the file, and ``content`` is the file in Base64. Set
+    ``is_from_form`` if the file was generated from a web form. Such a file is timestamped on receipt and is accepted or
+    rejected as a whole (rule 49).
     """
 
     model_config = ConfigDict(val_json_bytes="base64", ser_json_bytes="base64")
@@ -121,9 +121,10 @@ _Fault = Annotated[str, Field(max_length=FAULT_LENGTH_MAX, pattern=r"^[^\x00-\x1
 
 
 class DispensationUploadsDelayed(Message):
-    """An SFTP server or a portal raises operator alerts, for example about delayed uploads.
+    """Alerts the system operator to a problem on an SFTP server or portal, such as delayed uploads.
 
-    ``complete_files`` and ``unfinished_files`` count the delayed uploads. A zero or an omitted field clears that alert.
+    ``complete_files`` and ``unfinished_files`` are the numbers of delayed uploads. To clear an alert, set its field to zero or
+    omit it.
     """
 
     about = "server"
@@ -141,10 +142,11 @@ class DispensationUploadsDelayed(Message):
 
 
 class DispensationZeroReported(Message):
-    """A pharmacy submits a zero report: it dispensed nothing in a period (rule 42).
+    """Submits a zero report for a period in which a pharmacy dispensed no reportable drugs (rule 42).
 
-    The period includes both ``from_on`` and ``to_on``. A portal sets ``contact`` to the user, who must be this pharmacy's
-    contact. With ``is_from_form``, the report is rejected if a stored record was filled within the period.
+    The period runs from ``from_on`` through ``to_on``, inclusive. A portal sets ``contact`` to the email address of the user,
+    who must be a contact for the pharmacy. If ``is_from_form`` is set, the zero report is rejected when a prescription filled
+    during the period is already on file.
     """
 
     about = "dispenser"
@@ -259,7 +261,7 @@ class Record(Part):
 
 
 class DispensationRecordSubmitted(Message, Record):
-    """A sender submits one dispensation record in JSON."""
+    """Submits one dispensation record in JSON format."""
 
     rights = allow()
     refusals = codes("dispenser_unknown", *RECORD_CHECKS)
@@ -273,11 +275,11 @@ class DispensationRecordSubmitted(Message, Record):
 
 
 class DispensationRecordsSubmitted(Message):
-    """A sender submits several dispensation records in JSON (rule 45).
+    """Submits a batch of dispensation records in JSON format (rule 45).
 
-    ``transaction`` is the control number, like TH02 in a file. A second transaction from the same sender with the same
-    number changes nothing. ``created_at`` corresponds to TH05 and TH06, and records take effect in the order of this time
-    (rule 49).
+    ``transaction`` is the transaction control number (TH02 in an ASAP file). If you reuse a control number, the second
+    submission has no effect. ``created_at`` is the creation date and time (TH05 and TH06), which determines the order in which
+    records are applied (rule 49).
     """
 
     about = "transaction"
@@ -293,10 +295,10 @@ class DispensationRecordsSubmitted(Message):
 
 
 class DispensationListRequested(Message):
-    """A sender lists its own submissions, the records that need correction, or unreported days (rules 42, 47).
+    """Returns a data submitter's own submissions, records that need correction, or unreported days (rules 42, 47).
 
-    ``only`` selects one row by ID, and ``after`` is the ``next`` cursor of the previous page. The result is a
-    ``messages.list.ListPage``. It identifies no patient, so it is not encrypted.
+    To get a single row, set ``only`` to its ID. To get the next page, set ``after`` to the ``next`` value from the previous
+    reply. The result is a ``ListPage`` (see the OpenAPI specification). It does not identify patients, so it is not encrypted.
     """
 
     about = "list"

@@ -126,13 +126,14 @@ class _DispenserData(_RegistryChange):
 
 
 class DispenserRegistered(_DispenserData):
-    """A dispenser is registered, or its data is replaced (rules 42 and 61).
+    """Adds a dispenser to the pharmacy registry, or replaces its existing entry (rules 42 and 61).
 
-    The message replaces all data of a dispenser that has any of its identifiers, except that ``further_contacts``
-    (additional contacts) are kept if the field is omitted. ``submitters`` are the broker users that may send records for
-    the dispenser. If the list is empty, nobody may; only logins from ``pmp publishers add`` are kept.
+    If a dispenser with any of these identifiers exists, all of its data is replaced, but its additional contacts are kept if
+    you omit ``further_contacts``. Set ``is_new`` to have the message rejected instead. ``facility`` determines which reporting
+    exemptions apply (rule 43).
 
-    ``facility`` determines exemptions (rule 43). With ``is_new``, an identifier that is already registered is rejected.
+    ``submitters`` lists the RabbitMQ users that are authorized to submit records for the dispenser. If the list is empty, only
+    users created with ``pmp publishers add`` remain authorized.
     """
 
     events = publishes("dispenser.registered")
@@ -148,10 +149,10 @@ class DispenserRegistered(_DispenserData):
 
 
 class DispenserChanged(_DispenserData, AboutDispenser):
-    """A dispenser's name, identifiers or contacts changed.
+    """Updates a dispenser's name, identifiers or contacts.
 
-    Its submitters are kept, and so are ``further_contacts`` if the field is omitted. A closed dispenser stays closed
-    unless ``reopens`` is set, which also cancels a future closing.
+    The dispenser's data submitters are not changed. Its additional contacts are kept if you omit ``further_contacts``. To
+    reopen a closed dispenser or cancel a scheduled closing, set ``reopens``.
     """
 
     events = publishes("dispenser.registered")
@@ -164,11 +165,12 @@ class DispenserChanged(_DispenserData, AboutDispenser):
 
 
 class DispenserSenderDecided(AboutDispenser):
-    """A broker user is granted or denied permission to report for a dispenser (rule 61)."""
+    """Grants or revokes a data submitter's authorization to report for a dispenser (rule 61).
 
-    refusals = codes(
-        sender_unknown=("No broker user with this name is authorized to submit records.", "Check the user name.")
-    )
+    ``sender`` is the submitter's RabbitMQ user name.
+    """
+
+    refusals = codes(sender_unknown=("No data submitter has this RabbitMQ user name.", "Check the user name."))
     sample = '{"dispenser": "AB1234563", "sender": "gateway", "is_allowed": true}'
 
     sender: ShortLine
@@ -176,9 +178,10 @@ class DispenserSenderDecided(AboutDispenser):
 
 
 class DispenserSenderContactSet(_RegistryChange):
-    """Set the fallback email address for the status reports on a sender's files (rule 47).
+    """Sets the fallback email address for a data submitter's file status reports (rule 47).
 
-    It receives the reports that would reach nobody else. Omit ``contact_email`` to remove the address.
+    ``sender`` is the submitter's RabbitMQ user name. The fallback address receives file status reports that have no other
+    recipient. Omit ``contact_email`` to remove the address.
     """
 
     about = "sender"
@@ -206,11 +209,11 @@ class ErrorsOfFile(Part):
 
 
 class DispenserErrorsClosed(_RegistryChange):
-    """Open errors are closed without a correction (rule 47). The rejected records appear in no patient report.
+    """Closes submission errors without a correction. The rejected records will not appear in patient reports (rule 47).
 
-    This also stops the reminders about a failed file or missing days, but patient reports still mention those days. With
-    ``nothing_dispensed``, the message instead records a zero report for the missing days, even if their reminders have
-    stopped.
+    Closing an error also stops the reminders about a failed file or unreported days, but patient reports will still note the
+    unreported days. Set ``nothing_dispensed`` to record a zero report for those days instead, even if the reminders have
+    already stopped.
     """
 
     # An empty name means that the audit trail names no single record.
@@ -227,9 +230,9 @@ class DispenserErrorsClosed(_RegistryChange):
 
 
 class DispenserErrorDismissed(Message):
-    """A pharmacy's contact confirms that a rejected record was not dispensed, which closes its error (rule 47).
+    """Closes the error on a rejected record when a pharmacy contact confirms that it was never dispensed (rule 47).
 
-    ``error_id`` comes from the list ``open_errors``. No stored record changes.
+    ``error_id`` comes from the ``open_errors`` list. Records that are already on file are not changed.
     """
 
     about = ""
@@ -242,10 +245,10 @@ class DispenserErrorDismissed(Message):
 
 
 class DispenserExemptionDeclared(AboutDispenser):
-    """A dispenser is exempt from reporting for a period (rule 43).
+    """Exempts a dispenser from reporting for a specified period (rule 43).
 
-    The period includes both ``from_on`` and ``to_on``. Without ``to_on``, it lasts until it is ended.
-    ``temporarily_closed`` requires ``to_on``, and does not exempt any record.
+    The period runs from ``from_on`` through ``to_on``, inclusive. If you omit ``to_on``, the exemption has no end date. The
+    ``temporarily_closed`` exemption requires ``to_on``, and any prescriptions that are dispensed must still be reported.
     """
 
     events = publishes("dispenser.exemption_declared")
@@ -264,7 +267,7 @@ class DispenserExemptionDeclared(AboutDispenser):
 
 
 class DispenserExemptionEnded(AboutDispenser):
-    """A dispenser's exemption ends.
+    """Ends a dispenser's exemption from reporting.
 
     ``ended_on`` is the last day on which the dispenser is exempt.
     """
@@ -276,10 +279,10 @@ class DispenserExemptionEnded(AboutDispenser):
 
 
 class DispenserClosed(AboutDispenser):
-    """A dispenser closes.
+    """Records the date on which a pharmacy or other dispenser closed or will close.
 
-    Submissions are expected through ``closed_on``, and later ones are still stored. ``stops_reminders`` ends the
-    reminders about missing submissions. Only an ``administrator`` can correct a closing date that has passed.
+    The dispenser must report through ``closed_on``. Later submissions are still accepted. Set ``stops_reminders`` to stop the
+    reminders about missing submissions. Only an administrator can correct a closing date that has passed.
     """
 
     refusals = codes("closed_before", "in_the_future")

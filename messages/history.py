@@ -152,15 +152,15 @@ class Period(Part):
 
 
 class HistoryRequested(Message):
-    """A user requests a patient report (rules 80–87).
+    """Searches for a patient and requests their prescription history, on behalf of a user (rules 80–87).
 
-    Prescribers, pharmacists and delegates attest to ``is_current_patient``, and a delegate names the supervisor in
-    ``on_behalf_of``. Law enforcement gives a case number, and a medical examiner also gives the date of death. An
-    administrator gives a reason.
+    Prescribers, pharmacists and delegates set ``is_current_patient`` to attest that the patient is in their care. Delegates
+    also identify their supervisor in ``on_behalf_of``. Law enforcement users must provide a case number, and medical examiners
+    must also provide the date of death. Administrators must provide a reason.
 
-    With ``animal``, ``patient`` describes the owner. ``other_names`` are searched with the same date of birth, sex and
-    ZIP code, and are not allowed for investigators. With the ``session`` of an EHR launch, the user and the request must
-    be those of that launch (rule 123).
+    For a veterinary search, set ``animal`` and describe the owner in ``patient``. Aliases in ``other_names`` are searched with
+    the same date of birth, sex and ZIP code. Investigators cannot search by alias. If ``session`` comes from an EHR launch, the
+    user and request ID must match that launch (rule 123).
     """
 
     about = "request_id"
@@ -190,11 +190,11 @@ class HistoryRequested(Message):
 
 
 class HistoryPersonChosen(Message):
-    """A user selects people from the search results of a request (rules 83, 84).
+    """Selects one or more patients from the results of a patient search, and returns the patient report (rules 83, 84).
 
-    ``persons`` has their numbers in the list, and the report combines their fills. After a report, ``persons`` has the
-    numbers of similar people that it names, and a new report adds their fills (rule 85). ``session`` is as in
-    ``history.requested``.
+    Set ``persons`` to the numbers of the selected patients in the search results. Their prescriptions are combined in one
+    report. If a report lists similar patients, you can send their numbers to get a new report that includes them (rule 85). For
+    a search launched from an EHR, also send ``session``.
     """
 
     about = "request_id"
@@ -215,7 +215,7 @@ class HistoryPersonChosen(Message):
 
 
 class HistoryRequestDecided(Message):
-    """An administrator approves or denies an investigator's request (rules 96, 97).
+    """Records an administrator's approval or denial of an investigator's request for a patient report (rules 96, 97).
 
     ``period`` overrides the date range of the report.
     """
@@ -232,7 +232,7 @@ class HistoryRequestDecided(Message):
 
 
 class HistoryReportCollected(Message):
-    """An investigator retrieves the report for an approved request (rules 96, 97)."""
+    """Retrieves the patient report for an investigator's approved request (rules 96, 97)."""
 
     about = "request_id"
     rights = allow(requester="request_reader", is_query=True)
@@ -249,10 +249,10 @@ class HistoryReportCollected(Message):
 
 
 class HistoryActivityRequested(Message):
-    """A user requests all fills of a prescriber or a pharmacy (rules 100, 102).
+    """Returns the prescriptions written by a prescriber or filled by a pharmacy (rules 100, 102).
 
-    Prescribers get the fills that were reported under their own identifiers. An administrator gives a reason, and the
-    identifier of a ``prescriber`` or a ``pharmacy``.
+    Prescribers receive the prescriptions reported under their own identifiers. Administrators must provide a ``reason`` and the
+    identifier of a ``prescriber`` or ``pharmacy``.
     """
 
     about = "request_id"
@@ -282,7 +282,7 @@ class IdentityDocument(Part):
 
 
 class HistoryCopyRequested(Message):
-    """An administrator requests a patient's own copy of the report, after verifying their identity (rule 104)."""
+    """Returns a patient's copy of their own report, after an administrator has verified their identity (rule 104)."""
 
     about = "request_id"
     rights = allow(requester="history_reader", is_query=True)
@@ -303,10 +303,10 @@ class HistoryCopyRequested(Message):
 
 
 class HistoryReportReopened(Message):
-    """A user reopens an earlier report, exactly as it was (rule 112).
+    """Retrieves a previous patient report exactly as it originally appeared (rule 112).
 
-    A request has several reports if the user added similar people. ``report_id`` selects one, and the default is the
-    first.
+    A request has more than one report if the user added similar patients. Set ``report_id`` to select a report. The default is
+    the first report.
     """
 
     about = "request_id"
@@ -327,15 +327,15 @@ class HistoryReportReopened(Message):
 
 
 class HistoryRequestsListed(Message):
-    """A user lists requests for patient reports, newest first (rule 114).
+    """Returns a user's past requests for patient reports, newest first (rule 114).
 
-    Supervisors also see their delegates' requests, and administrators see all. ``is_waiting`` selects the requests that
-    are pending an administrator's decision. ``before`` is the last number on the previous page. ``only`` selects one
-    request by ID, and adds the actions that are still possible.
+    Supervisors also see their delegates' requests, and administrators see all requests. Set ``is_waiting`` to list only
+    requests pending an administrator's decision. To get the next page, set ``before`` to the last number on the previous page.
+    To get a single request and its available actions, set ``only`` to its ID.
 
-    With ``hides_others``, an administrator does not get the patient or reason of other users' requests, except for
-    pending ones if ``is_waiting`` is set. With the ``session`` of an EHR launch, ``only`` must be that launch's request
-    (rule 123).
+    ``hides_others`` hides the patient and reason on other users' requests from an administrator, except on pending requests
+    listed with ``is_waiting``. If ``session`` comes from an EHR launch, ``only`` must be the request ID of that launch (rule
+    123).
     """
 
     rights = allow(requester="user")
@@ -361,9 +361,9 @@ _AUDIT_REFUSALS = (
 
 
 class HistoryUserAudited(Message):
-    """An administrator audits the searches that a user, or that user's delegates, made in a period (rule 124).
+    """Returns an audit of the searches by a user and their delegates in a date range. Administrators only (rule 124).
 
-    ``before`` is the ``next`` cursor of the previous page.
+    To get the next page, set ``before`` to the ``next`` value from the previous reply.
     """
 
     about = "account_id"
@@ -381,10 +381,10 @@ class HistoryUserAudited(Message):
 
 
 class HistoryPatientAudited(Message):
-    """An administrator audits who searched for a patient in a period (rule 124).
+    """Returns an audit of who searched for a patient in a date range. Administrators only (rule 124).
 
-    If the outcome is ``choose``, send the message again with the ``patient_ids`` of the intended people. An empty list
-    means none of them. ``before`` is the ``next`` cursor of the previous page.
+    If several patients match, the outcome is ``choose``. Send the message again with the correct ``patient_ids``, or with an
+    empty list if none is correct. To get the next page, set ``before`` to the ``next`` value from the previous reply.
     """
 
     about = ""

@@ -198,9 +198,9 @@ class ImportedRows(Result):
 # The reason is in this message and not in the batches, whose IDs are hashes of their content. So a run with another reason still
 # continues the first run.
 class ImportStarted(Message):
-    """An operator begins an import. The audit trail records who, and why.
+    """Records the start of a data import in the audit trail, with the operator's name and the reason.
 
-    ``what`` names the data that is imported, such as ``accounts``, and ``why`` is the reason.
+    ``what`` is the type of data being imported, such as ``accounts``, and ``why`` is the reason.
     """
 
     about = ""
@@ -221,10 +221,10 @@ class PlannedInvitations(Result):
 
 
 class ImportInvitations(Message):
-    """An operator invites the imported users who are active and have no password. Each is invited only once.
+    """Emails an invitation to active imported users who have not set a password. Each user is invited only once.
 
-    At most ``per_day`` emails are sent each day, including today. A value of 0 cancels the invitations that are not sent
-    yet.
+    ``per_day`` is the maximum number of emails to send each day, including today. A value of 0 cancels any invitations that
+    have not been sent yet.
     """
 
     about = ""
@@ -337,7 +337,7 @@ class ImportedDispenser(LenientRow):
 
 
 class ImportDispensers(TableBatch):
-    """Import dispensers. A row replaces earlier data, but removes no identifier, address, submitter or closing date."""
+    """Imports or updates dispensers. Existing identifiers, addresses, submitters and closing dates are never removed."""
 
     sample = (
         '{"rows": [{"dea": "FE1234563", "name": "Example Pharmacy", "dispenser_kind": "pharmacy", '
@@ -369,7 +369,7 @@ class ImportedLicense(LenientRow):
 
 
 class ImportLicenses(TableBatch):
-    """Import holders of CSP (state controlled substance) registrations (rule 5)."""
+    """Imports a list of state controlled substance registrations (rule 5)."""
 
     sample = (
         '{"rows": [{"csp_number": "CSP.0012345", "name": "Kim Birch", "status": "active", "expires_on": "2031-02-28"}]}'
@@ -412,7 +412,7 @@ class ImportedAccount(Applicant, LenientRow):
 
 
 class ImportAccounts(TableBatch):
-    """Import approved accounts. An existing account is never changed."""
+    """Imports approved user accounts from a previous system. Existing accounts are not changed."""
 
     can_warning_lapse = True
     sample = (
@@ -433,7 +433,7 @@ class ImportedLink(Part):
 
 
 class ImportDelegates(TableBatch):
-    """Import the links between delegates and supervisors (rule 7). A link that was ended in this system stays ended."""
+    """Imports delegate relationships from a previous system. It does not restore any that were removed here (rule 7)."""
 
     can_warning_lapse = True
     sample = '{"rows": [{"delegate_id": "U-1003", "supervisor_id": "U-1002", "linked_on": "2022-05-06"}]}'
@@ -451,7 +451,7 @@ class ImportedReview(Part):
 
 
 class ImportReviews(TableBatch):
-    """Import past reviews (rules 51, 56). The account may have been closed since, and the delegate link may have ended."""
+    """Imports past PMP reviews, including those by closed accounts and former delegates (rules 51, 56)."""
 
     sample = (
         '{"rows": [{"reviewer": "U-1002", "reviewed_at": "2025-11-03T14:30:00Z", "patient": {"last_name": "Example", '
@@ -469,10 +469,10 @@ class BatchRange(Part):
 
 
 class ImportFills(TableBatch):
-    """Import fills (rules 49, 130). Records that a pharmacy has sent to this system take precedence.
+    """Imports dispensation records from a previous system. Records submitted by pharmacies take precedence (rules 49, 130).
 
-    Each row has the ASAP segments PHA, PAT, DSP, PRE, CDI and AIR of one fill. ``extracted_at`` determines the order of
-    extracts, and defaults to the time of arrival. ``exemptions`` is either empty or has an entry for each row.
+    Each row contains the PHA, PAT, DSP, PRE, CDI and AIR segments of one ASAP record. ``extracted_at`` determines the order in
+    which extracts are applied, and defaults to the time of receipt. ``exemptions`` must be empty or have one entry per row.
     """
 
     can_refusal_lapse = False
@@ -536,7 +536,7 @@ class ComparedFills(Result):
 
 
 class ImportComparison(Message):
-    """An operator counts the imported fills that are missing from an extract. Each reply covers one page of fills."""
+    """Counts the previously imported dispensation records that are missing from a data extract, one page at a time."""
 
     about = ""
     rights = allow()
@@ -567,17 +567,20 @@ class WithdrawnFills(Result):
 
 
 class ImportWithdrawal(Message):
-    """An operator voids the imported fills that are missing from a complete extract (rule 130).
+    """Voids previously imported dispensation records that are missing from a complete data extract (rule 130).
 
-    Records that a pharmacy has sent to this system are kept. Send this message only after every row of the extract has
-    been imported with this ``extracted_at``.
+    Records that pharmacies submitted directly are not voided. Send this message only after every row of the extract has been
+    imported with the same ``extracted_at``.
     """
 
     about = ""
     rights = allow()
     returns = WithdrawnFills
     refusals = codes(
-        extract_in_future=("The extract time is in the future.", "Correct the time, or the workers' clock.")
+        extract_in_future=(
+            "The time of the data extract (`extracted_at`) is in the future.",
+            "Correct the time. If it is correct, ask the system operator to check the server's clock.",
+        )
     )
     sample = '{"extracted_at": "2025-12-01T06:00:00Z", "period": {"first_on": "2021-01-01", "last_on": "2025-11-30"}}'
 

@@ -103,17 +103,14 @@ Mark = Annotated[
 
 
 class ListRequested(Message):
-    """A user reads a list, such as the reviews that are due.
+    """Returns one page of a list, such as a prescriber's PMP reviews that are due.
 
-    Set exactly one of the following fields to identify the user, or none for a public list:
+    Unless the list is public, identify the user with exactly one of these fields: ``reader`` (an account ID), ``applicant`` (a
+    registration ID), ``administrator`` or ``staff`` (the email address of an administrator or support staff member), or
+    ``address`` (an email address verified through a one-time link). Delegates identify their supervisor in ``on_behalf_of``.
 
-    * ``reader``: an account ID.
-    * ``applicant``: a registration ID.
-    * ``administrator``, ``staff``: the email address of an administrator or a member of the support staff.
-    * ``address``: an email address that its owner has verified through a one-time link.
-
-    ``state`` and ``search`` filter the lists that support them. A delegate names the supervisor in ``on_behalf_of``.
-    ``only`` selects one row by ID. ``after`` is the ``next`` cursor of the previous page.
+    ``state`` and ``search`` filter the lists that support them. To get a single row, set ``only`` to its ID. To get the next
+    page, set ``after`` to the ``next`` value from the previous reply.
     """
 
     about = "list"

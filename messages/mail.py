@@ -42,9 +42,10 @@ def is_mailbox_gone(status: str, reply: str = "") -> bool:
 
 
 class MailBounced(Message):
-    """An email bounced, because of a permanent or a temporary problem.
+    """Reports that an email bounced because of a permanent or temporary delivery problem.
 
-    If ``status`` is set, the bounce is permanent only if that status means that the mailbox does not exist.
+    If you include ``status``, the bounce is treated as permanent only if the status code indicates that the mailbox does not
+    exist.
     """
 
     about = "address"
@@ -58,7 +59,7 @@ class MailBounced(Message):
 
 
 class MailAddressRestored(Message):
-    """An administrator lifts the suppression of an address that accepts email again."""
+    """Resumes email delivery to an address that was suppressed after a bounce. Administrators only."""
 
     about = "address"
     rights = allow(actor="administrator")

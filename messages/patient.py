@@ -91,9 +91,9 @@ class FromAdministrator(Message):
 
 
 class PatientMerged(FromAdministrator):
-    """An administrator decides that several patient IDs belong to the same person.
+    """Merges patient records that an administrator has determined belong to the same person.
 
-    From now on, all IDs in ``same_as`` refer to ``patient_id``.
+    After the merge, all IDs in ``same_as`` refer to ``patient_id``.
     """
 
     refusals = codes("not_told_apart", "told_apart")
@@ -104,9 +104,9 @@ class PatientMerged(FromAdministrator):
 
 
 class PatientSplit(FromAdministrator):
-    """An administrator undoes the merge of two patient IDs.
+    """Splits a patient ID off from the record that it was merged into, on behalf of an administrator.
 
-    ``split_off`` becomes a separate patient again, with all the IDs that it had before.
+    The ID in ``split_off`` becomes a separate patient again, along with any IDs that belonged to it before the merge.
     """
 
     refusals = codes("not_merged")
@@ -117,9 +117,9 @@ class PatientSplit(FromAdministrator):
 
 
 class PatientToldApart(FromAdministrator):
-    """An administrator separates the records of two people who share a patient key.
+    """Separates the records of two people with the same name and date of birth, on behalf of an administrator.
 
-    From now on, they are distinguished by ZIP code, and within a ZIP code by middle name and identification number.
+    The two patients are then distinguished by ZIP code or, if they share a ZIP code, by middle name and ID number.
     """
 
     refusals = codes("merged", "told_apart")
@@ -129,7 +129,7 @@ class PatientToldApart(FromAdministrator):
 
 
 class PatientRejoined(FromAdministrator):
-    """An administrator decides that separated records belong to one person after all."""
+    """Recombines separated patient records that an administrator has determined belong to the same person."""
 
     refusals = codes("merged", "not_told_apart")
     returns = OnePatient
@@ -138,9 +138,10 @@ class PatientRejoined(FromAdministrator):
 
 
 class PatientMergeDeclined(FromAdministrator):
-    """An administrator dismisses a possible patient match or mix-up (rule 118).
+    """Dismisses a possible patient match or mix-up, on behalf of an administrator (rule 118).
 
-    It is raised again only if there is new evidence.
+    ``proposal`` is the number returned by ``patient.proposals_listed``. The records will be flagged again only if there is new
+    evidence.
     """
 
     about = "proposal"
@@ -150,12 +151,18 @@ class PatientMergeDeclined(FromAdministrator):
 
 
 class PatientMixReopened(FromAdministrator):
-    """An administrator reopens a closed report of a possible patient mix-up (rule 118)."""
+    """Reopens the review of a possible patient mix-up, on behalf of an administrator (rule 118).
+
+    ``proposal`` is the number returned by ``patient.proposals_listed``.
+    """
 
     about = "proposal"
     refusals = codes(
         "proposal_unknown",
-        not_closed=("This is not a closed review of a possible patient mix-up.", "Check its status."),
+        not_closed=(
+            "The number does not refer to a possible patient mix-up that has been closed.",
+            "Check the number and its status with `patient.proposals_listed`.",
+        ),
     )
     sample = '{"proposal": 12, "administrator": "admin@example.org", "reason": "The pharmacy called back."}'
 
@@ -163,9 +170,9 @@ class PatientMixReopened(FromAdministrator):
 
 
 class PatientMergeUndone(FromAdministrator):
-    """An administrator undoes a merge (rule 119).
+    """Undoes a merge of patient records, on behalf of an administrator (rule 119).
 
-    Every ID returns to the patient to whom it belonged before. ``proposal`` is the number in the reply to
+    Each patient ID is restored to the patient it belonged to before the merge. ``proposal`` is the number returned by
     ``patient.merged``.
     """
 
@@ -177,9 +184,9 @@ class PatientMergeUndone(FromAdministrator):
 
 
 class PatientMixReported(Message):
-    """A user reports a possible patient mix-up: one patient report seems to show two people.
+    """Reports a possible patient mix-up, in which a patient report appears to include two different people.
 
-    Administrators see this in their daily email. ``text`` is stored, but appears in no email.
+    Administrators are notified in their daily email. ``text`` is saved, but is never included in emails.
     """
 
     about = "request_id"
@@ -192,10 +199,11 @@ class PatientMixReported(Message):
 
 
 class PatientProposalsListed(Message):
-    """An administrator lists possible patient matches and mix-ups (rule 117).
+    """Returns the possible patient matches and mix-ups for an administrator to review (rule 117).
 
-    The reply is encrypted, and has the data of both people. ``before`` is the last number on the previous page. ``only``
-    selects one item by number, and ``patient`` selects the newest items about a person. Both ignore ``state``.
+    The encrypted reply includes the details of both patients. To get the next page, set ``before`` to the last number on the
+    previous page. Set ``only`` to get a single entry by number, or ``patient`` to get the latest entries for a patient. In both
+    cases, ``state`` is ignored.
     """
 
     rights = allow(administrator="administrator")
@@ -210,9 +218,9 @@ class PatientProposalsListed(Message):
 
 
 class PatientAlertPosted(Message):
-    """A user reports misuse or diversion by a patient (rule 28).
+    """Records a user's report of suspected misuse or diversion by a patient (a patient alert) (rule 28).
 
-    ``author`` is the user's account ID. ``text`` is stored, but appears in no email, event or reply.
+    ``author`` is the user's account ID. ``text`` is saved, but is never included in emails, events or replies.
     """
 
     about = "alert_id"
@@ -227,9 +235,9 @@ class PatientAlertPosted(Message):
 
 
 class PatientAlertWithdrawn(Message):
-    """The author or an administrator withdrew an alert about a patient (rule 28).
+    """Withdraws a patient alert, on behalf of its author or an administrator (rule 28).
 
-    ``author`` is an account, ``administrator`` an email address. Exactly one of them has a value.
+    Provide either ``author`` (an account ID) or ``administrator`` (an email address), but not both.
     """
 
     about = "alert_id"

@@ -22,6 +22,16 @@ from messages.message import collect_declared, kinds
 GENERAL_TOPICS = frozenset({"request", "message", "field", "processing"})
 """The topics of the codes that any message can get, because the HTTP API or the worker produces them."""
 
+_PLACEHOLDER_BY_PREVIOUS_WORD = {
+    "ASAP ": "[version]",
+    "by ": "[due date]",
+    "call ": "the program office",
+    "counted ": "[number]",
+    "have ": "[number]",
+    "quantity ": "[number]",
+    "states ": "[number]",
+}
+
 
 @dataclass(frozen=True, slots=True)
 class Problem:
@@ -31,6 +41,8 @@ class Problem:
     topic: str
     cause: str
     remedy: str
+    variants: tuple[tuple[str, str], ...] = ()
+    """For a check, each cause with its own remedy. ``cause`` and ``remedy`` join them."""
 
 
 @cache
@@ -72,11 +84,21 @@ def _collect_check_problems() -> Iterator[Problem]:
         # Each variant has two message templates: ``problem`` and ``what_to_do``.
         variants = [CHECKS[check] for check in variant_ids]
         causes, remedies = [variant.problem for variant in variants], [variant.what_to_do for variant in variants]
-        yield Problem(code, "check", _generalize_texts(causes), _generalize_texts(remedies))
+        pairs = dict.fromkeys(
+            (_generalize_texts([cause]), _generalize_texts([remedy]))
+            for cause, remedy in zip(causes, remedies, strict=True)
+        )
+        yield Problem(code, "check", _generalize_texts(causes), _generalize_texts(remedies), tuple(pairs))
 
 
 def _generalize_texts(texts: Sequence[str]) -> str:
     """Join message templates, without the placeholders that a real reply fills in."""
     shortened = (re.sub(r" \(\{\w+\}\)|: \{found\}", "", text).replace("{field_name}", "the field") for text in texts)
-    without_placeholders = (re.sub(r"\{\w+\}", "[see the reply]", text) for text in shortened)
+    without_placeholders = (re.sub(r"(\w+ )?\{\w+\}", _describe_placeholder, text) for text in shortened)
     return " Or: ".join(dict.fromkeys(text[0].upper() + text[1:] for text in without_placeholders))
+
+
+def _describe_placeholder(match: re.Match[str]) -> str:
+    """Say what a reply puts in a placeholder, judging by the word before it."""
+    previous_word = match[1] or ""
+    return previous_word + _PLACEHOLDER_BY_PREVIOUS_WORD.get(previous_word, "[value]")

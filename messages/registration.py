@@ -129,7 +129,7 @@ class FromApplicant(Message):
 
 
 class RegistrationFormChecked(Message):
-    """A portal validates a form before it asks for a password and consent. This registers nobody (rule 3)."""
+    """Validates a registration form without submitting it, before the portal asks for a password and consent (rule 3)."""
 
     about = ""
     acted_by = person(email="applicants")
@@ -152,7 +152,7 @@ class RegistrationFormChecked(Message):
 
 
 class RegistrationSubmitted(Message):
-    """Someone applies for access (rule 1).
+    """Submits a new user's registration for access to the PMP (rule 1).
 
     ``registration_id`` is the portal's own ID for this registration. Later messages refer to it.
     """
@@ -179,7 +179,7 @@ class RegistrationSubmitted(Message):
 
 
 class RegistrationEmailVerified(FromApplicant):
-    """An applicant opened the link that verifies the email address (rules 13 and 38)."""
+    """Verifies an applicant's email address after the applicant clicks the verification link (rules 13 and 38)."""
 
     refusals = codes("already_verified", "link_expired", "link_unknown", "token_not_readable")
     events = publishes("registration.email_verified")
@@ -190,16 +190,16 @@ class RegistrationEmailVerified(FromApplicant):
 
 
 class RegistrationVerificationRequested(FromApplicant):
-    """An applicant requests a new link to verify the email address (rule 13)."""
+    """Sends an applicant a new email verification link (rule 13)."""
 
     refusals = codes("already_verified", "too_soon")
 
 
 class RegistrationDocumentReceived(FromApplicant):
-    """An applicant uploaded a document. The message has only a reference to it (rules 4 and 62).
+    """Records that an applicant has provided a document. The file itself is not included (rules 4 and 62).
 
-    ``location`` is where the portal stores it. If it arrived by fax or email, ``administrator`` is the person who added
-    it.
+    ``location`` is where your portal stores the file. If the document arrived by fax or email, set ``administrator`` to the
+    person who added it.
     """
 
     rights = allow(administrator="administrator", registration_id="applicant", never_own="registration")
@@ -217,9 +217,9 @@ class RegistrationDocumentReceived(FromApplicant):
 
 
 class RegistrationInformationSupplied(FromApplicant):
-    """An applicant answers a question, corrects the form or names supervisors (rules 6 and 7).
+    """Submits an applicant's answer to a question, a corrected registration form or a list of supervisors (rules 6 and 7).
 
-    A form may be corrected at any time before the decision. ``applicant`` replaces the whole form.
+    The applicant can correct the form at any time before a decision is made. ``applicant`` replaces the entire form.
     """
 
     refusals = codes(
@@ -246,7 +246,7 @@ class RegistrationInformationSupplied(FromApplicant):
 
 
 class RegistrationWithdrawn(FromApplicant):
-    """An applicant no longer wants access (rule 2)."""
+    """Withdraws a pending registration at the applicant's request (rule 2)."""
 
     events = publishes("registration.withdrawn")
 

@@ -31,9 +31,9 @@ class AboutCase(Message):
 
 
 class ReviewRecorded(Message):
-    """A prescriber or delegate reviewed a patient's record (rules 51 and 56).
+    """Records that a prescriber or delegate has reviewed a patient's prescription history (rules 51 and 56).
 
-    A delegate's review counts for the supervisor in ``on_behalf_of``.
+    A delegate's review is credited to the supervisor in ``on_behalf_of``.
     """
 
     about = "patient"
@@ -51,9 +51,9 @@ class ReviewRecorded(Message):
 
 
 class ReviewRequested(Message):
-    """A user requests access to a patient's record (rule 24).
+    """Checks whether a user is authorized to view a patient's prescription history, and logs the request (rule 24).
 
-    Law enforcement must give the number of an open case.
+    Law enforcement users must provide the number of an open case.
     """
 
     about = "patient"
@@ -73,14 +73,14 @@ class ReviewRequested(Message):
 
 
 class ReviewCaseOpened(AboutCase):
-    """A law enforcement user opened a case (rule 24)."""
+    """Records that a law enforcement user has opened a case (rule 24)."""
 
     rights = allow(account_id="investigator")
     refusals = codes("account_not_active", "case_open", "no_cases", "supervisor_missing")
 
 
 class ReviewCaseClosed(AboutCase):
-    """A law enforcement user closed a case (rule 24)."""
+    """Records that a law enforcement user has closed a case (rule 24)."""
 
     rights = allow(account_id="user")
     refusals = codes("account_not_active", "case_not_open")

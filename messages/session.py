@@ -103,9 +103,9 @@ class LoginResult(Result):
 
 
 class SessionChecked(Message):
-    """A portal looks up the user of a session before each page. This counts as activity (rule 120).
+    """Validates a session, returns its user and resets the idle timeout. Send it before serving each page (rule 120).
 
-    The session of an EHR launch requires its ``request_id``, and no other session accepts one (rule 123).
+    ``request_id`` is required for a session launched from an EHR, and is not allowed for any other session (rule 123).
     """
 
     # An empty ``about`` means that no record is audited. ``allow()`` without arguments means that the message names no acting
@@ -121,7 +121,7 @@ class SessionChecked(Message):
 
 
 class SessionEnded(Message):
-    """A user signs out. The message is accepted even if the session has already ended (rule 120)."""
+    """Signs a user out. The message is accepted even if the session has already ended (rule 120)."""
 
     about = ""
     rights = allow()
@@ -131,9 +131,9 @@ class SessionEnded(Message):
 
 
 class SessionCodeEntered(Message):
-    """A user completes a sign-in that was rejected with `code_required`, within ten minutes (rule 122).
+    """Submits the verification code for a sign-in that returned ``code_required`` in the last ten minutes (rule 122).
 
-    ``session`` is the one from that sign-in. ``code`` is from the authenticator app, or is a recovery code.
+    Use the same ``session`` value as in the sign-in attempt. ``code`` is a code from the authenticator app or a recovery code.
     """
 
     about = ""
@@ -149,7 +149,7 @@ class SessionCodeEntered(Message):
 
 
 class SessionLinkRequested(Message):
-    """Someone who cannot sign in requests a one-time link to their tickets and pharmacy submissions (rule 121).
+    """Emails a one-time link for viewing help desk tickets and pharmacy submissions without a password (rule 121).
 
     The reply is the same whether or not the address is known.
     """
@@ -163,7 +163,7 @@ class SessionLinkRequested(Message):
 
 
 class SessionLinkOpened(Message):
-    """Someone opens a one-time link. The session has access only to that address's tickets and submissions (rule 121)."""
+    """Starts a session from a one-time link, limited to the recipient's tickets and pharmacy submissions (rule 121)."""
 
     about = "link_id"
     rights = allow(link_id="anyone")
@@ -198,10 +198,10 @@ class Launched(Result):
 
 
 class SessionLaunched(Message):
-    """An EHR has signed in a user, who opens a patient report from the patient's chart (rule 123).
+    """Starts a session for a user who opens a patient report from the patient's chart in an EHR (rule 123).
 
-    The sender has verified the EHR's ID token, whose ``sub`` claim is ``subject``. The session can open only the new
-    request ``request_id``. A license identifies a user only together with one of the ``last_names``.
+    Verify the EHR's ID token before you send this message, and set ``subject`` to its ``sub`` claim. The session is limited to
+    one new patient search, identified by ``request_id``. To identify the user by license number, also send ``last_names``.
     """
 
     about = ""
@@ -214,14 +214,20 @@ class SessionLaunched(Message):
             "The session or request for this EHR launch has already been used.",
             "Start a new launch from the EHR.",
         ),
-        not_treating=("The user's role does not treat patients or animals.", "Use the portal instead."),
-        supervisor_unclear=("The delegate has no active supervisor, or has more than one.", "Use the portal instead."),
+        not_treating=(
+            "Only users whose role involves treating patients can search from an EHR.",
+            "Ask the user to search in the PMP portal instead of the EHR.",
+        ),
+        supervisor_unclear=(
+            "The delegate has no active supervisor, or has more than one.",
+            "Ask the user to search in the PMP portal instead of the EHR.",
+        ),
         terms_not_accepted=(
             "The user has not accepted the current terms of use.",
             "Ask the user to accept them in the portal.",
         ),
         user_unclear=(
-            "The identifiers match more than one account.",
+            "The user identifiers from the EHR match more than one account.",
             "Correct the identifiers, or call the program office.",
         ),
     )

@@ -60,7 +60,7 @@ class FromStaff(Message):
 
 
 class TicketOpened(Message):
-    """Someone reports a problem to the help desk (rules 70 and 74)."""
+    """Opens a help desk ticket (rules 70 and 74)."""
 
     about = "ticket_id"
     rights = allow(requester_email="anyone")
@@ -78,7 +78,7 @@ class TicketOpened(Message):
 
 
 class TicketAnswered(FromStaff):
-    """Support staff answered the requester of a ticket (rule 73)."""
+    """Sends a response from support staff to the person who opened a help desk ticket (rule 73)."""
 
     refusals = codes("ticket_closed")
     events = publishes("ticket.answered")
@@ -87,7 +87,7 @@ class TicketAnswered(FromStaff):
 
 
 class TicketRecategorised(FromStaff):
-    """Support staff changed the priority of a ticket (rule 71)."""
+    """Changes the priority (``category``) of a help desk ticket, on behalf of support staff (rule 71)."""
 
     refusals = codes("same_category", "ticket_closed", "ticket_resolved")
     events = publishes("ticket.recategorised")
@@ -97,7 +97,7 @@ class TicketRecategorised(FromStaff):
 
 
 class TicketAssigned(FromStaff):
-    """A ticket was assigned to someone (rule 73)."""
+    """Assigns a help desk ticket to a staff member (rule 73)."""
 
     refusals = codes("ticket_closed", "ticket_resolved")
     events = publishes("ticket.assigned")
@@ -106,7 +106,7 @@ class TicketAssigned(FromStaff):
 
 
 class TicketEscalated(FromStaff):
-    """An administrator passed a ticket to the vendor or the state's IT bureau (rule 73)."""
+    """Escalates a help desk ticket to the vendor or the state's IT bureau, on behalf of an administrator (rule 73)."""
 
     refusals = codes("ticket_closed", "ticket_resolved")
     events = publishes("ticket.escalated")
@@ -116,7 +116,7 @@ class TicketEscalated(FromStaff):
 
 
 class TicketResolved(FromStaff):
-    """Support staff solved the problem of a ticket (rules 74 and 75)."""
+    """Marks a help desk ticket as resolved, on behalf of support staff (rules 74 and 75)."""
 
     refusals = codes("ticket_closed", "ticket_resolved")
     events = publishes("ticket.resolved")
@@ -125,7 +125,7 @@ class TicketResolved(FromStaff):
 
 
 class TicketClosed(FromStaff):
-    """Support staff closed a resolved ticket (rule 74)."""
+    """Closes a resolved help desk ticket, on behalf of support staff (rule 74)."""
 
     refusals = codes("ticket_closed", "ticket_not_resolved")
     events = publishes("ticket.closed")
@@ -134,7 +134,7 @@ class TicketClosed(FromStaff):
 
 
 class TicketReopened(FromStaff):
-    """Support staff reopened a ticket because the problem is back (rule 75)."""
+    """Reopens a help desk ticket when the problem has recurred, on behalf of support staff (rule 75)."""
 
     refusals = codes("reopening_over", "ticket_open")
     events = publishes("ticket.reopened")
@@ -143,10 +143,10 @@ class TicketReopened(FromStaff):
 
 
 class TicketReplyReceived(Message):
-    """The requester of a ticket replies (rule 75).
+    """Adds a reply from the person who opened a help desk ticket (rule 75).
 
-    ``requester_email`` identifies the author, who must be the ticket's requester. If it is omitted, the sender vouches
-    for that.
+    ``requester_email`` must be the email address of the person who opened the ticket. If you omit it, your application is
+    responsible for verifying who wrote the reply.
     """
 
     builds_on = "ticket_id"
@@ -156,7 +156,10 @@ class TicketReplyReceived(Message):
         "reopening_over",
         "ticket_closed",
         "ticket_unknown",
-        not_the_requester=("This ticket was opened by someone else.", "Reply as its requester, or open a new ticket."),
+        not_the_requester=(
+            "This ticket was opened by someone else.",
+            "Use the email address of the person who opened the ticket, or open a new ticket.",
+        ),
     )
     events = publishes("ticket.reply_received")
 

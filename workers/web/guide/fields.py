@@ -27,14 +27,27 @@ class _TypeWording(NamedTuple):
 
 
 _TYPES = {
-    "string": _TypeWording("text", "minLength", "maxLength", " characters"),
-    "array": _TypeWording("list", "minItems", "maxItems", " entries"),
-    "integer": _TypeWording("whole number", "minimum", "maximum"),
+    "string": _TypeWording("string", "minLength", "maxLength", " characters"),
+    "array": _TypeWording("array", "minItems", "maxItems", " entries"),
+    "integer": _TypeWording("integer", "minimum", "maximum"),
     "number": _TypeWording("number", "minimum", "maximum"),
-    "boolean": _TypeWording("true or false"),
+    "boolean": _TypeWording("boolean"),
     "object": _TypeWording("object"),
 }
 _ANY_TYPE = _TypeWording("any value")
+
+_FIELD_NOTES = {
+    "actor": "the email address of the staff member performing the action",
+    "administrator": "the administrator's email address",
+    "answer_key": "see Encrypted reply below",
+    "csp_number": "state controlled substance registration number",
+    "ground": "the category of the reason",
+    "programme_manager": "the program manager's email address",
+    "requester": "the user's account ID",
+    "session": "the SHA-256 hash of the session's secret, in hexadecimal",
+    "species": "01 for a human, 02 for an animal",
+}
+"""What a field means, for names that have the same meaning in every message and do not explain themselves."""
 
 
 class FieldRow(NamedTuple):
@@ -57,7 +70,8 @@ def _list_fields(schema: Schema, definitions: Schema, path_prefix: str) -> Itera
     for name, field in schema.get("properties", {}).items():
         path = path_prefix + name
         resolved = _resolve(field, definitions)
-        yield FieldRow(path, name in required, _describe_content(resolved))
+        note = f" ({_FIELD_NOTES[name]})" if name in _FIELD_NOTES else ""
+        yield FieldRow(path, name in required, _describe_content(resolved) + note)
         if "items" in resolved:
             path = f"{path}[]"
             resolved = _resolve(resolved["items"], definitions)
@@ -80,10 +94,12 @@ def _resolve(field: Schema, definitions: Schema) -> Schema:
 
 def _describe_content(field: Schema) -> str:
     if field.get("writeOnly"):
-        return "a secret: in plain text over HTTP, sealed over AMQP"
+        return "string (secret; see Secret fields below)"
     choices = field.get("enum")
     if not choices and "const" in field:
         choices = [field["const"]]
+    if choices and len(choices) == 1:
+        return f"must be {choices[0]}"
     if choices:
         return f"one of: {', '.join(map(str, choices))}"
     wording = _TYPES.get(field.get("type", ""), _ANY_TYPE)
@@ -93,6 +109,8 @@ def _describe_content(field: Schema) -> str:
 
 def _add_limits(label: str, minimum: float | None, maximum: float | None, unit: str) -> str:
     """Append a field's limits to its label. A minimum length of one is not worth mentioning."""
+    if unit and minimum is not None and minimum == maximum:
+        return f"{label}, exactly {minimum:,}{unit}"
     shows_minimum = minimum is not None and (minimum > 1 or not unit)
     if shows_minimum and maximum is not None:
         return f"{label}, {minimum:,} to {maximum:,}{unit}"

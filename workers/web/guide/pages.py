@@ -5,6 +5,7 @@ Developers can try a message in the browser. The pages show only what is in the 
 
 from __future__ import annotations
 
+import inspect
 from collections.abc import Callable, Sequence
 from functools import cache, partial
 from itertools import groupby
@@ -17,7 +18,7 @@ from starlette.staticfiles import StaticFiles
 
 from messages.envelope import ASAP, JSON
 from messages.errors import Permanent, UnknownKind
-from messages.message import Message, kinds
+from messages.message import Message, has_encrypted_reply, kinds, sealed_fields
 from messages.problems import list_refusal_codes, problems
 from messages.samples import load_sample
 from notifier.styles import PROGRAMME_NAME
@@ -60,6 +61,9 @@ async def _show_kind(render: _Render, request: Request) -> Response:
         "kind.html",
         kind=model.kind,
         meaning=summarize_kind(model),
+        usage_notes=_list_usage_notes(model),
+        has_secrets=bool(sealed_fields(model)),
+        has_encrypted_reply=has_encrypted_reply(model.kind),
         waits_for=model.builds_on,  # The field that names a prerequisite, such as an account.
         content_type=model.content_type,
         is_file=model.content_type == ASAP,  # The pharmacy industry's file format for dispensation records.
@@ -96,6 +100,12 @@ def _generate_specification(name: str) -> bytes:
 def _render_page(programme_name: str, template: str, **values: object) -> Response:
     values |= {"programme_name": programme_name, "is_about_problems": template.startswith("problem")}
     return HTMLResponse(_TEMPLATES.get_template(template).render(values), headers=HEADERS)
+
+
+def _list_usage_notes(model: type[Message]) -> Sequence[str]:
+    """Return the paragraphs of a message model's docstring after the first, with code in single backticks."""
+    paragraphs = inspect.cleandoc(model.__doc__ or "").split("\n\n")[1:]
+    return [" ".join(paragraph.replace("``", "`").split()) for paragraph in paragraphs]
 
 
 def summarize_kind(model: type[Message]) -> str:

@@ -53,10 +53,26 @@ async def test_programs_can_read_the_descriptions(browser: Browser) -> None:
 
 def test_the_content_of_a_field_is_in_words() -> None:
     found = {field.path: field.content for field in describe_fields(kinds()["registration.submitted"])}
-    assert found["supervisors"] == "list, up to 20 entries"
-    assert found["supervisors[]"] == "text, 3 to 254 characters"
+    assert found["supervisors"] == "array, up to 20 entries"
+    assert found["supervisors[]"] == "string, 3 to 254 characters"
     assert found["applicant.date_of_birth"] == "date, such as 1980-01-31"
-    assert found["password"] == "a secret: in plain text over HTTP, sealed over AMQP"
+    assert found["password"] == "string (secret; see Secret fields below)"
+
+
+@pytest.mark.parametrize(
+    ("path", "expected"),
+    [
+        ("/kinds/ticket.assigned", "queued until the ticket is opened"),
+        ("/kinds/account.reinstated", "pending registration with this ID, the message is rejected"),
+        ("/kinds/account.factor_added", "<h2>Secret fields</h2>"),
+        ("/kinds/account.factor_added", "generates the <code>seed</code>"),
+        ("/kinds/history.requested", "<h2>Encrypted reply</h2>"),
+        ("/kinds/import.licenses", "exactly 10 characters"),
+        ("/problems/R04", "<td>The zero report includes future dates.</td>"),
+    ],
+)
+async def test_a_page_explains_its_own_terms(browser: Browser, path: str, expected: str) -> None:
+    assert expected in (await browser.get(path)).text
 
 
 async def test_a_description_is_made_once(browser: Browser, monkeypatch: pytest.MonkeyPatch) -> None:
