@@ -10,6 +10,8 @@ A handler's ``prepare`` function runs in a thread before the transaction, and ``
 ``ReplyPolicy.read_only``, the reply is not stored, and a duplicate runs the handler again. ``load_for_step`` returns the
 registration if the step is possible in its state, and ``save_registration`` recomputes that state.
 
+``context.seq`` is the inbox sequence number of the message being handled.
+
 Rule numbers refer to docs/rules.md.
 """
 

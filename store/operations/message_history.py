@@ -2,6 +2,8 @@
 
 The history combines its row in the inbox, its dead letters (permanent failures), its wait for a retry, the outgoing
 messages that it caused, and what operators did about them. ``seq`` is a message's inbox number.
+
+A name such as "dead_letters.of_message" refers to an SQL statement in ``store/sql/dead_letters.sql``.
 """
 
 from __future__ import annotations
@@ -124,7 +126,8 @@ async def build_history(tx: Transaction, message: Row) -> MessageHistory:
     for row in await tx.rows("outbox.of_message", seq=seq):
         events.append(_describe_outgoing(row))
         events += await _load_operator_actions(tx, f"outbox {row['no']}")
-    # The fields that are not passed here come from the columns of the inbox row.
+    # The fields that are not passed here come from the columns of the inbox row. ``last_cause`` is the text that is shown for
+    # the final attempt, whether it succeeded or not.
     return build_from_row(
         MessageHistory,
         message,

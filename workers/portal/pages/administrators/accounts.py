@@ -6,6 +6,8 @@ coded reason for suspending or closing an account.
 ``form.send`` returns the back end's reply if the form was posted and took effect, and otherwise None. Users are
 identified by their Drug Enforcement Administration (DEA) number, National Provider Identifier (NPI), state controlled
 substance registration (CSP) or license.
+
+The ``errors`` of a form or field map the back end's rejection codes to the texts that the user sees.
 """
 
 from __future__ import annotations

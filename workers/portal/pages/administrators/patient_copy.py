@@ -68,7 +68,7 @@ async def make_copy(context: RequestContext) -> Response:
         ),
         button="Create report",
         initial=get_search_values(await read_request(context, earlier_request_id)) if earlier_request_id else None,
-        # These are the error messages for the back end's rejection codes.
+        # The back end rejects a request with the code "too_old" if it waited too long before a worker handled it.
         errors={"too_old": "The search timed out. Please try again."},
     )
     # This is the report's date range, or None for the default. An invalid range adds an error to the form.

@@ -7,6 +7,8 @@ records.
 
 ``form.send`` returns the back end's reply if the form was posted and took effect, and otherwise None. Each form posts
 its name in the hidden input ``_form``.
+
+The ``errors`` of a form or field map the back end's rejection codes to the texts that the user sees.
 """
 
 from __future__ import annotations

@@ -5,6 +5,8 @@ of a supervising prescriber.
 
 ``form.send`` returns the back end's reply if the form was posted and took effect, and otherwise None. Inputs that begin
 with an underscore belong to the portal; ``_after`` is the cursor of the next page.
+
+The ``errors`` of a form or field map the back end's rejection codes to the texts that the user sees.
 """
 
 from __future__ import annotations

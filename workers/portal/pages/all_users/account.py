@@ -4,6 +4,8 @@
 ``is_sent=False`` stays out of the message.
 
 The arguments of ``@page`` after the path say who may open it: "account" is any user with an approved account.
+
+The ``errors`` of a form or field map the back end's rejection codes to the texts that the user sees.
 """
 
 from __future__ import annotations

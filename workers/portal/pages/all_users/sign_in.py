@@ -7,6 +7,8 @@ reply if it rejected the form.
 ``form.send`` returns the back end's reply if the form was posted and took effect, and otherwise None.
 ``context.visitor`` is the signed-in user or None. ``context.session`` is the hash that identifies the session, and
 ``context.new_session`` is that of the session that ``begin_session`` starts.
+
+The ``errors`` of a form or field map the back end's rejection codes to the texts that the user sees.
 """
 
 from __future__ import annotations

@@ -8,6 +8,8 @@ The *programme* holds the monitoring program's public settings: roles, password 
 rejection, ``form.refusal`` holds the reply. ``form.check`` only validates, and returns whether there are no errors.
 Each form posts its name in the hidden input ``_form``. A field with ``is_sent=False`` is validated, but left out of the
 message. The second argument of ``@page`` says who may open the page.
+
+The ``errors`` of a form or field map the back end's rejection codes to the texts that the user sees.
 """
 
 from __future__ import annotations

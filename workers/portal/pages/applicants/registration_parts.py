@@ -6,6 +6,8 @@ A *registration* is an application for an account. The pages of applicants and o
 A DEA number is a Drug Enforcement Administration registration, and an NPI is a National Provider Identifier. NCPDP is
 the National Council for Prescription Drug Programs, which issues pharmacy IDs. A document's ``document`` attribute is
 its type, such as "photo_id".
+
+The ``errors`` of a form or field map the back end's rejection codes to the texts that the user sees.
 """
 
 from __future__ import annotations

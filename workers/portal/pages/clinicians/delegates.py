@@ -10,6 +10,8 @@ user acts.
 
 The arguments of ``@page`` after the path say who may open it: users with the permission "supervise" or "delegate". A field with
 ``is_sent=False`` stays out of the message.
+
+The ``errors`` of a form or field map the back end's rejection codes to the texts that the user sees.
 """
 
 from __future__ import annotations

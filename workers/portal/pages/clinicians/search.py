@@ -6,6 +6,8 @@ The form depends on ``user.history``, the role's type of access: "treating" (cli
 ``form.send`` returns the back end's reply if the form was posted and took effect, and otherwise None. A field named
 ``patient.last_name`` is nested in the message, and a folded group is collapsed at first. A DEA number is a Drug
 Enforcement Administration registration, and an NPI is a National Provider Identifier.
+
+The ``errors`` of a form or field map the back end's rejection codes to the texts that the user sees.
 """
 
 from __future__ import annotations
@@ -56,6 +58,7 @@ PERIOD_FIELDS: Final = (
     ),
     Date("until", "Report end date", is_optional=True, is_sent=False, hint="Leave blank to use today's date."),
 )
+# The keys are rejection codes. "too_old" means that the request waited too long before a worker handled it.
 _REFUSALS: Final = {
     "not_linked": "You can no longer search on behalf of this supervisor.",
     "too_old": "The search timed out. Please try again.",
