@@ -78,7 +78,7 @@ async def requests_waiting(context: DigestContext) -> SectionRows:
     46,
     "Possible patient mix-ups",
     "A user flagged a patient report that may combine two different patients. Compare the records. Select “Separate "
-    "records” if they belong to different patients, or “Close as one patient” if they do not.",
+    "records” if they belong to different patients, or “Keep as one patient” if they do not.",
     page="admin_proposal",
     about="Possible mix-up",
 )

@@ -52,6 +52,7 @@ from workers.factory import now
 from workers.history_client import HistoryClient, NotAnswered
 from workers.patient_report.gaps import list_similar_persons
 from workers.patient_report.page import answer_page
+from workers.patient_report.wording import with_time_zone
 
 app = App(name="history", help="Request patient reports as a user of the program.")
 
@@ -327,6 +328,9 @@ async def _show_patient(
         answer = await client.choose(options.add)
     # The output names the requested animal even if the reply does not.
     answer = answer.model_copy(update={"animal": answer.animal or options.animal})
+    if answer.report is not None:  # The reply has only UTC offsets, but people expect the name of the time zone.
+        report = with_time_zone(answer.report, load_site_settings().programme.zone)
+        answer = answer.model_copy(update={"report": report})
     _print_answer(answer, criteria, options)
     if options.html is not None:
         page = answer_page(answer, criteria, client.account, programme_name=load_site_settings().programme_name)
