@@ -119,7 +119,8 @@ class Context:
             occasion: the deduplication key, such as a ticket number. The default identifies this message, or this day's sweep.
             is_per_address: whether the address is part of the key. If false, put the account id into ``occasion``, so that a
                 changed address gets no second copy.
-            due_at: when to send it. Emails that are due together may be combined (``listed_in`` in notice.toml).
+            due_at: when to send it. Emails of one template that are due for one person together become a single summary
+                email, if the template names one (``listed_in`` in its notice.toml).
         """
         key = f"{notice}:{occasion or self.occasion}"
         if is_per_address:

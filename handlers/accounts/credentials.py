@@ -85,7 +85,7 @@ async def _set_main_number(context: AnyContext, account_id: str, status: Credent
     keeps_previous_number = kind == "dea" and not await has_lapsed_dea(context, account_id)
     await credentials.set_number(tx, account_id, kind, status.number)
     if previous_number is not None and keeps_previous_number:
-        # Reviews recorded under the previous number must count for both numbers.
+        # Reviews recorded under the previous number must count for both numbers, so it is their main number (``counts_as``).
         for number in (previous_number, status.number):
             await additional_dea_numbers.add(tx, account_id, number, counts_as=previous_number)
     if kind == "dea":

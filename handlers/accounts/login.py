@@ -240,6 +240,7 @@ async def enter_code(context: HandlerContext[SessionCodeEntered, str]) -> Done:
     await check_not_locked(context, account.email)
     await consume_mfa_code(context, account, factor, context.prepared)
     ends_at = context.now + timedelta(hours=context.policy.session_hours)
+    # ``seen_at`` is when the session was last used. The idle timeout counts from then.
     session = replace(pending_session, holder="account", seen_at=context.now, ends_at=ends_at)
     if not await sessions.save(context.tx, session):
         raise Conflict("The session ended while this request was being processed.")

@@ -86,6 +86,7 @@ async def add_dea_number(tx: Transaction, account_id: str, number: str, *, field
         await credentials.set_number(tx, account_id, "dea", number)
     else:
         # Earlier reviews of patient reports are recorded under the number on the form. They count for the new number too.
+        # ``counts_as`` is the main number, under which the records of all of the account's numbers are counted.
         await additional_dea_numbers.add(tx, account_id, number, counts_as=form.dea_number or main_number)
     await flag_patients_for_recount(tx, account_id)
 

@@ -87,6 +87,7 @@ async def check_session_still_active(context: AnyContext, _: object) -> None:
 async def check_session(context: HandlerContext[SessionChecked]) -> Done:
     """Return the user of a session, and record the activity (rule 120)."""
     session = await load_session_for_request(context, context.message.session, context.message.request_id)
+    # ``seen_at`` is the last recorded use of the session.
     should_record_activity = context.now - session.seen_at >= _ACTIVITY_WRITE_INTERVAL
     if should_record_activity:
         session = replace(session, seen_at=context.now)

@@ -7,6 +7,8 @@ submission.
 
 ASAP is the standard file format in which pharmacies report dispensations. PHA is its pharmacy segment. PHA01 is field 1 of PHA.
 
+A submission's ``control_number`` is its sender's ID for it (TH02 in the header of an ASAP file).
+
 Rule numbers refer to docs/rules.md.
 """
 

@@ -5,6 +5,8 @@ A file's name identifies nothing, because gateways reuse names. Its transaction 
 ``read`` is the parsed submission, and its ``salvaged`` is what could be read of a failed file. ``contact`` is the email address
 of the person who uploaded it, or empty. An open error (``FailedFile``) awaits some records. Its ``number`` is the DEA, NPI or
 other number of its pharmacy, or empty if that is unknown. ``context.seq`` is the sequence number of the current message.
+
+A submission's ``control_number`` is its sender's ID for it (TH02 in the header of an ASAP file).
 """
 
 from __future__ import annotations

@@ -7,6 +7,8 @@ submission. An open error stands for a rejected record or a failed file until it
 uploaded the file, if any.
 
 ``context.seq`` is the inbox sequence number of the message being handled.
+
+A submission's ``control_number`` is its sender's ID for it (TH02 in the header of an ASAP file).
 """
 
 from __future__ import annotations

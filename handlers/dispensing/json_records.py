@@ -385,7 +385,7 @@ def parse_record_list(message: DispensationRecordsSubmitted, now: datetime, poli
     runs = group_into_runs(reader.valid_records)
     return ParsedSubmission(
         report=report,
-        control_number=message.transaction,
+        control_number=message.transaction,  # The sender's ID for this submission.
         created_at=created_at,
         content_digest=str(reader.digest),
         rules=rules,

@@ -73,6 +73,7 @@ class ParsedSubmission:
 
     report: FileReport
     control_number: str
+    """The sender's ID for the submission (TH02 in a file's header), or for the submission that it voids."""
     created_at: str
     content_digest: str
     rules: CheckRules
@@ -122,8 +123,9 @@ def read_file(body: bytes, now: datetime, policy: Policy, *, is_made_now: bool =
     """
     rules = build_file_rules(policy, now)
     reader = FileReader(body, rules)
-    # ``made_at`` is the creation time that the file states. A file never counts as created after it was received.
-    made_at = reader.header.made_at(policy.zone, now) if reader.header and not is_made_now else None
+    # ``made_at`` is the creation time that the file states. ``received_at`` decides if the header can mean two times.
+    made_at = reader.header.made_at(policy.zone, received_at=now) if reader.header and not is_made_now else None
+    # A file never counts as created after it was received.
     created_at = format_db_timestamp(min(made_at or now, now))
     collector = _RunCollector(rules.today.isoformat(), created_at)
     errors = []
@@ -136,6 +138,7 @@ def read_file(body: bytes, now: datetime, policy: Policy, *, is_made_now: bool =
                 faults = (*record.faults, *reader.pharmacies[record.pharmacy].faults)
                 errors.append(build_open_error(record, faults))
     report = reader.report()
+    # The header says whether this is a test file. ``report.form`` is then "test", but "failed" if the whole file is rejected.
     is_test = reader.header is not None and reader.header.is_test
     return ParsedSubmission(
         report=report,

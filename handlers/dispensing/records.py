@@ -3,6 +3,8 @@
 A record's status is new, revise or void. A finding names a check that the record failed, such as R29. The program's
 settings turn it into a fault, which is either an error that rejects the record or a warning. The verdict in the reply
 says what happened to an accepted record. ``context.seq`` is the sequence number of a message.
+
+A name such as "dispensations.insert" refers to an SQL statement in ``store/sql/dispensations.sql``.
 """
 
 from __future__ import annotations

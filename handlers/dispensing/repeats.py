@@ -83,7 +83,11 @@ class SettledPharmacies:
         return Counts(duplicates=block["valid"] - block["voids_not_found"], voids_not_found=block["voids_not_found"])
 
     def _with_earlier_errors(self, read: ParsedSubmission) -> FileReport:
-        """Return the reader's report, with the errors that the store found in the settled pharmacies."""
+        """Return the parser's report, with the first attempt's counts and faults for the settled pharmacies.
+
+        A submission is validated in two stages: by the parser, and then against the database. The second stage is not repeated
+        for settled pharmacies, so its results come from the earlier report.
+        """
         report = read.report
         pharmacies = list(report.pharmacies)
         for index in self.places:
@@ -116,7 +120,8 @@ async def backdate_to_first_attempt(context: AnyContext, read: ParsedSubmission,
     """Return a submission with the time of its first attempt, if any, so that it undoes no correction made since.
 
     ``contact`` is the person who uploaded the file, if any. A record's ``said_at`` is the time that orders its versions, and
-    ``identity`` is its key. ``made_at``, the creation time that the file states, is cleared.
+    ``identity`` is its key. ``made_at``, the creation time that the file states, is cleared. ``control_number`` is the
+    sender's ID for the submission.
     """
     first = await repeats.find_first_attempt(
         context.tx, context.envelope.sender, read.control_number, content_digest=read.content_digest, contact=contact

@@ -228,6 +228,7 @@ def _classify_formulation(
         name="",
         schedule=fda_schedule,
         drug_class="" if substances else fda_class,
+        # With "over_48_hours", a fill must be reported only if its supply lasts more than 48 hours.
         monitoring="any_supply" if is_any_supply else "over_48_hours",
         for_animals=not is_any_supply,
         composition=composition,
@@ -241,10 +242,14 @@ def _classify_formulation(
         text = f"the FDA lists Schedule {fda_schedule}, but {composition.ingredient} is not a recognized controlled substance"
         notes = [ProductNote("disagreeing", text)]
     fda_strength = composition.strength
+    # A strength in mcg may have been reinterpreted: "25 mcg/72 h" on a fentanyl patch must mean 25 mcg per hour.
+    is_patch_strength_reinterpreted = (
+        drug.route == "transdermal" and drug.composition.strength != fda_strength and "mcg" in fda_strength
+    )
     if substances and _is_strength_missing(drug):
         notes.append(_build_strength_note(fda_strength))
         drug = replace(drug, composition=drug.composition._replace(strength=""))
-    elif drug.route == "transdermal" and drug.composition.strength != fda_strength and "mcg" in fda_strength:
+    elif is_patch_strength_reinterpreted:
         notes.append(
             ProductNote("corrected", f"the strength {fda_strength} was interpreted as {drug.composition.strength}")
         )

@@ -102,7 +102,7 @@ async def patient_audited(context: HandlerContext[HistoryPatientAudited]) -> Don
         # ``record`` tells the audit trail whose data the reply contains.
         record=" ".join(patient_ids),
         audit=audit,
-        # The search is incomplete if it could not cover the newest records.
+        # The search is incomplete if it could not cover all records that are not indexed by patient yet.
         text=None if search.is_complete else _INCOMPLETE,
     )
 

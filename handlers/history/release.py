@@ -49,7 +49,7 @@ async def release(
         request: The stored request.
         patient_ids: The patients whose fills the report combines.
         similar: Other persons who may be the same patient, and whom the user may add to the report.
-        born_on: The patients' birth dates, by which the newest records are searched.
+        born_on: The patients' birth dates. Records that are not indexed by patient yet can be found only by birth date.
         listed: All persons that the replies to this request have listed, as JSON.
         animal: The animal that the report is about, if any.
         records: All of the patients' records, if the caller has already read them.

@@ -93,7 +93,7 @@ class ReportRequest:
     similar: tuple[Similar, ...] = ()
     """Other persons who may be the same patient, but whose fills are not in the report."""
     born_on: Collection[str] = ()
-    """The patients' birth dates besides the one in the criteria. The newest records are searched by birth date."""
+    """The patients' birth dates besides the one in the criteria. Records that are not indexed yet are found by birth date."""
     records: Sequence[Row] | None = None
     """All of the patients' records, including the newest, if the caller has already read them."""
 

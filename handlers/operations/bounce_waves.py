@@ -24,7 +24,10 @@ _DISABLED_OR_FULL = ("2.1", "2.2")  # RFC 3463 §3.3
 
 
 async def count_wave_recipients(tx: Transaction, state: Status) -> dict[str, int]:
-    """Return the number of affected recipients for each status that has caused a wave in the last day."""
+    """Return the number of affected recipients for each status that has caused a wave in the last day.
+
+    ``state`` is not a bounce status, but a snapshot of the system's activity, which was taken at ``seen_at``.
+    """
     last_day_counts = state.passed  # The message counts of the last 24 hours, by kind and outcome.
     sent_emails = sum(row.number for row in last_day_counts if row.kind == "mail" and row.outcome == "sent")
     # Recipients are counted only up to ``COUNTED_MAX``, so a higher limit could never be reached.

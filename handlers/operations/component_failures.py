@@ -52,7 +52,7 @@ def _has_ended(process: Process | None, failure: Failure, now: datetime) -> bool
     """Return whether the process that stored the failure is gone. ``process`` is None if it has written no heartbeat."""
     if process is not None and process.is_stopped:
         return True
-    last_seen_at = failure.since_at if process is None else process.seen_at
+    last_seen_at = failure.since_at if process is None else process.seen_at  # The time of its last heartbeat.
     if now - last_seen_at <= HEARTBEAT_TIMEOUT:
         return False
     # The heartbeat itself may be what fails. Then the repeated failure shows that the process runs.

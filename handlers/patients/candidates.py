@@ -49,7 +49,10 @@ class Candidates:
     async def around(
         self, last_name: str, first_name: str, born_on: str, zip_code: str = "", *, animals: bool = False
     ) -> set[Identity]:
-        """Return the candidates with this birth date, or with similar-sounding names and a related date or ZIP code."""
+        """Return the candidates with this birth date, and some with similar-sounding names.
+
+        The latter must have the same birth year, the same month and day of birth, or the same ZIP code.
+        """
         await self.unread.read([born_on])  # This comes before the index, because the projection may advance meanwhile.
         similar_sounding = await self.find_unprojected_by_sound(last_name, first_name)
         indexed = await identities.load_candidates(

@@ -78,9 +78,11 @@ async def attribute_rows(
     if pairs:
         # These are the pairs that the projection has not matched with accounts yet.
         unseen = await prescriber_numbers.find_unseen(tx, pairs)
+        # Each pair gets a result, but ``counts_as`` is empty unless the pair identifies an account by its NPI (cases 2 and 3).
         matches += [match for match in await prescriber_numbers.match_accounts(tx, unseen) if match.counts_as]
     if matches:
         texts = {record.key: row["original"] for record, row in zip(records, rows, strict=True)}
+        # Sorting gives the order of ``load_npi_matches``, by DEA number and NPI. The order is not a priority.
         records = _apply_matches(records, texts, sorted(matches))
     return await additional_dea_numbers.apply_main_numbers(tx, records)
 

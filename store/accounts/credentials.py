@@ -3,6 +3,9 @@
 A credential is a state license, a DEA registration or a state controlled substance practitioner (CSP) registration. It
 lapses on the first day on which it is no longer valid. ``seq`` is the inbox number of the message that reported a
 status.
+
+A name such as "credentials.put" refers to an SQL statement in ``store/sql/credentials.sql``. ``insert_all`` runs a statement for
+each row. Despite the name, the statement can be an upsert.
 """
 
 from __future__ import annotations
@@ -117,6 +120,7 @@ async def store_all(tx: Transaction, statuses: Sequence[CredentialStatus], seq: 
         if kind_and_key in latest:
             stored_spelling = row["number_key"]
             latest[kind_and_key] = replace(latest[kind_and_key], number=stored_spelling)
+    # This upsert replaces the stored status, unless that is newer.
     return await tx.insert_all("credentials.put", [status.as_row(seq) for status in latest.values()])
 
 

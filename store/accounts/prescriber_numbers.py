@@ -6,6 +6,9 @@ must call ``rematch_account``. So the projection needs only one query for a whol
 
 A prescriber can have several DEA numbers, and their records are all counted under one main number. When that assignment changes
 for a DEA number, ``additional_dea_numbers.recount`` marks the affected patients to be counted again.
+
+A name such as "prescriber_numbers.put" refers to an SQL statement in ``store/sql/prescriber_numbers.sql``. ``insert_all`` runs a
+statement for each row. Despite the name, the statement can be an upsert.
 """
 
 from __future__ import annotations

@@ -12,6 +12,8 @@ An extract is a file of fills exported from the state's previous system. Anythin
 
 An NPI is a National Provider Identifier, and an NCPDP number is a pharmacy's ID from the National Council for Prescription
 Drug Programs. An NDC is a National Drug Code.
+
+A name such as "dispensations.insert" refers to an SQL statement in ``store/sql/dispensations.sql``.
 """
 
 from __future__ import annotations

@@ -8,6 +8,8 @@ was dispensed in a period. ``seq`` is the sequence number of the message that ca
 An NPI is a National Provider Identifier, and an NCPDP number is a pharmacy's ID from the National Council for Prescription
 Drug Programs.
 
+A name such as "dispensers.put_number" refers to an SQL statement in ``store/sql/dispensers.sql``.
+
 Rule numbers refer to docs/rules.md.
 """
 

@@ -7,6 +7,9 @@ those.
 
 A device is a diabetes supply, such as test strips. The directory does not list devices, so they are recognized by their
 labeler.
+
+A name such as "drugs.put_unmonitored" refers to an SQL statement in ``store/sql/drugs.sql``. ``insert_all`` runs a statement for
+each row. Despite the name, the statement can be an upsert or a DELETE.
 """
 
 from __future__ import annotations

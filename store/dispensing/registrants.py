@@ -11,6 +11,9 @@ Drug Programs. ASAP is the file format in which pharmacies report.
 
 ``seq`` is a message's sequence number in the inbox.
 
+A name such as "registrants.put" refers to an SQL statement in ``store/sql/registrants.sql``. ``insert_all`` runs a statement for
+each row. Despite the name, the statement can be an upsert.
+
 Rule numbers refer to docs/rules.md.
 """
 
@@ -74,6 +77,7 @@ async def update_registrants(tx: Transaction, versions: Collection[tuple[Registr
         if number not in stored or _should_replace(registrant, said_at, *stored[number]):
             changed_rows.append((*registrant, said_at, seq))
     if changed_rows:
+        # This upsert replaces the stored details, unless those are newer.
         await tx.insert_all("registrants.put", changed_rows)
 
 

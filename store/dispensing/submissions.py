@@ -6,6 +6,8 @@ separate numbers. ``seq`` is the sequence number of the message that contained t
 
 A rejected record leaves an open error, until the pharmacy corrects it or an administrator closes it. The register is the
 list of dispensers that may report.
+
+A name such as "submissions.keep_error" refers to an SQL statement in ``store/sql/submissions.sql``.
 """
 
 from __future__ import annotations

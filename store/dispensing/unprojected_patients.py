@@ -10,6 +10,8 @@ that row exists, the message counts as awaiting projection.
 
 A name such as "unread.add" refers to an SQL statement in ``store/sql/unread.sql``.
 
+``insert_all`` runs a statement for each row. Despite the name, the statement can be a DELETE.
+
 Rule numbers refer to docs/rules.md.
 """
 

@@ -12,6 +12,8 @@ key cannot forge that section.
 
 The trail stores keyed hashes of field values, never the values. They show which fields a message changed, and whether a
 value is the same as before. The earlier value's hash is in the record's previous entry.
+
+A name such as "audit.insert" refers to an SQL statement in ``store/sql/audit.sql``.
 """
 
 from __future__ import annotations

@@ -1,4 +1,8 @@
-"""Store the heartbeats of processes, and message counts in five-minute slots. Each process writes both every 30 seconds."""
+"""Store the heartbeats of processes, and message counts in five-minute slots. Each process writes both every 30 seconds.
+
+A name such as "flow.add" refers to an SQL statement in ``store/sql/flow.sql``. ``insert_all`` runs a statement for each row.
+Despite the name, the statement can be an upsert.
+"""
 
 from __future__ import annotations
 
@@ -55,6 +59,7 @@ async def write_heartbeat(tx: Transaction, process: Process, counts: Counts) -> 
     slot = format_db_timestamp(now - time_into_slot)
     # In the order of the key, so that two processes on PostgreSQL never wait for each other.
     rows = [(slot, kind, outcome, number) for (kind, outcome), number in sorted(counts.items()) if number]
+    # This upsert adds the numbers to those that the slot already has.
     await tx.insert_all("flow.add", rows)
     queues = json.dumps({name: format_db_timestamp(at) for name, at in process.queues.items()})
     stopped_at = now if process.is_stopped else None

@@ -5,6 +5,8 @@ All other tables keep their rows. ``tests/house/test_nothing_kept_is_deleted.py`
 Each function handles at most ``page`` rows from before the time ``before``. Call it until it returns 0.
 
 ``seq`` is a message's sequence number in the inbox.
+
+A name such as "retention.keep_origin" refers to an SQL statement in ``store/sql/retention.sql``.
 """
 
 from __future__ import annotations

@@ -10,6 +10,9 @@ which of them is meant.
 
 ``seq`` is a message's sequence number in the inbox.
 
+A name such as "alerts.put_clinical" refers to an SQL statement in ``store/sql/alerts.sql``. ``insert_all`` runs a statement for
+each row. Despite the name, the statement can be an upsert.
+
 Rule numbers refer to docs/rules.md.
 """
 

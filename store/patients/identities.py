@@ -4,6 +4,8 @@ The index has one ``Identity`` for each name variant: a spelling of the patient,
 patient key is a hash of the name, birth date and sex. ``sounds`` is the phonetic code of both names, and ``last_sound``
 that of the last name. A background job compares each new variant with the others, to find possible patient matches.
 
+A name such as "identities.add" refers to an SQL statement in ``store/sql/identities.sql``.
+
 Rule numbers refer to docs/rules.md.
 """
 

@@ -2,6 +2,9 @@
 
 Patient matching gives a rare value more weight than a common one. Values are stored only as keyed hashes. Patients are
 counted by patient key, which is a hash of the name, birth date and sex.
+
+A name such as "value_counts.note_counted" refers to an SQL statement in ``store/sql/value_counts.sql``. ``insert_all`` runs a
+statement for each row. Despite the name, the statement can be an upsert.
 """
 
 from __future__ import annotations

@@ -10,6 +10,8 @@ Days are text (YYYY-MM-DD), and months are numbers such as 202612.
 An NPI is a National Provider Identifier.
 
 A name such as "lists.reviews_due" refers to an SQL statement in ``store/sql/lists.sql``.
+
+``insert_all`` runs a statement for each row. Despite the name, the statement can be an upsert or a DELETE.
 """
 
 from __future__ import annotations

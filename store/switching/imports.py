@@ -76,7 +76,7 @@ async def insert_account(
         "email": row.email,
         "email_key": normalize_address(row.email),
         "role": role,
-        "state": row.state,
+        "state": row.state,  # The account is active, suspended, revoked or deactivated.
         "approved_at": approved_at,
         "decided_by": IMPORT,
         "seq": seq,

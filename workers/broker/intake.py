@@ -102,6 +102,7 @@ class IntakeCheck:
             # If the connection is lost, the AMQP library cancels this task. That is raised as BrokerAway instead.
             with cancellation_as_broker_away():
                 channel = await self._channel.open()
+                # The type only labels this as a test message, like those of `pmp doctor`. The sink queue discards it.
                 await channel.default_exchange.publish(Message(b"?", type="doctor.canary"), self._sink)
                 for queue in plan_topology().queues:  # These are all the queues that the workers need.
                     try:

@@ -113,6 +113,7 @@ async def _send_and_receive(channel: AbstractChannel, exchange: str, size: int) 
         arrived.set()
 
     await queue.consume(receive)
+    # The type only labels this as a test message of `pmp doctor`.
     message = Message(bytes(size), message_id=name, type="doctor.canary", delivery_mode=DeliveryMode.NOT_PERSISTENT)
     target = await channel.get_exchange(exchange, ensure=False)
     await target.publish(message, CANARY_KEY_PREFIX + name, mandatory=True)

@@ -217,6 +217,7 @@ def _check_message_id(_: object, message_id: str) -> None:
         raise ValueError("The ID contains non-printable characters.")
 
 
+# ``negative=""`` keeps cyclopts from adding a negated form such as ``--no-json``.
 AsJson = Annotated[bool, Parameter(name="--json", negative="", help="Print the output as JSON.")]
 DryRun = Annotated[bool, Parameter(negative="", help="Show what would happen without making any changes.")]
 ReasonOption = Annotated[str, Parameter(help="The reason for this action, which is recorded.")]

@@ -5,6 +5,8 @@ number and size. A batch is acknowledged on the channel that delivered it. If th
 messages again, and the processor recognizes them as duplicates.
 
 ``BrokerAway`` and ``StoreAway`` mean that RabbitMQ or the database is temporarily unavailable.
+
+A ``FailureTracker`` logs failures and stores them in the database, where they become operator alerts.
 """
 
 from __future__ import annotations

@@ -65,6 +65,7 @@ class BatchSender:
     async def _send_batch(self, batch: Batch) -> ImportedRows:
         body, content_type = encode(batch)
         message_id = f"{batch.kind}-{hashlib.sha256(body).hexdigest()}"
+        # This prints a notice if the reply takes more than a few seconds. It catches no errors.
         with warn_if_no_reply(batch.kind, self.timeout_seconds):
             answer = await self.publisher.ask_body(
                 batch.kind, body, content_type=content_type, timeout_seconds=self.timeout_seconds, message_id=message_id
@@ -103,6 +104,7 @@ async def send_import_message(publisher: Publisher, message: Message, timeout_se
         Invalid: The message had no effect.
     """
     try:
+        # This prints a notice if the reply takes more than a few seconds. It catches no errors.
         with warn_if_no_reply(message.kind, timeout_seconds):
             answer = await publisher.ask(message, message_id=new_message_id(), timeout_seconds=timeout_seconds)
     except NotAuthorised:

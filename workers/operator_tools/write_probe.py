@@ -52,7 +52,7 @@ class WriteProbe:
 
     async def complete(self, snapshot: Snapshot) -> Snapshot:
         """If the database accepts no writes, return the snapshot with an alert for that in place of its symptoms."""
-        now = snapshot.status.seen_at
+        now = snapshot.status.seen_at  # The time at which the snapshot was taken.
         disk_problem = await self.describe_full_disk(now)
         if disk_problem is not None:
             alert = OperatorAlert(

@@ -63,7 +63,7 @@ _FINDINGS = {
 
 @dataclass(slots=True)
 class JournalSurvey:
-    """Passes the journal's change records to a chain, and finds the messages that the backup lacks. It changes nothing."""
+    """Passes the journal's change records to a chain, and finds the messages that the backup lacks. It restores nothing."""
 
     processor: Processor
     chain: RecoveryChain
@@ -363,8 +363,8 @@ async def _read(
             else processor.limits.body_bytes_max(get_kind(properties, routing_key))
         ),
     )
-    consumer = QueueConsumer(
-        amqp_url, settings, handle_to_end, FailureTracker(processor.store, processor.clock, machine)
-    )
+    # If the consumer meets an unexpected error, the tracker logs it and stores it in the database for `pmp status`.
+    failures = FailureTracker(processor.store, processor.clock, machine)
+    consumer = QueueConsumer(amqp_url, settings, handle_to_end, failures)
     await consumer.run()
     return True

@@ -61,6 +61,8 @@ class JournalPublisher:
         except (PublishError, ChannelNotFoundEntity):
             await self.close()
             return False
+        # ``open`` raises Misconfigured if the login, the virtual host or a certificate is refused. That is treated as temporary,
+        # because a broker that is restarting may refuse a valid login.
         except (AMQPError, ChannelInvalidStateError, OSError, Misconfigured) as error:
             await self.close()
             raise BrokerAway(f"RabbitMQ did not confirm the journal write: {type(error).__name__}.") from error

@@ -11,6 +11,8 @@ A sweep's ``at`` is its scheduled time of day, and ``notices`` is its function. 
 count of notifications. ``tx.run`` and ``tx.row`` execute named SQL statements. ``programme`` has the settings of the state's
 monitoring program, and its ``policy`` has the deadlines, thresholds and time zone.
 
+A ``FailureTracker`` logs failures and stores them in the database, where they become operator alerts.
+
 Rule numbers refer to docs/rules.md.
 """
 

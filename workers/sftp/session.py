@@ -62,6 +62,7 @@ class SftpSession(SSHServerStreamSession[bytes]):
         try:
             await _RequestHandler(self._folder, asyncssh.SSHReader(self, channel), writer).run()
         finally:
+            # This deletes the uploads that are still open, and leaves files with temporary names to the client's next session.
             self._folder.exit()
             channel.close()
 

@@ -103,7 +103,7 @@ async def _update_gauges(snapshots: SnapshotCache) -> None:
 def _update_unfinished_gauges(snapshot: Snapshot) -> None:
     """Set the number of unfinished messages in each category, and the age of the oldest."""
     status = snapshot.status
-    now = status.seen_at
+    now = status.seen_at  # The time at which the snapshot was taken.
     groups = [("waiting", deferred.count, deferred.oldest_at) for deferred in status.waiting]
     groups += [("failed", dead_letters.count, dead_letters.oldest_at) for dead_letters in status.causes]
     groups += [(outgoing.channel, outgoing.count, outgoing.oldest_at or now) for outgoing in status.outbox]

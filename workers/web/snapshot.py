@@ -42,6 +42,7 @@ class SnapshotCache:
         """
         async with self._lock:
             now = self.clock()
+            # ``seen_at`` is when the snapshot was taken.
             if self._last is None or now - self._last.status.seen_at > _CACHE_LIFETIME:
                 stored = await self.store.read(lambda tx: operator_alerts.take_snapshot(tx, self.policy, now))
                 self._last = await self._probe.complete(stored)  # Adds an alert if the trial write fails.

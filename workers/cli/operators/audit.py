@@ -2,6 +2,8 @@
 
 The audit trail consists of several hash chains. An entry's ``place`` is its position in its chain, and a chain's head is its
 last entry. A break is a point at which a chain does not verify. Entries contain the hashes of changed fields, never values.
+
+In an option's ``Parameter``, ``negative=""`` keeps cyclopts from adding a negated form such as ``--no-NAME``.
 """
 
 from __future__ import annotations

@@ -1,4 +1,7 @@
-"""`pmp mail bounce`: read delivery reports (bounce emails), and publish a message for each address that failed."""
+"""`pmp mail bounce`: read delivery reports (bounce emails), and publish a message for each address that failed.
+
+In an option's ``Parameter``, ``negative=""`` keeps cyclopts from adding a negated form such as ``--no-NAME``.
+"""
 
 from __future__ import annotations
 

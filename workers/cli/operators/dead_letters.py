@@ -8,6 +8,8 @@ length) are shown. To rehearse is to replay in a transaction that is rolled back
 and the JSON key for the skipped ones, and ``extra`` provides each row's additional arguments.
 
 ``seq`` is a message's sequence number in the inbox.
+
+In an option's ``Parameter``, ``negative=""`` keeps cyclopts from adding a negated form such as ``--no-NAME``.
 """
 
 from __future__ import annotations

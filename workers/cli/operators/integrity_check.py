@@ -5,6 +5,8 @@ entries are their heads. The journal is an optional RabbitMQ stream of database 
 up to date. Its coverage record says whether the last backup and the journal together have every change.
 
 In a ``Reconciliation``, ``taken`` is the number of messages ever received, and ``offences`` are the inconsistencies.
+
+In an option's ``Parameter``, ``negative=""`` keeps cyclopts from adding a negated form such as ``--no-NAME``.
 """
 
 from __future__ import annotations

@@ -8,6 +8,8 @@ place.
 In the site's ``Status``, ``causes`` groups the open dead letters, ``waiting`` groups the deferred messages, ``passed`` counts
 the traffic of the last 24 hours, and ``troubles`` lists the failing components. In a ``Reconciliation``, ``taken`` is the
 number of messages ever received, and ``offences`` are the inconsistencies.
+
+In an option's ``Parameter``, ``negative=""`` keeps cyclopts from adding a negated form such as ``--no-NAME``.
 """
 
 from __future__ import annotations

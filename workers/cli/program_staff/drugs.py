@@ -7,6 +7,8 @@ without an entry of its own follows its product.
 ``settings.programme`` holds the rules of the state's monitoring program. ``DrugFiles`` collects the contents of all files of
 one load, and ``complete_drug`` adds the fields that follow from a drug's ingredient, strength and form. ``store_to_change``
 opens the database, and afterward publishes the changes to the recovery journal.
+
+In an option's ``Parameter``, ``negative=""`` keeps cyclopts from adding a negated form such as ``--no-NAME``.
 """
 
 from __future__ import annotations

@@ -221,6 +221,7 @@ async def publish(
     async with Publisher(require_broker_url(settings), app_id=APP_ID) as publisher:
         try:
             if wait:
+                # This prints a notice if the reply takes more than a few seconds. It catches no errors.
                 with warn_if_no_reply(file.name, timeout_seconds):
                     answer = await publisher.ask_body(
                         kind,

@@ -1,4 +1,7 @@
-"""`pmp portal`: serve the website for applicants, users and administrators."""
+"""`pmp portal`: serve the website for applicants, users and administrators.
+
+In an option's ``Parameter``, ``negative=""`` keeps cyclopts from adding a negated form such as ``--no-NAME``.
+"""
 
 from __future__ import annotations
 

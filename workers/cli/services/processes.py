@@ -6,6 +6,8 @@ program's rules and settings.
 
 ``store_to_change`` opens the database, and afterward publishes the changes to the recovery journal. To rehearse a sweep is to
 run it without storing or sending anything.
+
+In an option's ``Parameter``, ``negative=""`` keeps cyclopts from adding a negated form such as ``--no-NAME``.
 """
 
 from __future__ import annotations

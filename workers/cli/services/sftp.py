@@ -5,6 +5,8 @@ temporary name completes the upload by renaming the file.
 
 An upload's ``owner`` has its SFTP ``login``, and the broker ``user`` as whom it is published. It is late if it has waited in
 the spool for too long.
+
+In an option's ``Parameter``, ``negative=""`` keeps cyclopts from adding a negated form such as ``--no-NAME``.
 """
 
 from __future__ import annotations

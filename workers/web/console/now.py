@@ -51,6 +51,7 @@ async def now_page(context: ConsoleContext) -> Response:
     alerts = snapshot.needs
     status = snapshot.status
     traffic = status.passed  # The message counts of the last 24 hours, in five-minute slots.
+    # ``status.seen_at`` is when the snapshot was taken, and ``process.seen_at`` is the time of the last heartbeat.
     recent_processes = [
         process for process in status.processes if status.seen_at - process.seen_at < timedelta(hours=1)
     ]
