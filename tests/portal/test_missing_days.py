@@ -23,14 +23,14 @@ async def test_an_administrator_ends_the_reminders_and_later_records_that_nothin
     await browser.open(f"{home}/errors")
     assert f"Missing days for {own.name}" in browser.text
     await browser.press("Close errors", {"Reason": "The vendor is working on it."})
-    assert "is missing data for" in (await browser.open(home)).text
+    assert "did not report for" in (await browser.open(home)).text
     assert "Open errors" not in browser.text
 
     await browser.open(f"{home}/nothing-dispensed")
     await browser.press(
         "Submit zero report", {"Who confirmed that nothing was dispensed?": "The owner. It was closed."}
     )
-    assert "is missing data for" not in browser.text
+    assert "did not report for" not in browser.text
     assert "Nothing was dispensed" in browser.text
 
 

@@ -117,7 +117,7 @@ async def test_an_investigator_who_abbreviates_her_agency_is_found_by_her_addres
     own = await opened(portal, person, f"/registrations/{person.id}")
     assert "on the roster of Hartford Police Department" in own.text and "Not on roster" not in own.text
     staff = await opened(portal, chief, "/admin/registrations")
-    assert "entered “Hartford Police Dept.”" in (await staff.follow(person.name)).text
+    assert "listed their agency as “Hartford Police Dept.”" in (await staff.follow(person.name)).text
     assert (await staff.press("Approve", CHECKED)).error_at("Applicant’s agency")
     await staff.press("Approve", {"Applicant’s agency": "Hartford Police Department"})
     assert "View account" in staff.text and "Agency Hartford Police Department" in staff.text

@@ -111,7 +111,7 @@ async def reads_each_dead_letter(system: RunningSystem) -> None:
     assert f"{GATEWAY}: 1 invalid" in refused.out
     assert "This sender is not authorized to send this message type (rule 61)." in first.out
     assert second.document["sender"] == LABORATORY
-    assert second.document["body_shapes"]["category"] == "'AAAAAAAA' (8 long)"
+    assert second.document["body_shapes"]["category"] == "'AAAAAAAA' (length 8)"
     assert (curious.code, curious.out) == (2, "")
     assert "a reason is required. Add --why" in curious.err
 

@@ -75,7 +75,7 @@ async def test_a_veterinarian_with_only_the_address_enters_corrects_and_withdraw
 
     await fill(page, answers | {"NDC": "0093005801"})
     await press(page, "Submit prescription")
-    await expect(page.get_by_role("alert")).to_contain_text("with its hyphens")
+    await expect(page.get_by_role("alert")).to_contain_text("including hyphens")
     await check(page)
     await fill(page, {"NDC": answers["NDC"]})
     await press(page, "Submit prescription")
