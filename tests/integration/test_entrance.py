@@ -122,7 +122,7 @@ async def test_a_developer_tries_a_message_in_the_browser(client: Client, site: 
         await page.goto(f"{client.url}/kinds/ticket.opened")
         answer = page.locator(".answer")
         await page.click("button[name=check]")
-        await answer.get_by_text("Nothing was sent").wait_for()
+        await answer.get_by_text("The message was not sent").wait_for()
         await page.click("summary")
         await page.fill("[name=user]", client.user)
         await page.fill("[name=password]", client.password)

@@ -96,7 +96,7 @@ async def asks_without_and_with_a_case(system: RunningSystem) -> None:
     await system.reads_one(ADMINISTRATOR, "New complaint to review")
     digest = await morning_digest(system)
     assert "Jo, searched without an open case, 3 times" in digest.text
-    assert "Jo, searched before completing the required training, once" in digest.text
+    assert "Jo, searched before completing training, once" in digest.text
     used = system.site.counted.number("SELECT count(*) FROM patient_queries WHERE case_number = ?", CASE)
     assert used == 1
 
@@ -104,7 +104,7 @@ async def asks_without_and_with_a_case(system: RunningSystem) -> None:
 async def morning_digest(system: RunningSystem) -> ReadMail:
     """Return the administrators' email of the next day."""
     await system.day_comes(system.today + timedelta(days=1))
-    return await system.reads_one(ADMINISTRATOR, " you – ")
+    return await system.reads_one(ADMINISTRATOR, " your attention – ")
 
 
 async def is_dropped_from_the_list(system: RunningSystem) -> None:

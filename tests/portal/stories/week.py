@@ -131,7 +131,7 @@ async def _patients(site, page, come_in, doctor):
     await (await user.follow("Report a patient mix-up")).press("Submit", {"What did you notice?": "Not all are his."})
 
     await come_in()
-    await _from_today(page, "Proposal")
+    await _from_today(page, "Possible mix-up 1")
     await _decide(page, "Separate records")
     await expect(page.locator("main")).to_contain_text("Separated")
     await _from_today(page, "Review 1 possible patient match (1 new)")
