@@ -73,7 +73,7 @@ async def test_a_missing_report_ends_with_an_exemption_or_a_closing(portal, admi
     exempt, closed = await pharmacy(portal), await pharmacy(portal)
     portal.clock.later(days=21)
     punctual, browser = await pharmacy(portal), await portal.browser(admin)
-    await (await browser.open("/admin/pharmacies")).follow("Late")
+    await (await browser.open("/admin/pharmacies")).follow("Delinquent")
     assert [one.name in browser.text for one in (exempt, closed, punctual)] == [True, True, False]
     assert "business days late" in browser.text
 
@@ -94,7 +94,7 @@ async def test_a_missing_report_ends_with_an_exemption_or_a_closing(portal, admi
     await (await browser.follow(closed.name)).follow("Edit closure")
     await browser.press("Close pharmacy", {"Stop sending": True})
     assert "Overdue submissions" not in await today(browser)
-    assert "No pharmacies are late" in (await browser.open("/admin/pharmacies?state=late")).text
+    assert "No pharmacies are delinquent" in (await browser.open("/admin/pharmacies?state=late")).text
 
     await (await browser.open(f"/admin/pharmacies/{closed.dea}/change")).press("Save changes")
     assert "Closed" in browser.text
@@ -135,9 +135,9 @@ async def test_uncorrected_records_are_closed_with_a_reason(portal, admin):
     assert f"{own.name}: 2 records awaiting correction" in await today(browser)
     await browser.open(next(link.get("href") for link in browser.main.all("a") if "/files/" in link.get("href")))
     assert own.email in browser.text
-    await browser.press("Close errors")
+    await browser.press("Dismiss errors")
     assert browser.error_at("Reason").startswith("Enter the reason")
-    await browser.press("Close errors", {"Reason": "Called <i>Sam</i>: never picked up."})
+    await browser.press("Dismiss errors", {"Reason": "Called <i>Sam</i>: never picked up."})
     assert "Submissions with uncorrected errors" not in await today(browser)
     await browser.open(f"/admin/pharmacies/{own.dea}")
     assert f"Called <i>Sam</i>: never picked up. {admin.email}" in browser.text
@@ -157,7 +157,7 @@ async def test_refused_records_end_with_a_registration_and_the_sender_gets_a_con
             in (await portal.mail("vet@example.org", "You are now a reporting contact")).text
         )
     else:
-        await (await browser.follow("close the errors")).press("Close errors", {"Reason": "A typing error."})
+        await (await browser.follow("dismiss the errors")).press("Dismiss errors", {"Reason": "A typing error."})
     assert "unregistered pharmacies" not in await today(browser)
     if is_real:
         assert (await submit(portal, own, own.record("1"))).status == "accepted"
@@ -171,8 +171,8 @@ async def test_refused_records_end_with_a_registration_and_the_sender_gets_a_con
 async def test_only_a_known_sender_is_allowed(portal, admin):
     own, browser = await pharmacy(portal, submitters=("portal",)), await portal.browser(admin)
     await (await browser.open(f"/admin/pharmacies/{own.dea}")).follow("Manage submitters")
-    await browser.press("Authorize submitter", {"Submitter’s username": "tset"})
-    assert browser.error_at("Submitter’s username").startswith("No submitter has this username")
+    await browser.press("Authorize submitter", {"Submitter username": "tset"})
+    assert browser.error_at("Submitter username").startswith("No submitter has this username")
     await (await browser.press("Authorize test")).press("Remove Pharmacy contacts (web portal)")
     assert "Pharmacy contacts (web portal) Not authorized" in browser.text
     assert (await submit(portal, own, own.record("1"))).status == "accepted"

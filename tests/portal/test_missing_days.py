@@ -22,7 +22,7 @@ async def test_an_administrator_ends_the_reminders_and_later_records_that_nothin
 
     await browser.open(f"{home}/errors")
     assert f"Missing days for {own.name}" in browser.text
-    await browser.press("Close errors", {"Reason": "The vendor is working on it."})
+    await browser.press("Dismiss errors", {"Reason": "The vendor is working on it."})
     assert "did not report for" in (await browser.open(home)).text
     assert "Open errors" not in browser.text
 
@@ -44,5 +44,5 @@ async def test_a_failed_file_is_listed_for_its_pharmacy_until_an_administrator_c
     browser = await portal.browser(await portal.person("Admin"))
     assert "Entire file rejected" in (await browser.open(f"/admin/pharmacies/{own.dea}")).text
     await browser.open(f"/admin/pharmacies/{own.dea}/errors")
-    await browser.press("Close errors", {"Reason": "It was a copy of an accepted file."})
+    await browser.press("Dismiss errors", {"Reason": "It was a copy of an accepted file."})
     assert "Up to date" in (await browser.open(f"/admin/pharmacies/{own.dea}")).text

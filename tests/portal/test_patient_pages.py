@@ -64,9 +64,9 @@ async def test_a_proposal_is_compared_merged_found_again_and_undone(portal):
     assert "<b>said</b>" in admin.text
 
     assert "Match 1 Merged" in (await admin.open("/admin/patients/decided")).text
-    assert "No possible matches or mix-ups" in (await admin.press("Find decisions", named("Kim"))).text
+    assert "No possible matches or mix-ups" in (await admin.press("Search", named("Kim"))).text
     for first_name in ("Bob", "Robert"):
-        assert "Match 1 Merged" in (await admin.press("Find decisions", named(first_name))).text
+        assert "Match 1 Merged" in (await admin.press("Search", named(first_name))).text
     await (await admin.follow("Match 1")).press("Undo merge", WHY)
     assert "Kept separate" in admin.text
     for unknown in ("0", "2", "x", "9" * 30):
@@ -93,9 +93,9 @@ async def test_mixed_up_patients_are_told_apart_and_joined_again(portal):
     await admin.press("Merge selected records", WHY | {"Records that belong": ["Record 1"]})
     assert admin.error_at("Records that belong")
     await admin.press("Merge selected records", {"Records that belong": ["Record 1", "Record 2"]})
-    assert "Recombine records" not in admin.text
+    assert "Re-merge records" not in admin.text
     await (await admin.follow("match 2")).press("Undo merge", WHY)
-    await (await admin.open("/admin/patients/1")).press("Recombine records", WHY)
+    await (await admin.open("/admin/patients/1")).press("Re-merge records", WHY)
     assert "Confirmed as one patient" in admin.text
     assert MIXES not in await today(admin)
 
@@ -153,16 +153,16 @@ async def test_rule_104_the_copy_names_a_prescriber_and_no_open_investigation(po
     await portal.does(HistoryReportCollected, request_id="R-2", requester=officer.id)
 
     admin = await (await portal.browser(person)).open("/admin/copy")
-    await admin.press("Create report", named("Toby") | {"Which ID": "Passport"})
+    await admin.press("Create report", named("Toby") | {"Type of ID": "Passport"})
     assert (bool(admin.error_at("Scan or photo")), admin.value("Last name")) == (True, "Quill")
-    scan = {"Which ID": "Passport", "Scan or photo": ("id.heic", b"a picture of the passport")}
+    scan = {"Type of ID": "Passport", "Scan or photo": ("id.heic", b"a picture of the passport")}
     await admin.press("Create report", scan | {"First name": "Kim", "Last name": "Nobody"})
     assert admin.title == "No report was created"
     await (await admin.follow("Edit your search")).press(
         "Create report", scan | {"First name": "Toby", "Last name": "Quil"}
     )
     await admin.press("View report", {"Patient": ["Toby Quill"]})
-    assert all(words in admin.text for words in ("patient's copy", "Create another patient’s copy"))
+    assert all(words in admin.text for words in ("patient's copy", "New patient record request"))
     assert f"by {person.name}" in admin.text
     assert portal.counted.rows("SELECT marks FROM dispensations") == [("late",)]
     assert not re.search(f"reported late|New search|for {person.name}", admin.text, re.IGNORECASE)
@@ -195,15 +195,16 @@ async def test_a_list_of_cards_is_loaded_and_ends_none_unnoticed(portal, monkeyp
         portal.clock.later(minutes=2)
         rows = "".join(f"Lou Roe,MM-{no},1/31/1980,{day}\n" for no, day in enumerate(last_days))
         file = ("cards.csv", f"Name,Card number,DOB,Expires\n{rows}".encode())
-        await admin.press("Upload list", answers | {"Card list file": file})
-        return admin.error_at("Card list file")
+        await admin.press("Upload list", answers | {"Cardholder file": file})
+        return admin.error_at("Cardholder file")
 
     future, past = portal.today + timedelta(days=9), portal.today - timedelta(days=1)
     assert "Line 3, Expires" in await load(future, "soon")
     assert "until a list has been uploaded" in admin.text
     assert not await load(future, future, future)
     assert re.search(
-        "3 valid, 0 expired or revoked. The .* not imported: Name.* File cards.csv Uploaded .* Cards 3", admin.text
+        "3 valid, 0 expired or revoked. The .* not imported: Name.* File cards.csv Uploaded .* Cards imported 3",
+        admin.text,
     )
     assert "I have checked" not in admin.text
     assert "No cards were imported. This list would deactivate or change the date of birth on 2 of 2" in await load(
@@ -217,8 +218,8 @@ async def test_a_list_of_cards_is_loaded_and_ends_none_unnoticed(portal, monkeyp
         in admin.text
     )
     await load(future)
-    assert "omits 1 valid card" in admin.text
-    assert (await admin.press("Deactivate omitted cards")).error_at("This list includes every")
-    await admin.press("Deactivate omitted cards", {"This list includes every": True})
+    assert "does not include 1 active card" in admin.text
+    assert (await admin.press("Deactivate cards not in file")).error_at("I have confirmed that the file")
+    await admin.press("Deactivate cards not in file", {"I have confirmed that the file": True})
     assert "You deactivated 1 card" in admin.text
-    assert "Deactivate omitted cards" not in admin.text
+    assert "Deactivate cards not in file" not in admin.text

@@ -32,7 +32,7 @@ async def test_a_report_of_misuse_is_investigated_and_leaves_today(portal):
     await admin.press("Run audit", {"Reason": "", "Start date": portal.today + timedelta(days=1)})
     assert all(admin.error_at(label) for label in ("Reason", "End date"))
     await admin.press("Run audit", {"Reason": MARKUP, "Start date": portal.today})
-    assert all(words in admin.text for words in ("Toby Quill", f"Reason {MARKUP}", f"Printed by {administrator.name}"))
+    assert all(words in admin.text for words in ("Toby Quill", f"Reason {MARKUP}", f"Run by {administrator.name}"))
 
     await (await admin.open(case)).follow("Audit searches for a patient")
     await admin.press("Run audit", {"First name": "Tobi", "Last name": "Quill", "Date of birth": BORN_ON})
@@ -52,7 +52,7 @@ async def test_a_report_of_misuse_is_investigated_and_leaves_today(portal):
     assert f"Searches by {doctor.name}" in colleague.text
     assert "cannot audit your own searches" in (await admin.open(f"/admin/searches/by/{administrator.id}")).text
     await (await admin.open("/admin/searches/by/NPI:1234567893")).press("Run audit", {"Reason": "Refused"})
-    assert "(no such account)" in admin.text
+    assert "(account not found)" in admin.text
 
 
 async def test_the_printouts_of_a_case_have_what_decides_it(portal):
@@ -69,7 +69,7 @@ async def test_the_printouts_of_a_case_have_what_decides_it(portal):
 
     await (await admin.follow("Audit this user’s searches")).press("Run audit")
     found = re.findall(
-        r"Attested that this is a current patient Prescribed or dispensed for this patient: ([a-z ]+) (\w+)", admin.text
+        r"Attestation: current patient Prescribed or dispensed for this patient: ([a-z ]+) (\w+)", admin.text
     )
     assert found == [("unknown", "Kim"), ("no fill on record", "Maren"), ("yes", "Toby")]
     assert f"DEA {doctor.form['dea_number']}" in admin.text

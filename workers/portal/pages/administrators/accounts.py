@@ -44,7 +44,7 @@ _VIOLATION_GROUNDS: Final = {
     "agreement_breach": "Violated the terms of use",
     "policy_breach": "Violated program policy",
     "not_cooperating": "Did not cooperate with an investigation or audit",
-    "credential_lost": "Lost a required license or registration",
+    "credential_lost": "Required license or registration is no longer active",
     "other": "Other",
 }
 _DEACTIVATION_GROUNDS: Final = {
@@ -89,10 +89,10 @@ class _Action:
 _ACTIONS: Final = {
     "keep": _Action(
         AccountEligibilityKept,
-        "Keep account open",
+        "Confirm eligibility",
         "Continue only if you have verified that the user is still eligible. The eligibility review will then be removed "
         "from your dashboard.",
-        "The account will remain open.",
+        "The user’s eligibility has been confirmed. The account will remain open.",
     ),
     "confirm-numbers": _Action(
         AccountCorrected,
@@ -118,12 +118,12 @@ _ACTIONS: Final = {
         "registration and will be used to match prescriptions to this user.",
         "The name has been corrected.",
         _NAME_FIELDS,
-        errors={"nothing_changed": "You have not changed the name."},
+        errors={"nothing_changed": "No changes were made. Enter the corrected name."},
     ),
     "address": _Action(
         AccountEmailChangeStarted,
         "Change email address",
-        "Use this form only for users who cannot sign in, and verify the requester’s identity first. The change "
+        "Use this form only for users who cannot sign in, and verify the user’s identity first. The change "
         "takes effect after the user clicks the link sent to the new email address and a second administrator "
         "approves it. A notice will be sent to the current email address right away.",
         "A confirmation link has been sent to the new email address. After the user clicks it, another administrator "
@@ -140,8 +140,8 @@ _ACTIONS: Final = {
             ),
             Text(
                 "reason",
-                "Reason for the change and how you verified the requester",
-                hint="This will be saved in the account history.",
+                "Reason for the change",
+                hint="Include how you verified the user’s identity. This will be saved in the account history.",
                 rows=3,
             ),
         ),
@@ -181,7 +181,7 @@ _ACTIONS: Final = {
     "deactivate": _Action(
         AccountDeactivated,
         "Deactivate account",
-        "Use this option to close an account that is no longer needed. The user will be signed out immediately. The "
+        "Deactivate an account when it is no longer needed. The user will be signed out immediately. The "
         "account’s records will be retained.",
         "The account has been deactivated. The user will be notified by email.",
         (Choice("ground", "Reason", options=_DEACTIVATION_GROUNDS, hints=_GROUND_HINTS), _REASON),
@@ -190,7 +190,7 @@ _ACTIONS: Final = {
     "revoke": _Action(
         AccountRevoked,
         "Revoke access",
-        "Use this option to close the account because of a violation. The user will be signed out immediately. The "
+        "Revoking access closes the account for cause. The user will be signed out immediately. The "
         "account’s records will be retained.",
         "Access has been revoked. The user will be notified by email.",
         (Choice("ground", "Reason", options=_VIOLATION_GROUNDS, hints=_GROUND_HINTS), _REASON),
@@ -199,10 +199,17 @@ _ACTIONS: Final = {
     "remove-factor": _Action(
         AccountFactorRemoved,
         "Reset MFA",
-        "First verify the requester’s identity by calling the phone number on the account. After multi-factor "
+        "First verify the user’s identity by calling the phone number on the account. After multi-factor "
         "authentication (MFA) is reset, anyone with the password can set up a new authenticator app.",
         "MFA has been reset. The user will be notified by email.",
-        (Text("reason", "How you verified the requester", hint="This will be saved in the account history.", rows=3),),
+        (
+            Text(
+                "reason",
+                "How did you verify the user’s identity?",
+                hint="This will be saved in the account history.",
+                rows=3,
+            ),
+        ),
         is_dangerous=True,
     ),
 }
@@ -244,8 +251,8 @@ async def find_accounts(context: RequestContext) -> Response:
         Text(
             "search",
             "Name, email address or ID number",
-            hint="You can enter part of a name. Enter a DEA number, NPI, license number or state controlled substance "
-            "registration number in full.",
+            hint="Search by full or partial name, email address, DEA number, NPI, license number or state controlled "
+            "substance registration number. ID numbers must be entered in full.",
             is_optional=True,
         ),
         Choice("state", "Status", options={"any": "All accounts"} | states),

@@ -129,8 +129,8 @@ async def _record_list(context: RequestContext, current_agency: ListedAgency | N
         ),
         Group(
             "Roster provided by",
-            Text("official_name", "Name of the highest-ranking official", hint="For example, the chief of police."),
-            Text("official_title", "Official's title"),
+            Text("official_name", "Name of agency head", hint="For example, the chief of police."),
+            Text("official_title", "Title of agency head"),
             Date("sent_on", "Roster date", hint="The date the agency sent the roster."),
         ),
         # The user must check this box to submit the form.
@@ -144,7 +144,7 @@ async def _record_list(context: RequestContext, current_agency: ListedAgency | N
     )
     if await form.send(ApprovalAgencyListReceived, **fixed_fields):
         notice = (
-            "The roster has been saved. Any registrations that were waiting on this roster can now move forward. "
+            "The roster has been saved. Pending registrations from its members can now be processed. "
             "Removing someone from a roster does not automatically close their account."
         )
         return context.redirect(

@@ -38,11 +38,11 @@ _NOTICE_CHARS_MAX: Final = 400
 """Limits the ignored columns in the confirmation message, which travels in a cookie."""
 _FILE: Final = File(
     "file",
-    "Card list file",
+    "Cardholder file",
     bytes_max=_BYTES_MAX,
-    hint="Upload a CSV or Excel file with the columns “Card number”, “Date of birth” and “Valid until”. A “Status” "
+    hint="Upload a CSV or Excel file with the columns “Card number”, “Date of birth” and “Expiration date”. A “Status” "
     "column is optional.",
-    errors={"missing": "Choose the card list file."},
+    errors={"missing": "Choose a file to upload."},
 )
 _CONFIRMED: Final = Checkbox(
     "is_confirmed",
@@ -63,16 +63,19 @@ async def card_list(context: RequestContext) -> Response:
     loaded_lists = await context.read_list("card_list")
     # This list has a row about the latest upload, if there has been one.
     newest = next((row for row in loaded_lists.items if isinstance(row, ListedCards)), None)
-    confirmation_error = "Confirm that the list is complete. Otherwise, valid cards could be deactivated."
+    confirmation_error = "No cards were deactivated. To continue, check the confirmation box."
     end_form = Form(
         context,
         # This tells the back end which list the administrator saw, in case another one is uploaded meanwhile.
         Hidden("as_of"),
         Checkbox(
-            "is_whole", "This list includes every valid card", is_sent=False, errors={"missing": confirmation_error}
+            "is_whole",
+            "I have confirmed that the file is complete and that any cards not in it should be deactivated",
+            is_sent=False,
+            errors={"missing": confirmation_error},
         ),
         name="end",
-        button="Deactivate omitted cards",
+        button="Deactivate cards not in file",
         initial={"as_of": newest and newest.as_of.isoformat()},
         errors={
             "not_the_whole_list": (

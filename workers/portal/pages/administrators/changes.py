@@ -91,7 +91,7 @@ async def decide_changes(context: RequestContext) -> Response:
         )
     return context.render(
         "accounts/decide_changes.html",
-        f"Changes for {account.first_name} {account.last_name}",
+        f"Account changes for {account.first_name} {account.last_name}",
         account=account,
         registration=registration,
         forms={form.name: form for form, *_ in actions},
@@ -173,7 +173,7 @@ def _build_numbers_form(
     context: RequestContext, account: ListedAccount, current_numbers: dict[str, str | None]
 ) -> Form:
     errors = {
-        "number_in_use": "Another open account has this number. Please correct or close that account first.",
+        "number_in_use": "This number is already in use on another account. Please correct or close that account first.",
         "missing": "This number cannot be removed. Enter the correct number, or close the account.",
     }
     fields: list[Field] = []
@@ -189,7 +189,7 @@ def _build_numbers_form(
             Choice("removed_dea_numbers", label, options=additional_numbers, is_multiple=True, is_optional=True)
         )
     unconfirmed = (
-        "A closed account under another name had this number. Verify who it belongs to, and then check this box."
+        "This number is on a closed account under a different name. Verify who it belongs to, and then check this box."
     )
     return Form(
         context,
@@ -204,5 +204,5 @@ def _build_numbers_form(
         CORRECTION_REASON,
         button="Submit for approval",
         initial=current_numbers,
-        errors={"nothing_changed": "You have not changed any numbers."},
+        errors={"nothing_changed": "No changes were made. Enter at least one corrected number."},
     )

@@ -62,10 +62,10 @@ async def nothing_dispensed(context: RequestContext) -> Response:
         context,
         Choice(
             "errors",
-            "Days on which nothing was dispensed",
+            "Dates with no dispensing",
             options={key: _describe_gaps(gaps) for key, gaps in gaps_by_error.items()},
             is_multiple=True,
-            errors={"missing": "Select the days that the zero report covers."},
+            errors={"missing": "Select the dates that the zero report covers."},
         ),
         Text(
             "reason",
@@ -106,33 +106,33 @@ async def _close_errors(context: RequestContext, **filters: str) -> Response:
         context,
         Choice(
             "errors",
-            "Errors to close",
+            "Errors to dismiss",
             options={key: _format_label(file) for key, file in files.items()},
             hints={key: _format_hint(file) for key, file in files.items()},
             is_multiple=True,
-            errors={"missing": "Select the errors to close."},
+            errors={"missing": "Select the errors to dismiss."},
         ),
         Text(
             "reason",
             "Reason",
             hint="Note who you spoke with and what they said. Do not include patient names.",
             rows=3,
-            errors={"missing": "Enter the reason for closing these errors."},
+            errors={"missing": "Enter the reason for dismissing these errors."},
         ),
-        button="Close errors",
+        button="Dismiss errors",
         initial={"errors": list(files)} if len(files) == 1 else {},
         is_dangerous=True,
     )
     if not files:
         return context.redirect(
-            "/admin/today", "These errors have already been corrected or closed. No further action is needed."
+            "/admin/today", "These errors have already been corrected or dismissed. No further action is needed."
         )
     chosen = [files[key].model_dump(include={"file", "number", "problem"}) for key in form.values.get("errors") or ()]
     if await form.send(DispenserErrorsClosed, errors=chosen):
-        return context.redirect("/admin/today", "The errors have been closed. No more reminders will be sent.")
+        return context.redirect("/admin/today", "The errors have been dismissed. No more reminders will be sent.")
     return context.render(
         "dispensers/errors.html",
-        "Open errors",
+        "Dismiss submission errors",
         form=form,
         pharmacy=await _load_single_pharmacy(context, list(files.values())),
         files=files.values(),
@@ -169,7 +169,7 @@ def _format_label(file: UncorrectedFile) -> str:
         return f"Missing days for {owner}: {_describe_gaps(file.gaps)}"
     if file.problem == "failed_file":
         return f"Rejected file from {file.name or 'an unknown pharmacy'}"
-    return f"{format_count(file.errors, 'record')} from {owner}"
+    return f"{format_count(file.errors, 'rejected record')} from {owner}"
 
 
 def _format_hint(file: UncorrectedFile) -> str:

@@ -31,7 +31,7 @@ from workers.portal.pages.clinicians.search import (
 from workers.portal.request_context import RequestContext, parse_result
 from workers.portal.routing import page
 
-_TITLE: Final = "Patient’s copy"
+_TITLE: Final = "Patient record requests"
 _ID_TYPES: Final = {
     "drivers_license": "Driver's license",
     "state_id": "State ID card",
@@ -53,7 +53,7 @@ async def make_copy(context: RequestContext) -> Response:
         Group("Additional search options", *PATIENT_DETAIL_FIELDS, *PERIOD_FIELDS, is_folded=True),
         Choice(
             "kind",
-            "Which ID did you verify?",
+            "Type of ID verified",
             options=_ID_TYPES,
             is_sent=False,
             errors={"missing": "Select the type of ID you verified."},
@@ -62,8 +62,8 @@ async def make_copy(context: RequestContext) -> Response:
             "document",
             "Scan or photo of the ID",
             bytes_max=documents.BYTES_MAX,
-            hint="The PMP does not keep a copy of this file, only a checksum that identifies it. Keep the original "
-            "file with the patient's request.",
+            hint="The PMP does not store this file. It saves only a digital fingerprint as proof of which file you "
+            "used, so keep the original with the patient's request.",
             errors={"missing": "Choose the scan or photo of the ID."},
         ),
         button="Create report",
@@ -82,7 +82,7 @@ async def make_copy(context: RequestContext) -> Response:
         ):
             return _show_copy(context, answer)
     lead = (
-        "Use this form when a patient requests their own report. Verify the patient's ID first, and then print the "
+        "Use this form when a patient requests a copy of their own records. Verify the patient's ID first, and then print the "
         "report for them. The report lists their prescriptions and everyone who has viewed their records."
     )
     return context.render("form.html", _TITLE, form=form, lead=lead)

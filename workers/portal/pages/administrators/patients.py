@@ -57,24 +57,26 @@ class _Decision(NamedTuple):
 _MERGED: Final = "The records have been merged into a single prescription history."
 _TOLD_APART: Final = "The records have been separated. Each patient now has their own report."
 _DECISIONS: Final = {
-    "merge": _Decision(PatientMerged, "These are the same patient", "Merge records", _MERGED),
+    "merge": _Decision(PatientMerged, "These records belong to the same patient", "Merge records", _MERGED),
     "decline": _Decision(
         PatientMergeDeclined,
-        "These are different patients",
+        "These records belong to different patients",
         "Keep separate",
         "The records will remain separate. They will be flagged again only if there is new evidence.",
     ),
-    "merge_after_all": _Decision(PatientMerged, "These are the same patient after all", "Merge records", _MERGED),
+    "merge_after_all": _Decision(PatientMerged, "These records belong to the same patient", "Merge records", _MERGED),
     "undo": _Decision(
         PatientMergeUndone,
-        "These are different patients after all",
+        "These records belong to different patients",
         "Undo merge",
-        "The merge has been undone. Each patient's fills are back in their own record.",
+        "The merge has been undone. Each patient's prescriptions have been restored to their own record.",
     ),
-    "tell_apart": _Decision(PatientToldApart, "These are different patients", "Separate records", _TOLD_APART),
+    "tell_apart": _Decision(
+        PatientToldApart, "These records belong to different patients", "Separate records", _TOLD_APART
+    ),
     "close": _Decision(
         PatientMergeDeclined,
-        "This is one patient",
+        "These records belong to the same patient",
         "Keep as one patient",
         "The review has been closed. These records will be treated as one patient.",
     ),
@@ -91,13 +93,13 @@ _DECISIONS: Final = {
         "The review has been reopened.",
     ),
     "tell_apart_after_all": _Decision(
-        PatientToldApart, "These are different patients after all", "Separate records", _TOLD_APART
+        PatientToldApart, "These records belong to different patients", "Separate records", _TOLD_APART
     ),
     "rejoin": _Decision(
         PatientRejoined,
-        "This is one patient after all",
-        "Recombine records",
-        "The records have been recombined and will be treated as one patient.",
+        "All of these records belong to the same patient",
+        "Re-merge records",
+        "The records have been re-merged and will be treated as one patient.",
     ),
     "moved": _Decision(PatientMerged, "One of these patients has moved", "Merge selected records", _MERGED),
 }
@@ -105,13 +107,14 @@ _DECISIONS: Final = {
 _TOO_LATE: Final = "Your decision was not saved because these records have changed. Please review their current status."
 _REFUSALS: Final = dict.fromkeys(("not_open", "not_merged", "not_closed"), _TOO_LATE) | {
     "merged": "Some of these records were merged. Undo those merges first.",
-    "told_apart": "These records were separated by another decision. You can find it under “Previous decisions”.",
-    "not_told_apart": "These records were recombined by another decision. You can find it under “Previous decisions”.",
+    "told_apart": "These records were separated in another review. See “Previous decisions” for details.",
+    "not_told_apart": "These records were re-merged in another review. See “Previous decisions” for details.",
 }
 _EVIDENCE: Final = {
     "two persons in one report": "a user reported that a patient report included someone else's prescriptions",
     "chosen as one patient": "a user selected both records as the same patient",
     "one prescription": "the same prescription was reported under both names",
+    "same street": "same street address",
     "same birth date": "same date of birth",
     "similar birth date": "similar date of birth",
     "same identity number": "same ID number",
@@ -131,7 +134,7 @@ async def list_pending_proposals(context: RequestContext) -> Response:
 @page("/admin/patients/decided", "administer")
 async def list_decided_proposals(context: RequestContext) -> Response:
     """List the latest decisions, or all proposals about one patient."""
-    form = Form(context, *PATIENT_FIELDS, button="Find decisions", name="find")
+    form = Form(context, *PATIENT_FIELDS, button="Search", name="find")
     if answer := await form.send(PatientProposalsListed):
         proposals: object = parse_result(answer, HistoryAnswer).proposals or ()
     else:
@@ -176,7 +179,7 @@ async def compare_records(context: RequestContext) -> Response:
         facts=compare_persons(proposal),
         evidence=_describe_evidence,
         reported=await _load_reporting_requests(context, proposal),
-        # Each form appears under its conclusion, such as "These are the same patient".
+        # Each form appears under its conclusion, such as "These records belong to the same patient".
         choices=[(_DECISIONS[name].finding, form) for name, form in forms.items()],
         back=(_TITLE, "/admin/patients"),
     )
@@ -272,5 +275,5 @@ def _is_second_click(context: RequestContext, proposal: Proposal, form: Form) ->
 def _describe_evidence(evidence: Iterable[str]) -> str:
     """Return why something was proposed. The details behind a colon are IDs."""
     kinds = dict.fromkeys(text_with_ids.partition(":")[0] for text_with_ids in sorted(evidence, key=str.casefold))
-    text = ", ".join(_EVIDENCE.get(kind, kind) for kind in kinds) or "merged directly, without being flagged"
+    text = ", ".join(_EVIDENCE.get(kind, kind) for kind in kinds) or "merged manually by an administrator"
     return text[0].upper() + text[1:]

@@ -43,7 +43,7 @@ from workers.portal.routing import page
 from workers.portal.text_input import parse_addresses
 
 _BACK: Final = ("Pharmacies", "/admin/pharmacies")
-_STATES: Final = {"all": "All", "late": "Late", "errors": "With open errors"}
+_STATES: Final = {"all": "All", "late": "Delinquent", "errors": "With open errors"}
 _KINDS: Final = {"pharmacy": "Pharmacy", "practitioner": "Dispensing practitioner", "veterinarian": "Veterinarian"}
 _FACILITIES: Final = {
     "none": "None of these",
@@ -54,7 +54,7 @@ _FACILITIES: Final = {
 _EXEMPTIONS: Final = {
     "temporarily_closed": "Temporarily closed",
     "inpatient": "Dispenses only to inpatients",
-    "treatment": "Dispenses only to treat opioid dependency",
+    "treatment": "Dispenses only to treat opioid dependence",
     "short_supply": "Dispenses no more than a 48-hour supply at a licensed facility",
     "administered": "Only administers drugs directly to patients",
     "sample": "Dispenses only samples",
@@ -149,7 +149,12 @@ def _validate_details(form: Form) -> dict[str, Any]:
 @page("/admin/pharmacies", "administer")
 async def find_pharmacies(context: RequestContext) -> Response:
     """Search the register, or show who is late or has open errors."""
-    search = Text("search", "Name, email address or ID number", hint="You can enter part of a name.", is_optional=True)
+    search = Text(
+        "search",
+        "Name, email address or ID number",
+        hint="Search by full or partial name, email address, DEA number, NPI or NCPDP number.",
+        is_optional=True,
+    )
     form = Form(context, search, button="Search", name="search")
     state = context.request.query_params.get("state")
     state = state if state in _STATES and not form.values.get("search") else "all"
@@ -267,7 +272,7 @@ async def change_pharmacy(context: RequestContext) -> Response:
         "If you add or remove a contact, the existing contacts will be notified by email. The pharmacy’s authorized "
         "data submitters will not change."
     )
-    return _render_action_form(context, pharmacy, form, "Edit details", advice)
+    return _render_action_form(context, pharmacy, form, "Edit pharmacy details", advice)
 
 
 def _has_outdated_contacts(form: Form, pharmacy: ListedDispenser) -> bool:

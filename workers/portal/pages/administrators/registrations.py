@@ -31,9 +31,9 @@ from workers.server_common.guard import EMBEDDED, EMBEDDING
 _FILTERS: Final = {
     "": (
         "Needs review",
-        "No registrations need review. Incomplete registrations are listed under “All open”.",
+        "No registrations need review. Incomplete registrations are listed under “All pending”.",
     ),
-    "pending": ("All open", "There are no open registrations."),
+    "pending": ("All pending", "There are no pending registrations."),
     "approved": ("Approved", "No registrations have been approved yet."),
     "rejected": ("Rejected", "No registrations have been rejected."),
     "all": ("All", "No one has registered yet."),
@@ -176,10 +176,10 @@ def build_document_actions(
     actions: list[FormAction] = []
     problems = Choice(
         "deficiencies",
-        "What is wrong with the document?",
+        "Problems with the document",
         options=parts.DEFICIENCIES,
         is_multiple=True,
-        errors={"missing": "Select what is wrong with the document."},
+        errors={"missing": "Select at least one problem with the document."},
     )
     for uploaded in uploads:
         ids = {"document_id": uploaded.document_id}

@@ -37,10 +37,10 @@ _COMPLAINT_REFERENCE: Final = re.compile(r"C[0-9-]{4,20}")
 _ACTION_LABELS: Final = {
     "search": "Search",
     "activity": "Prescriber or pharmacy activity",
-    "copy": "Patient’s copy",
+    "copy": "Patient record request",
     "released": "Retrieved the report from a previous search",
     "reopened": "Viewed a saved report",
-    "refused": "Rejected",
+    "refused": "Denied",
     "query": "Viewed the record in another application",
     "user_audit": "User search audit",
     "patient_audit": "Patient search audit",
@@ -57,7 +57,7 @@ async def choose_audit(context: RequestContext) -> Response:
 async def find_user(context: RequestContext) -> Response:
     """Find the account to audit, also a closed one."""
     missing = {"missing": "Enter a name, email address or ID number."}
-    search = Text("search", "Name, email address or ID number", hint="You can enter part of a name.", errors=missing)
+    search = Text("search", "Name, email address or ID number", hint="Partial names are accepted.", errors=missing)
     form = Form(context, search, button="Find user", name="search")
     # This reads the list "accounts", filtered by the text that the user entered.
     accounts = await form.search("accounts") if form.is_valid else None
@@ -137,8 +137,8 @@ def _build_audit_form(context: RequestContext, *fields: Field) -> Form:
         ),
         Text(
             "reason",
-            "Reason",
-            hint="The reason will be logged under your name and printed on the audit.",
+            "Reason for audit",
+            hint="The reason will be logged under your name and printed on the audit report.",
             rows=3,
             errors={"missing": "Enter the reason for this audit."},
         ),
@@ -180,7 +180,7 @@ async def _describe_user(context: RequestContext, account_id: str) -> str:
     except HTTPException:
         if not re.fullmatch(r"[A-Za-z0-9][\w.:-]{0,63}", account_id, re.ASCII):
             raise
-        return f"{account_id} (no such account)"
+        return f"{account_id} (account not found)"
     return f"{account.first_name} {account.last_name}, {role_title(account.role)}, {account.email}"
 
 

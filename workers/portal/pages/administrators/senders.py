@@ -29,7 +29,7 @@ async def choose_senders(context: RequestContext) -> Response:
     }
     login_field = Text(
         "sender",
-        "Submitter’s username",
+        "Submitter username",
         hint="The username of the submitter’s SFTP or API account.",
         is_short=True,
         errors=errors,

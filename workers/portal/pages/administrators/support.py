@@ -31,7 +31,7 @@ from workers.portal.request_context import RequestContext
 from workers.portal.routing import page
 from workers.portal.steps import Step, Steps
 
-_QUEUES: Final = {"open": "Open", "urgent": "Critical and high", "resolved": "Resolved", "closed": "Closed"}
+_QUEUES: Final = {"open": "Open", "urgent": "Critical and high priority", "resolved": "Resolved", "closed": "Closed"}
 _ESCALATION_TARGETS: Final = {"vendor": "System vendor", "state_bureau": "State IT bureau"}
 _PUBLIC_HINT: Final = "The requester will see this."
 _INTERNAL_HINT: Final = "Only staff can see this."
@@ -57,7 +57,7 @@ _STEPS: Final = {
         (
             Choice(
                 "target",
-                "Escalation contact",
+                "Escalate to",
                 options=_ESCALATION_TARGETS,
                 hint="The team you select will not be notified automatically, so please contact them directly.",
             ),
@@ -123,14 +123,14 @@ async def queue(context: RequestContext) -> Response:
     if state not in _QUEUES:
         state = "open"
     search_form = Form(
-        context, Text("search", "Ticket number or requester's email address"), button="Find", name="search"
+        context, Text("search", "Ticket number or requester's email address"), button="Search", name="search"
     )
     # The only message field of this form is ``search``.
     filters = search_form.message_fields() if search_form.is_valid else {"state": state}
     try:
         tickets = await context.read_list("open_tickets", acting="staff", **filters)
     except Invalid:  # The search text failed validation, so show the queue's first page (``after=None``) instead.
-        search_form.fail("Enter one ticket number or one email address.", "search")
+        search_form.fail("Enter a valid ticket number or email address.", "search")
         tickets = await context.read_list("open_tickets", acting="staff", state=state, after=None)
     return context.render(
         "help_desk/queue.html",

@@ -36,13 +36,13 @@ async def publish(context: RequestContext) -> Response:
             errors={"version_exists": "A version with this name has already been published. Enter a different name."},
         ),
         Date("effective_on", "Effective date", hint=""),
-        Text("text", "Text", hint="Plain text only. Line breaks are preserved.", rows=16),
+        Text("text", "Terms of use text", hint="Plain text only. Line breaks are preserved.", rows=16),
         Checkbox(
             "is_checked",
             "I have reviewed the text and understand that it cannot be changed after publishing",
             is_sent=False,
         ),
-        button="Publish these terms",
+        button="Publish terms",
         initial={
             "effective_on": context.today,
             "text": next((terms.text for terms in in_force if isinstance(terms, ListedTerms)), None),

@@ -63,29 +63,31 @@ async def follow_up(context: RequestContext) -> Response:
     # ``needs_you`` distinguishes sections that require action from those that only inform.
     section = next((item for item in sections if isinstance(item, TodaySection) and item.needs_you), None)
     if section is None:
-        return context.redirect("/admin/today", "There are no remaining tasks of that type.")
+        return context.redirect("/admin/today", "The task list you tried to open has no remaining items.")
     # If a task has had a new event since the page was shown, its option value differs, so it is not marked as done.
     rows = {f"{row.task.newest} {row.task.key}": row for row in section.rows if row.task}
     options = {}
     for value, row in rows.items():
         label_parts = (row.name, _format_row(section, row))
         options[value] = ": ".join(filter(None, label_parts))
+    is_for_operator = context.path["section"] in _OPERATOR_SECTION_TEXTS
     done = Choice(
         "done",
-        "Which tasks have you completed?",
-        hint="A task will reappear if there is new activity, or after 30 days if the problem persists.",
+        "Select the issues you have reported" if is_for_operator else "Select the items you have followed up on",
+        hint="Selected items will be removed from your dashboard. They will reappear if there is new activity, or after 30 "
+        "days if the issue is still unresolved.",
         options=options,
         is_multiple=True,
         is_sent=False,
         errors={
-            "missing": "Select each completed task. If your selection was cleared, the list has been updated. Please review it."
+            "missing": "Select at least one item. If you already did, the list has changed. Please review it and try again."
         },
     )
-    errors = {"own_account": "One of these tasks is about you. Another administrator must handle it."}
+    errors = {"own_account": "One of these items involves your own account. Another administrator must review it."}
     form = Form(context, done, button="Mark as done", errors=errors)
     tasks = [rows[value].task for value in form.values.get("done") or ()]
     if await form.send(ApprovalFollowedUp, section=section.follow_up, tasks=tasks):
-        return context.redirect("/admin/today", f"You marked {format_count(len(tasks), 'task')} as done.")
+        return context.redirect("/admin/today", f"You marked {format_count(len(tasks), 'item')} as done.")
     # ``to_do`` is the section's instruction for administrators.
     lead = f"{_OPERATOR_SECTION_TEXTS.get(context.path['section'], '')} {section.to_do}".lstrip()
     return context.render("form.html", section.title, form=form, lead=lead, back=("Dashboard", "/admin/today"))
