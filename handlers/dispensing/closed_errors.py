@@ -26,7 +26,7 @@ async def _errors_closed(context: _Context) -> Done:
     for errors in context.message.errors:
         closed += await close(context, errors)
     if not closed:
-        raise Refuse("no_open_errors", "These errors have already been corrected or closed.", field="errors")
+        raise Refuse("no_open_errors", "These errors have already been corrected or dismissed.", field="errors")
     return DONE
 
 

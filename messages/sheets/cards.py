@@ -33,7 +33,7 @@ _LAYOUTS: Final = tuple(
     for names in product(
         ("Card number", "Card no", "Card ID", "Registration number", "Card", "Number"),
         ("Date of birth", "Birth date", "DOB"),
-        ("Valid until", "Expiration date", "Expiry date", "Expiration", "Expires"),
+        ("Expiration date", "Valid until", "Expiry date", "Expiration", "Expires"),
     )
 )
 """Every combination of the accepted column names. Cells are in this order: number, birth date, expiration, statuses."""

@@ -84,8 +84,8 @@ async def test_a_reported_change_leads_from_todays_list_to_the_decision(portal):
     await staff.open("/admin/today")
     await staff.follow("Robin Okafor")
     assert "they have retired" in staff.text
-    await staff.follow("Keep account open")
-    await staff.press("Keep account open")
+    await staff.follow("Confirm eligibility")
+    await staff.press("Confirm eligibility")
     assert "You have no tasks" in (await staff.open("/admin/today")).text
 
 
@@ -111,15 +111,15 @@ async def test_terms_are_published_after_a_confirmation_and_only_once(portal):
     answers = {
         "Version name": "2099/1",
         "Effective date": portal.today + timedelta(days=9),
-        "Text": "Be <i>fair</i>.",
+        "Terms of use text": "Be <i>fair</i>.",
     }
     await browser.open("/admin/terms/new")
-    assert (await browser.press("Publish these terms", answers)).error_at("I have reviewed")
-    await browser.press("Publish these terms", {"I have reviewed": True})
+    assert (await browser.press("Publish terms", answers)).error_at("I have reviewed")
+    await browser.press("Publish terms", {"I have reviewed": True})
     assert "Scheduled" in browser.text
-    assert answers["Text"] in browser.text
+    assert answers["Terms of use text"] in browser.text
     await browser.open("/admin/terms/new")
-    await browser.press("Publish these terms", answers | {"I have reviewed": True})
+    await browser.press("Publish terms", answers | {"I have reviewed": True})
     assert "already been published" in browser.error_at("Version name")
 
 
@@ -129,7 +129,7 @@ async def test_an_administrator_removes_a_lost_second_factor(portal):
     await portal.does(AccountFactorAdded, account_id=doctor.id, **secrets)
     browser = await opened(await portal.browser(await portal.person(ADMIN)), doctor)
     await browser.follow("Reset MFA")
-    await browser.press("Reset MFA", {"How you verified": "Called back."})
-    assert "Multi-factor authentication (MFA) Not set up" in browser.text
+    await browser.press("Reset MFA", {"How did you verify": "Called back."})
+    assert "Multi-factor authentication (MFA) Not enabled" in browser.text
     assert "Called back." in browser.text
     await portal.mail(doctor.email, "account.factor_removed")

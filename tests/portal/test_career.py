@@ -79,7 +79,7 @@ async def test_an_officer_brings_documents_for_a_role_that_needs_them(portal):
     for _ in range(2):
         await own.press("Add document", {"File": PDF})
     await from_today(staff, officer)
-    await staff.press("Request replacement", {"What is wrong with the document?": ["The document is not legible"]})
+    await staff.press("Request replacement", {"Problems with the document": ["The document is not legible"]})
     assert "not legible" in (await portal.mail(officer.email, "account.change_incomplete")).text
     await own.open("/account/changes")
     await own.press("Add document", {"File": PDF})
@@ -172,8 +172,8 @@ async def test_the_account_page_ends_the_rows_about_agencies_and_shared_numbers(
         )  # fmt: skip
         if not persons:
             await from_today(staff, officer)
-            await staff.follow("Keep account open")
-            await staff.press("Keep account open")
+            await staff.follow("Confirm eligibility")
+            await staff.press("Confirm eligibility")
         assert await nothing_waits(staff)
 
     owner, copier, successor = [await portal.person() for _ in range(3)]

@@ -14,8 +14,8 @@ async def test_a_list_is_pasted_corrected_and_replaced(portal):
     admin = await (await portal.browser(await portal.person(ADMIN))).open("/admin/agencies/new")
     answers = {
         "Agency name": "Añasco Police",
-        "Name of the highest": "Pat",
-        "Official's title": "Chief",
+        "Name of agency head": "Pat",
+        "Title of agency head": "Chief",
         "This is": True,
     }
     for wrong in ("Lou", "lou@example.org", "Lou lou@example", "Lou lou@example.org, Al al@example.org"):

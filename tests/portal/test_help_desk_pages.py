@@ -52,7 +52,7 @@ async def test_staff_take_every_step_and_the_requester_reads_only_what_is_meant_
     for button, answers in {
         "Save priority": {"New priority": "Low"},
         "Assign ticket": {"Assignee's email address": "internal@example.org"},
-        "Escalate ticket": {"Escalation contact": "State IT", "Reason for escalating": "Internal"},
+        "Escalate ticket": {"Escalate to": "State IT", "Reason for escalating": "Internal"},
         "Send response": {"Your response": f"Try again. {MARKUP}"},
         "Resolve ticket": {"Resolution": "Restarted"},
     }.items():
@@ -68,7 +68,7 @@ async def test_staff_take_every_step_and_the_requester_reads_only_what_is_meant_
     click = staff.filled("Close ticket")
     assert [(await staff.send(click)).errors for _ in range(2)] == [[], []]
     await staff.open("/admin/tickets")
-    await staff.press("Find", {"Ticket number": user.path.rpartition("/")[2]})
+    await staff.press("Search", {"Ticket number": user.path.rpartition("/")[2]})
     await (await staff.follow(MARKUP)).press("Reopen ticket", {"Reason for reopening": "It is back"})
     assert "It is back" in (await user.open(user.path)).text
 
@@ -100,7 +100,7 @@ async def test_others_cannot_open_a_ticket_and_listed_staff_see_only_the_help_de
 @pytest.mark.parametrize("search", ["x" * 500, "%", "nobody@example.org"])
 async def test_a_search_for_no_ticket_says_so(portal, search):
     staff = await (await portal.browser(await portal.person(ADMIN))).open("/admin/tickets?state=nonsense")
-    await staff.press("Find", {"Ticket number": search})
+    await staff.press("Search", {"Ticket number": search})
     assert staff.error_at("Ticket number") or "No tickets were found" in staff.text
 
 

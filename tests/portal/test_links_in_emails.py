@@ -52,7 +52,7 @@ EXPECTED = {
     "admin_conduct": (PRIVATE, ""),
     "admin_today": (PRIVATE, "dashboard"),
     "admin_account": (PRIVATE, "robin"),
-    "admin_change": (PRIVATE, "changes for robin"),
+    "admin_change": (PRIVATE, "account changes for robin"),
     "admin_requests": (PRIVATE, "requests"),
     "to_do": (EVERYONES_OWN, "tasks"),
     "request": (PRIVATE, "denied"),

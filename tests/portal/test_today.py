@@ -48,8 +48,8 @@ async def test_a_task_that_is_done_stays_away_until_something_new_happens(portal
     assert f"{doctor.name}: searched without an open case, once" in await needs_you(admin)
     assert f"/admin/searches/by/{doctor.id}" in admin.response.text
     await admin.follow("Mark as done")
-    assert (await admin.press("Mark as done")).error_at("Which tasks have you completed?")
-    await admin.press("Mark as done", {"Which tasks have you completed?": doctor.name})
+    assert (await admin.press("Mark as done")).error_at("Select the items you have followed up on")
+    await admin.press("Mark as done", {"Select the items you have followed up on": doctor.name})
     assert "You have no tasks" in await needs_you(admin)
 
     portal.clock.later(minutes=1)
@@ -70,15 +70,15 @@ async def test_what_happens_while_the_page_is_open_is_not_marked(portal):
     await admin.open("/admin/today/queries-refused")
     portal.clock.later(minutes=1)
     await refuse(portal, doctor)
-    await admin.press("Mark as done", {"Which tasks have you completed?": doctor.name})
-    assert "the list has been updated" in admin.error_at("Which tasks have you completed?")
+    await admin.press("Mark as done", {"Select the items you have followed up on": doctor.name})
+    assert "the list has changed" in admin.error_at("Select the items you have followed up on")
 
 
 async def test_nobody_ends_a_task_about_themselves(portal):
     person = await portal.person(ADMIN)
     await refuse(portal, person)
     admin = await (await portal.browser(person)).open("/admin/today/queries-refused")
-    await admin.press("Mark as done", {"Which tasks have you completed?": person.name})
+    await admin.press("Mark as done", {"Select the items you have followed up on": person.name})
     assert "Another administrator" in admin.errors[0]
     assert person.name in await needs_you(admin)
 
@@ -112,7 +112,7 @@ async def test_a_cause_that_lasts_is_back_after_30_days(portal):
     admin = await (await portal.browser(person)).open("/admin/today")
     assert "Some background processes are failing" in admin.text
     await (await admin.follow("Mark as done")).press(
-        "Mark as done", {"Which tasks have you completed?": "scheduled job retention"}
+        "Mark as done", {"Select the issues you have reported": "scheduled job retention"}
     )
     portal.clock.later(days=29)
     assert "retention" not in await needs_you(await portal.browser(person))

@@ -16,7 +16,7 @@ _LINKS: Final[tuple[tuple[str, str, Right], ...]] = (
     ("Terms of use", "/admin/terms", "administer"),
     ("Patient search", "/search", "administer"),
     ("Patient matching", "/admin/patients", "administer"),
-    ("Patient’s copy", "/admin/copy", "administer"),
+    ("Patient record requests", "/admin/copy", "administer"),
     ("Patient alerts", "/alerts/posted", "administer"),
     ("Medical marijuana cards", "/admin/cards", "administer"),
     ("Pharmacies", "/admin/pharmacies", "administer"),
@@ -41,7 +41,13 @@ _LINKS: Final[tuple[tuple[str, str, Right], ...]] = (
 """The label, path and required permission of each link. A user's first link is the home page."""
 _GROUPS: Final = {
     "Users": ("Registrations", "Accounts", "Account changes", "Agencies", "Terms of use"),
-    "Patients": ("Patient search", "Patient matching", "Patient’s copy", "Patient alerts", "Medical marijuana cards"),
+    "Patients": (
+        "Patient search",
+        "Patient matching",
+        "Patient record requests",
+        "Patient alerts",
+        "Medical marijuana cards",
+    ),
     "Oversight": ("Search audit", "Law enforcement requests", "Complaints", "Statistics"),
 }
 """The submenus, because an administrator has too many links for one row."""

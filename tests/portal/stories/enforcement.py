@@ -15,14 +15,15 @@ async def test_8_an_investigator_is_told_each_missing_step(site):
     officer = await site.applicant(OFFICER)
     page, admin = await site.browser(officer), await site.browser(await site.person(ADMIN))
     await page.goto("/")
-    await expect(page.locator("main")).to_contain_text("highest-ranking official")
+    await expect(page.locator("main")).to_contain_text("head of each law enforcement agency")
 
     await admin.goto("/admin/agencies/new")
     await fill(
         admin, {"Agency name": officer.form["agency_name"], "Roster members": f"{officer.name}, {officer.email}"}
     )
     await fill(
-        admin, {"Name of the highest": "Lee Chief", "Official's title": "Colonel", "This is the complete roster": True}
+        admin,
+        {"Name of agency head": "Lee Chief", "Title of agency head": "Colonel", "This is the complete roster": True},
     )
     await check(admin)
     await press(admin, "Save roster")

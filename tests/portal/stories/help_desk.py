@@ -47,7 +47,7 @@ async def test_10_a_locked_out_user_gets_an_answer(site):
     await take_step(
         staff,
         "Escalate",
-        {"Escalation contact": "System vendor", "Reason for escalating": "Third time"},
+        {"Escalate to": "System vendor", "Reason for escalating": "Third time"},
         "Escalate ticket",
     )
     await check(staff)

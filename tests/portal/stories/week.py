@@ -103,7 +103,7 @@ async def _pharmacies(site, page, come_in, late, careless):
 
     await open_from_menu(page, "Pharmacies")
     await check_as_shown(page)
-    await press(page, "Late")
+    await press(page, "Delinquent")
     await press(page, late.name)
     await check_as_shown(page)
     await press(page, "Add exemption or temporary closure")
@@ -113,7 +113,7 @@ async def _pharmacies(site, page, come_in, late, careless):
 
     await _from_today(page, careless.name)
     await fill(page, {"Reason": "We called. It was never picked up."})
-    await press(page, "Close errors")
+    await press(page, "Dismiss errors")
 
     await _from_today(page, "test")
     await fill(page, {"Email address": "files@example.org"})
@@ -139,8 +139,10 @@ async def _patients(site, page, come_in, doctor):
     await check_as_shown(page)
     await _decide(page, "Merge records")
 
-    await open_from_menu(page, "Patient’s copy")
-    await fill(page, TOBY | {"First name": "Bob", "Last name": "Sorrel", "Which ID": "Passport", "Scan or photo": SCAN})
+    await open_from_menu(page, "Patient record requests")
+    await fill(
+        page, TOBY | {"First name": "Bob", "Last name": "Sorrel", "Type of ID": "Passport", "Scan or photo": SCAN}
+    )
     await check_as_shown(page)
     await press(page, "Create report")
     for words in ("patient's copy", "Robert"):
@@ -149,7 +151,7 @@ async def _patients(site, page, come_in, doctor):
 
     await open_from_menu(page, "Medical marijuana cards")
     cards = f"Card number,Date of birth,Valid until\nMM-1,1/31/1980,{site.today + timedelta(days=90)}\n"
-    await fill(page, {"Card list file": ("cards.csv", cards.encode())})
+    await fill(page, {"Cardholder file": ("cards.csv", cards.encode())})
     await press(page, "Upload list")
     await expect(page.get_by_role("status")).to_contain_text("1 card")
     await check_as_shown(page)
