@@ -154,7 +154,7 @@ def _check_consumers(status: Status, pauses: Sequence[Pause], _: Policy) -> Iter
     if _list_failing_subjects(status, "clock_wrong"):
         return  # The times of heartbeats cannot be trusted then.
     workers = [process for process in status.processes if "worker" in process.roles]
-    advice = "Start a worker. If it exits immediately, the last line of its output identifies the incorrect setting."
+    advice = "Start a worker. If it exits immediately, the last line of its output shows which setting to fix."
     if not workers:
         yield OperatorAlert(
             "nobody_consumes", "now", "No worker is running, so messages are not being processed", advice, "pmp worker"
@@ -253,7 +253,7 @@ def _check_outbox(status: Status, pauses: Sequence[Pause], _: Policy) -> Iterato
         plural = _CHANNEL_LABELS[group.channel][1]
         text = (
             f"{plural.capitalize()} are not being sent: {format_capped_count(group.count)} pending "
-            f"for up to {format_age(group.oldest_at, status.seen_at)}"
+            f"(oldest: {format_age(group.oldest_at, status.seen_at)} ago)"
         )
         yield OperatorAlert(name, "now", text, _explain_stalled_outbox(status, group.channel), "pmp outbox list")
 
@@ -308,7 +308,7 @@ def _check_backlog(status: Status, pauses: Sequence[Pause], _: Policy) -> Iterat
             "backlog_late",
             "today",
             text,
-            "Patient reports do not include these records yet. Check that the backlog is shrinking.",
+            "Patient reports do not include these records yet. Check that the backlog is decreasing.",
             "pmp status",
         )
 
@@ -368,9 +368,7 @@ def _check_uploads(status: Status, _: Sequence[Pause], __: Policy) -> Iterator[O
     for failure in status.troubles:
         key = parse_alert_key(failure.part)
         if key.alert in _UPLOAD_ALERTS:
-            detail = (
-                f"The files are on the SFTP server {key.subject}. The submitters may believe that they were received."
-            )
+            detail = f"The files are on the SFTP server {key.subject}. The submitters may be unaware of the delay."
             yield OperatorAlert(key.alert, _UPLOAD_ALERTS[key.alert], failure.error, detail, "pmp sftp --waiting")
 
 
@@ -436,7 +434,7 @@ def _describe_many_failures(
     if retried:
         noun = "more" if dead else f"{sanitize_kind(retried.kind)} messages"
         clauses.append(f"{retried.count:,} {noun} are failing and being retried")
-    code_location = f"{example.place}. " if example.place else ""
+    code_location = f"Code location: {example.place}. " if example.place else ""
     first_at = min(group.first_at for group in (dead, retried) if group)
     detail = f"{example.text} {code_location}The first failure was {format_age(first_at, now)} ago."
     return OperatorAlert(

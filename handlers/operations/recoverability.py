@@ -29,7 +29,7 @@ class Risk(NamedTuple):
 DELETED: Final = Risk(
     "journal_incomplete",
     "The journal was deleted, so changes made after a backup cannot be recovered",
-    "Declare the journal again, restart all processes, and create a new backup. "
+    "Re-create the journal, restart all processes, and create a new backup. "
     "To run without a journal instead, run `pmp backup --give-up-journal`.",
 )
 
@@ -44,7 +44,7 @@ def find_worst_risk(coverage: Coverage, now: datetime) -> Risk | None:
     if coverage.has_gap and not is_capturing_changes:
         return DELETED
     if coverage.has_gap:
-        detail = f"RabbitMQ lost power, or the journal was deleted and declared again. {_BACK_UP}"
+        detail = f"RabbitMQ lost power, or the journal was deleted and re-created. {_BACK_UP}"
         return Risk("journal_incomplete", "The journal is missing change records from after the last backup", detail)
     text = _explain_old_backup(coverage, now)
     return Risk("backup_too_old", text, f"A recovery would be incomplete. {_BACK_UP}") if text else None
@@ -58,7 +58,7 @@ def _explain_old_backup(coverage: Coverage, now: datetime) -> str | None:
     # A time far in the future comes from a wrong clock, and must not silence the alert.
     if backup is None:
         is_late = abs(now - since) > _FIRST_BACKUP_GRACE
-        return "No backup has been made since the journal was enabled or since the last upgrade" if is_late else None
+        return "No backup has been taken since the journal was enabled or since the last upgrade" if is_late else None
     if backup.is_outgrown:
         return "The journal has reached its size limit and dropped changes made after the last backup"
     if backup.made_at - now > _JOURNAL_RETENTION:

@@ -26,7 +26,7 @@ OUTCOME_LABELS: Final[Mapping[Outcome, str]] = {
     "failed": "Failed",
     "waiting": "Deferred",
     "lost": "Interrupted",
-    "begun": "No outcome yet",
+    "begun": "No result yet",
     "redelivered": "Redelivered",
     "given_up": "Abandoned",
     "replayed": "Replayed",
@@ -37,13 +37,13 @@ OUTCOME_LABELS: Final[Mapping[Outcome, str]] = {
 _BETWEEN_ATTEMPTS = ("redelivered", "given_up", "replayed")
 _CAUSES = {
     "begun": "The attempt is still running, or its process exited and no other process has picked up the message yet.",
-    "lost": "The attempt started, but no outcome was saved. The process exited, timed out or lost its connection.",
+    "lost": "The attempt started, but no result was recorded. The process exited, timed out or lost its connection.",
     "redelivered": (
-        "No outcome was saved for an earlier delivery, possibly because of a crash or a lost connection. "
+        "No result was recorded for an earlier delivery, possibly because of a crash or a lost connection. "
         "It is not known whether processing had started."
     ),
     "not_recorded": (
-        "No details are available about any earlier attempts. "
+        "Details of earlier attempts are not available. "
         "The attempt history has expired, or the message was processed by a version earlier than 0.4.0."
     ),
 }

@@ -155,7 +155,9 @@ async def _load_operator_actions(tx: Transaction, object_name: str) -> list[Even
     events = []
     for row in await tx.rows("overview.acts", object=object_name):
         verb = row["act"].rpartition(" ")[2]  # "replayed" in "dead letter replayed"
-        events.append(Event(parse_timestamp(row["acted_at"]), verb, f"by {row['operator']}: {row['why']}"))
+        events.append(
+            Event(parse_timestamp(row["acted_at"]), verb, f"Operator: {row['operator']}. Reason: {row['why']}")
+        )
     return events
 
 

@@ -51,7 +51,7 @@ async def test_the_groups_of_the_provider_decide(tmp_path: Path) -> None:
         assert 'href="/sign-in"' in (await browser.get("/")).text
         page = await browser.get("/sign-in", follow_redirects=True)
         assert (page.url.path, page.status_code) == ("/", 200)
-        assert "Sign out: ana (4711)" in page.text, "users can change the name, but not the number"
+        assert "Signed in as ana (4711)" in page.text, "users can change the name, but not the number"
         form = {"part": "mail", "do": "pause", "why": "By hand."}
         answer = await browser.post("/pause", data=form, headers={"sec-fetch-site": "same-origin"})
         assert answer.status_code == 403

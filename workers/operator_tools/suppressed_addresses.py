@@ -1,7 +1,7 @@
 """Find and restore suppressed ("stopped") addresses, which get only urgent emails because earlier ones bounced.
 
-The console and `pmp mail` share this. A bounce's status is an enhanced SMTP status code, such as 5.1.1. A status is doubtful if
-it does not prove that the mailbox is gone.
+The console and `pmp mail` share this. A bounce's status is an enhanced SMTP status code, such as 5.1.1. A bounce is soft if its
+status does not prove that the mailbox is gone.
 """
 
 from __future__ import annotations
@@ -28,8 +28,9 @@ RESTORE: Final = Action(
     read=bounces.get,
     write=as_action_writer(bounces.restore_for_operator),
 )
-_DOUBTFUL: Final = "doubtful"
-_STATUS = re.compile(rf"[245](\.[0-9]{{1,3}}){{0,2}}|{_DOUBTFUL}")
+_SOFT: Final = ("soft", "doubtful")
+"""The status filter for soft bounces, and its name in earlier releases."""
+_STATUS = re.compile(rf"[245](\.[0-9]{{1,3}}){{0,2}}|{'|'.join(_SOFT)}")
 _DOMAIN = re.compile(r"[\w-]{1,63}(\.[\w-]{1,63}){1,20}")
 
 
@@ -46,7 +47,7 @@ async def find_suppressed_addresses(store: Store, filters: Mapping[str, str], zo
     if status and not _STATUS.fullmatch(status):
         raise WrongFilter(
             "status",
-            f'Enter a status code such as 5.1.1, a prefix such as 5.4, or "{_DOUBTFUL}" for mailboxes that may still exist.',
+            'Enter a status code such as 5.1.1, a prefix such as 5.4, or "soft" for soft bounces.',
         )
 
     async def find_matches(tx: Transaction) -> list[SuppressedAddress]:
@@ -64,11 +65,7 @@ def describe_bounce_cause(suppressed: SuppressedAddress) -> str:
     """Return what the status of a stopped address says, in words."""
     if suppressed.status is None:
         return "no status code provided"
-    return (
-        "mailbox does not exist"
-        if is_mailbox_gone(suppressed.status)
-        else "undeliverable, but the mailbox may still exist"
-    )
+    return "mailbox does not exist" if is_mailbox_gone(suppressed.status) else "soft bounce (mailbox may still exist)"
 
 
 def _matches_filters(suppressed: SuppressedAddress, domain: str, status: str, period: Search) -> bool:
@@ -84,6 +81,6 @@ def _matches_filters(suppressed: SuppressedAddress, domain: str, status: str, pe
 def _has_status(suppressed: SuppressedAddress, status: str) -> bool:
     if suppressed.status is None:
         return False
-    if status == _DOUBTFUL:
+    if status in _SOFT:
         return not is_mailbox_gone(suppressed.status)
     return f"{suppressed.status}.".startswith(f"{status}.")  # The dots keep 5.1.1 from matching 5.1.10.

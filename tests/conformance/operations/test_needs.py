@@ -138,7 +138,7 @@ async def test_the_mail_servers_reply_is_shown_without_its_address(store: Store)
     await store.write(lambda tx: flow.write_heartbeat(tx, process(LATER), {}))
     need, _ = await needs_of(store, LATER)
     assert (need.text, need.detail) == (
-        "Emails are not being sent: 5 pending for up to 12 min",
+        "Emails are not being sent: 5 pending (oldest: 12 min ago)",
         "The mail server is returning error 451.",
     )
 

@@ -142,7 +142,7 @@ MISHAPS = (
     Mishap(
         "the nightly backup is never set up",
         _days_pass(3),
-        Alert("backup_too_old", "No backup has been made"),
+        Alert("backup_too_old", "No backup has been taken"),
         repair=_back_up,
         before=_with_journal,
     ),

@@ -28,7 +28,9 @@ async def broker_page(context: ConsoleContext) -> Response:
     settings = context.site.settings
     url = settings.amqp_url.get_secret_value()
     queues: Sequence[Depth] = ()
-    failure = None if url else "PMP_AMQP_URL is not set."
+    failure = (
+        None if url else "PMP_AMQP_URL is not set. Set it to the URL of your RabbitMQ server, then restart the console."
+    )
     if url:
         try:
             queues = await depths(url, build_management_client(settings))

@@ -60,7 +60,13 @@ async def failures_page(context: ConsoleContext) -> Response:
     rows = [_Failures(failed.get(cause), retried.get(cause)) for cause in failed | retried]
     rows.sort(key=lambda row: not row.is_arriving)
     failed_count = sum(group.count for group in status.causes)
-    title = f"{safe_text.pluralize(failed_count, 'message')} failed" if failed_count else "No dead letters"
+    if failed_count:
+        title = f"{safe_text.pluralize(failed_count, 'message')} failed"
+    elif retried:
+        retried_count = sum(group.count for group in retried.values())
+        title = f"{safe_text.pluralize(retried_count, 'message is', 'messages are')} being retried"
+    else:
+        title = "No dead letters"
     return await context.page("failures", title, rows=rows)
 
 
@@ -172,7 +178,7 @@ async def _perform_action(
         case "discard":
             await _start_action(context, DISCARD.perform(site.store, letter_numbers, decision))
             return context.redirect("/failures", f"{messages} will be discarded.")
-    return context.refuse(path, "No changes were made. Please use one of the buttons to choose an action.")
+    return context.refuse(path, "No changes were made. Please select an action.")
 
 
 async def _start_action(context: ConsoleContext, results: AsyncIterator[tuple[int, bool]]) -> None:

@@ -35,7 +35,7 @@ from workers.web.console.request_context import ConsoleContext
 from workers.web.console.safe_text import SafeText
 
 _FOUND_MAX: Final = 20
-_NOT_RECEIVED: Final = "No message with this ID, ticket number or file name has been received."
+_NOT_RECEIVED: Final = "No message was found with this ID, ticket number or file name."
 _NOT_PROCESSED: Final = (
     "No processed message matches your search. "
     "Some files are still waiting to be processed. To find one of them, search by its message ID."

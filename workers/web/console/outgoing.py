@@ -84,11 +84,11 @@ def _count_sent_emails(status: Status) -> int:
 
 
 def _describe_due(group: OutboxCount, now: datetime) -> SafeText:
-    """Return a phrase such as "3 events pending for up to 4 min"."""
+    """Return a phrase such as "3 events pending (oldest: 4 min ago)"."""
     singular, plural = _NOUNS[group.channel]
     text = f"{safe_text.capped_number(group.count)} {plural if group.count > 1 else singular} pending"
     if group.oldest_at is not None and group.oldest_at < now:
-        text += f" for up to {format_age(group.oldest_at, now)}"
+        text += f" (oldest: {format_age(group.oldest_at, now)} ago)"
     return safe_text.sentence(text)
 
 
@@ -108,7 +108,7 @@ async def decide(context: ConsoleContext) -> Response:
     results = action.perform(context.site.store, numbers, decision)
     changed = [number async for number, was_applied in results if was_applied]
     messages = safe_text.pluralize(len(changed), "message")
-    return context.redirect("/outgoing", f"{messages} will {'be resent' if action is SEND_AGAIN else 'not be sent'}.")
+    return context.redirect("/outgoing", f"{messages} {'will be resent' if action is SEND_AGAIN else 'discarded'}.")
 
 
 async def _retry_emails_now(context: ConsoleContext) -> Response:

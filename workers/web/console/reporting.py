@@ -37,6 +37,7 @@ async def reporting_page(context: ConsoleContext) -> Response:
         "reporting",
         title,
         note=SafeText(note),
+        has_pharmacies=bool(pharmacy_count or late),
         errors=open_error_count,
         late=sorted(late, key=lambda pharmacy: (-pharmacy.business_days, pharmacy.name)),
     )

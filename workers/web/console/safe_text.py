@@ -111,7 +111,10 @@ def pluralize(count: int, singular: str, plural: str = "") -> SafeText:
 
 def ago(timestamp: datetime | None, now: datetime) -> SafeText:
     """Return ``4 min ago``."""
-    return SafeText("never" if timestamp is None else f"{dates.format_age(timestamp, now)} ago")
+    if timestamp is None:
+        return SafeText("never")
+    is_now = abs(now - timestamp) < timedelta(seconds=1)
+    return SafeText("just now" if is_now else f"{dates.format_age(timestamp, now)} ago")
 
 
 def duration(length: timedelta) -> SafeText:

@@ -32,7 +32,7 @@ async def schedule_page(context: ConsoleContext) -> Response:
     snapshot = await context.site.snapshots.latest()
     policy = context.site.programme.policy
     missed_alert = next((alert for alert in snapshot.needs if alert.name == "sweep_missed"), None)
-    title = "All scheduled jobs are on time" if missed_alert is None else missed_alert.text
+    title = "All jobs are on schedule" if missed_alert is None else missed_alert.text
     timetable = {name: _describe_schedule(sweep, context.now, policy.zone) for name, sweep in sweeps().items()}
     last_run_times = {run.sweep: run.ran_at for run in snapshot.status.sweeps}
     paused_components = {active_pause.part for active_pause in snapshot.pauses}
@@ -52,7 +52,8 @@ def _describe_schedule(sweep: AnySweep, now: datetime, zone: tzinfo) -> tuple[st
     """Return how often a sweep runs, and when it runs next."""
     if isinstance(sweep, IntervalSweep):
         interval_start = sweep.slot(now)
-        return f"Every {safe_text.duration(sweep.every)}", interval_start + sweep.every
+        minutes = sweep.every / timedelta(minutes=1)
+        return "Every minute" if minutes == 1 else f"Every {minutes:g} minutes", interval_start + sweep.every
     next_run_at = datetime.combine(now.astimezone(zone).date(), sweep.at, tzinfo=zone)
     if next_run_at <= now:
         next_run_at += timedelta(days=1)
@@ -100,7 +101,7 @@ def _describe_dry_run(sweep: AnySweep, run_date: date, notification_counts: Coun
         return f"The {sweep.name} job does not send any messages. It deletes expired data."
     summary = "no messages."
     if notification_counts:
-        details = ", ".join(f"{count:,} of type {name}" for name, count in sorted(notification_counts.items()))
+        details = ", ".join(f"{name}: {count:,}" for name, count in sorted(notification_counts.items()))
         summary = (
             f"{safe_text.pluralize(notification_counts.total(), 'message')} ({details}). "
             "This was a dry run, so nothing was sent."

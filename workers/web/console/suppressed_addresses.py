@@ -27,7 +27,7 @@ _PATH: Final = "/outgoing/stopped"
 _LISTED_MAX: Final = 100
 _FILTERS: Final = ("domain", "status", "since", "until", "only")
 """``only`` is the number of one address. The address itself is personal, so it never gets into a URL."""
-_FILTER_LABELS: Final = {"since": "From", "until": "To"}
+_FILTER_LABELS: Final = {"status": "Status code", "since": "From", "until": "To"}
 
 
 async def suppressed_page(context: ConsoleContext) -> Response:
@@ -93,14 +93,14 @@ async def restore(context: ConsoleContext) -> Response:
 async def _find_suppressions(context: ConsoleContext, filters: Mapping[str, str]) -> list[SuppressedAddress]:
     selected_number = filters["only"]
     if selected_number and not (selected_number.isascii() and selected_number.isdigit()):
-        raise WrongFilter("address", "Enter the address in the first field.")
+        raise WrongFilter("address", "Enter the address in the Domain or email address field.")
     suppressions = await find_suppressed_addresses(context.site.store, filters, context.site.programme.policy.zone)
     return [suppression for suppression in suppressions if selected_number in ("", str(suppression.no))]
 
 
 def _reject_filter(context: ConsoleContext, error: WrongFilter) -> Response:
     label = _FILTER_LABELS.get(error.field, error.field.capitalize())
-    return context.refuse(_PATH, f"The {label} filter is not valid, so all addresses are listed. {error.text}")
+    return context.refuse(_PATH, f"The {label} filter is not valid, so no filters were applied. {error.text}")
 
 
 def _list_url(filters: Mapping[str, str]) -> str:

@@ -217,9 +217,7 @@ async def test_a_missed_sweep_is_tested_and_then_run(desk: Desk) -> None:
     await fail(desk.site.store, 1)
     day = desk.site.programme.policy.local_date(datetime.now(UTC))
     form = {"part": "administrators_digest", "on": day.isoformat()}
-    assert "would send 1 message (1 of type administrators.digest)" in await desk.said(
-        "/schedule", form | {"do": "rehearse"}
-    )
+    assert "would send 1 message (administrators.digest: 1)" in await desk.said("/schedule", form | {"do": "rehearse"})
     assert "Please enter a reason" in await desk.said("/schedule", form | {"do": "run"})
     assert await rows(desk.site.store, "SELECT name FROM outbox") == []
     run = form | {"do": "run", "why": "The scheduler was down."}
@@ -292,12 +290,12 @@ async def test_an_operator_decides_about_one_kind_of_email_at_once(desk: Desk) -
     """The page shows only this kind. The others stay as they are."""
     await desk.site.store.write(lambda tx: at_night(tx, datetime.now(UTC), failures=1))
     await desk.sign_in()
-    assert "submission.status_report, rejected: 2" in (await desk.browser.get("/outgoing")).text
+    assert "submission.status_report: Rejected (2)" in (await desk.browser.get("/outgoing")).text
     page = (await desk.browser.get("/outgoing?name=submission.status_report&state=refused")).text
     listed = re.findall(r'name="listed" value="(\d+)"', page)
     assert len(listed) == 2
     for no in listed:
-        assert "will not be sent" in await desk.said(
+        assert "1 message discarded." in await desk.said(
             "/outgoing", {"all": "1", "listed": no, "do": "never", "why": "Closed."}
         )
     left = await rows(desk.site.store, "SELECT name FROM outbox WHERE state IN ('held', 'refused')")
