@@ -142,7 +142,7 @@ async def replays_one_message(system: RunningSystem) -> None:
         pmp(system, "trace", "lab-2"), pmp(system, "dead-letters", "list", "--state", "any")
     )
     assert steps(shown) == ["received", "dead", "answered", "replayed", "dead", "answered"]
-    assert "by ana: The laboratory says that it is mended." in shown.out
+    assert "Operator: ana. Reason: The laboratory says that it is mended." in shown.out
     assert shown.out.count("(not_authorised, field type)") == 2
     assert [line.split()[0:1] + line.split()[3:4] for line in listed.out.splitlines()[2:6]] == [
         ["1", "open"], ["2", "replayed"], ["3", "refused"], ["4", "open"],

@@ -41,7 +41,7 @@ _Domain = Annotated[str, Parameter(help="Filter by domain, such as example.org."
 _Status = Annotated[
     str,
     Parameter(
-        help="Filter by status code (5.1.1) or prefix (5.4). Use `doubtful` for all addresses whose mailbox may exist."
+        help="Filter by status code (5.1.1) or prefix (5.4). Use `soft` for soft bounces (the mailbox may still exist)."
     ),
 ]
 _Since = Annotated[

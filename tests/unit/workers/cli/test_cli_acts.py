@@ -86,7 +86,7 @@ def test_release_sends_again(store: Path, pmp: Pmp, state: str) -> None:
     assert rows(store, "SELECT state, attempts, unknowns, settled_at FROM outbox WHERE no = 1") == [("due", 0, 0, None)]
     acts = rows(store, "SELECT act, object, operator, why FROM operator_acts ORDER BY no")
     assert acts[-1] == ("outbox released", "outbox 1", "grace", "asked the recipient")
-    assert "released   by grace: asked the recipient" in pmp("trace", "good")[1]
+    assert "released   Operator: grace. Reason: asked the recipient" in pmp("trace", "good")[1]
 
 
 @pytest.mark.parametrize("state", ["due", "held", "unknown", "refused"])

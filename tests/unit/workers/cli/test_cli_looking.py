@@ -144,7 +144,7 @@ def test_trace_tells_a_dead_letters_story(store: Path, pmp: Pmp) -> None:
     (story,) = json.loads(out)
     assert (code, story["state"], story["sender"]) == (0, "waiting", "portal")
     assert [event["what"] for event in story["events"]] == ["received", "dead", "revealed", "replayed", "deferred"]
-    assert "by grace: mended" in story["events"][3]["text"]
+    assert "Operator: grace. Reason: mended" in story["events"][3]["text"]
     assert SECRET not in out
 
 
