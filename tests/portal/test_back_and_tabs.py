@@ -176,7 +176,7 @@ async def test_new_terms_do_not_destroy_a_search(portal):
 async def test_a_later_step_of_a_registration_keeps_its_answers_but_no_password(portal):
     browser = await (await portal.browser()).open("/register/form?role=Admin")
     labels = {"Email address": "lee@example.org", "First name": "Lee", "Last name": "Oak", "Phone": "860-555-0100"}
-    await browser.press("Continue", labels | {"Employer’s name": "The program"})
+    await browser.press("Continue", labels | {"Employer name": "The program"})
     assert (await browser.open(browser.response.url)).title == "Review your registration", browser.errors
     assert [node.get("value") for node in inputs(browser, "username")] == ["lee@example.org"]
     await sign_in(await tab(browser, "/sign-in"), await portal.person())

@@ -118,7 +118,7 @@ async def test_a_request_of_another_sender_is_finished_here(portal, doctor):
     assert "Opioid and benzodiazepine overlap" in (await browser.send(click)).text
     await browser.open("/requests/ehr:1")
     assert (await browser.press("View saved report")).error_at("Reason")
-    await browser.press("View saved report", {"Reason": "For the chart", "Which report": "Original"})
+    await browser.press("View saved report", {"Reason": "For the chart", "Report version": "Original"})
     assert "saved report from" in browser.text
     assert "Alprazolam" not in browser.text
 
@@ -234,14 +234,14 @@ async def test_a_supervisor_keeps_the_roster(portal):
     await browser.open("/delegates/add")
     assert (await browser.press("Add delegate", {"Delegate's": other.email})).error_at("Delegate's")
     assert "Account closed" in (await browser.open("/delegates")).text
-    stale = browser.filled("Confirm this list")
+    stale = browser.filled("Confirm delegates")
     await theirs.open("/delegates/add")
     await theirs.press("Request approval", {"Supervisor's": doctor.email})
     await browser.open("/to-do")
     await browser.follow(f"Approve or decline {new.name}")
     await browser.press("Submit decision", {"Does this person": "Yes"})
     assert "has changed" in (await browser.send(stale)).errors[0]
-    assert "Your delegate list has been confirmed" in (await browser.press("Confirm this list")).text
+    assert "Your delegate list has been confirmed" in (await browser.press("Confirm delegates")).text
     await browser.follow(f"Remove {left.name}")
     await browser.press("Remove delegate")
     assert left.email not in browser.text

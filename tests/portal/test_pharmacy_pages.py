@@ -108,11 +108,11 @@ async def test_missing_days_are_shown_until_a_zero_report_covers_them(portal):
     own = await pharmacy(portal, email=person.email)
     portal.clock.later(days=7)
     browser = await portal.browser(person)
-    assert f"{own.name} is missing data from" in (await browser.open("/reports")).text
+    assert f"{own.name} is missing data starting" in (await browser.open("/reports")).text
     await browser.follow("Submit a zero report")
     await browser.press("Submit zero report", {"Start date": first, "End date": portal.today} | CONFIRMED)
     assert "has been accepted" in browser.text
-    assert "is missing data from" not in browser.text
+    assert "is missing data starting" not in browser.text
 
 
 async def test_a_pharmacy_that_reports_through_another_sender_gets_no_form(portal):

@@ -9,7 +9,7 @@ from tests.portal.people import ADMINISTRATOR, DELEGATE, OFFICER, PASSWORD, made
 NEW = "lee@example.org"
 DELEGATES_FORM = {
     "Email address": NEW, "First name": "Lee", "Last name": "Helper", "Date of birth": date(1990, 1, 2),
-    "Phone number": "860-555-0100", "License number": "L-1", "Employer’s name": "Elm",
+    "Phone number": "860-555-0100", "License number": "L-1", "Employer name": "Elm",
 }  # fmt: skip
 
 

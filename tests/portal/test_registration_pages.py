@@ -18,13 +18,13 @@ from workers.portal import documents
 PDF = ("form.pdf", b"%PDF-1.7 a signed form")
 DETAILS = {
     "Email address": "lee@example.org", "First name": "Lee", "Last name": "<b>Helper", "Date of birth": date(1990, 1, 2),
-    "Phone number": "860-555-0100", "License number": "L-1", "Employer’s name": "Elm & Oak",
+    "Phone number": "860-555-0100", "License number": "L-1", "Employer name": "Elm & Oak",
 }  # fmt: skip
 CHECKED = {"I have verified this person’s identity and eligibility": True}
 
 
 def passwords(first=PASSWORD, again=PASSWORD):
-    return {"Password": first, "Confirm password": again, "I have read the terms of use and agree to them": True}
+    return {"Password": first, "Confirm password": again, "I have read and agree to the terms of use": True}
 
 
 async def opened(portal, person, path):
@@ -45,7 +45,7 @@ async def test_a_delegate_registers_and_each_error_is_at_its_field(portal):
     await browser.press("Continue", {"Supervisor’s email address": f"Dana Maple <{doctor.email}>"})
     assert "<b>Helper" in browser.text and "Be kind." in browser.text
     await browser.press("Edit your information")
-    assert (browser.value("Employer’s name"), browser.errors) == ("Elm & Oak", [])
+    assert (browser.value("Employer name"), browser.errors) == ("Elm & Oak", [])
     await browser.press("Continue")
     await browser.press("Submit registration", passwords(again="Other-2026!"))
     assert browser.error_at("Confirm password")

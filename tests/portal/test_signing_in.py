@@ -102,7 +102,7 @@ async def test_the_key_in_use_is_never_shown_again_and_a_new_one_needs_the_passw
     seed, stale = key_of(browser), browser.filled("Verify and finish", {"Verification code": "1"})
     await browser.press("Verify and finish", {"Verification code": generate_code(seed, portal.clock())})
     assert (await browser.send(stale | {"url": "/account/factor?new"})).title == "Multi-factor authentication (MFA)"
-    new = key_of(await browser.follow("Set up the app again"))
+    new = key_of(await browser.follow("Reset authenticator app"))
     assert new != seed
     await browser.press(
         "Verify and finish", {"Verification code": generate_code(new, portal.clock()), "Current password": NEW}

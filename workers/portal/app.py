@@ -72,10 +72,8 @@ _ERROR_TEXTS: Final = {
     503: ("Service unavailable", "The system is temporarily unavailable. Please try again in a few minutes."),
 }
 """The title and the text of the error page, by HTTP status."""
-_PAGE_EXPIRED: Final = "The page you were viewing has expired. If you still need it, please start over."
-_FORM_SAVED: Final = (
-    "Your form was not submitted. Your entries will be restored if you return to the form within an hour."
-)
+_PAGE_EXPIRED: Final = "The page you were viewing has expired. If you were not finished, please start over."
+_FORM_SAVED: Final = "Your form was not submitted. To recover your entries, return to the form within an hour."
 
 
 def portal_app(site: Site) -> Starlette:
@@ -276,7 +274,7 @@ def _redirect_to_prerequisite(context: RequestContext, page: Page, notice: str =
         ended = "Your session has ended. Please sign in again."
         if context.request.url.path.startswith("/registrations/"):
             ended += (
-                " You are also signed out when a decision is made on your registration. If you were approved, use "
+                " You are also signed out when a decision is made on your registration. If it was approved, sign in with "
                 "the same password."
             )
         notice = f"{ended} {notice}".strip()

@@ -22,7 +22,7 @@ from workers.portal.request_context import RequestContext
 from workers.portal.sending import Refused
 
 NOT_SENT = (
-    "Your form was not submitted because your session is no longer valid. Please review the form and submit it again."
+    "Your form was not submitted because your session expired or changed. Please review your entries and try again."
 )
 
 
@@ -165,7 +165,11 @@ class Form:
         try:
             return await self._context.read_list(name, search=self.values.get("search"), **fields)
         except Invalid:
-            self.fail("Enter a single line of up to 200 characters.", "search")
+            is_too_long = len(self.values.get("search") or "") > 200
+            self.fail(
+                "Enter 200 characters or fewer." if is_too_long else "Please retype your search and try again.",
+                "search",
+            )
         except Refused as refused:
             self.show_refusal(refused.answer)
         return None

@@ -29,11 +29,14 @@ _REJECTION_BY_CODE: Final = {
 _EMAIL_ADVICE: Final = "Enter a valid email address, such as name@example.org."
 _ADVICE_BY_ERROR_TEXT: Final = {
     "is not an email address": _EMAIL_ADVICE,
-    "is not a valid DEA number": "Enter a valid DEA number, such as AB1234563. Check each letter and digit.",
-    "is not a valid NPI": "Enter a valid 10-digit NPI, such as 1234567893. Check each digit.",
-    "is not a valid NCPDP number": "Enter a valid 7-digit NCPDP number, such as 1234563. Check each digit.",
+    "is not a valid DEA number": "Enter a valid DEA number, such as AB1234563. Please check for typos.",
+    "is not a valid NPI": "Enter a valid 10-digit NPI, such as 1234567893. Please check for typos.",
+    "is not a valid NCPDP number": "Enter a valid 7-digit NCPDP number, such as 1234563. Please check for typos.",
     "is not a person's name": "Enter the name without a web or email address.",
     "contains control characters": "The pasted text contains hidden characters. Please type it instead.",
+    "must contain no more than 40 letters, digits, spaces or hyphens": (
+        "Enter a valid card number, such as MM-123456. Use only letters, numbers, spaces and hyphens (40 characters or fewer)."
+    ),
     PHONE_ADVICE: "Enter a valid phone number, such as 860-555-0123 or 860-555-0123 ext. 12.",
 }
 """Advice by the beginning of a validation error's text. These errors share their codes, so only the text differs."""
@@ -97,7 +100,7 @@ def describe_field_error(label: str, code: str, text: str) -> str:
         return _EMAIL_ADVICE
     subject = "your answer" if label.endswith("?") else _to_noun_phrase(label)
     if code in ("wrong_type", "not_allowed") or text.startswith("must match"):  # Their texts are for programmers.
-        return f"Check {subject}, and enter it again."
+        return f"Please check {subject} and try again."
     return f"{subject[0].upper()}{subject[1:]} {strip_rule_numbers(text).rstrip('.')}."
 
 

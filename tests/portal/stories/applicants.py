@@ -27,13 +27,13 @@ async def test_a_dentist_registers_with_a_wrong_dea_number(site):
         "Email address": dana.email, "First name": "Dana", "Last name": dana.form["last_name"],
         "Date of birth": date(1980, 1, 31), "Phone number": "860-555-0100", "License number": "DEN.4711",
         "DEA number": "AB1234564", "NPI": dana.form["npi"], "State controlled": dana.form["csp_number"],
-        "Employer’s name": "Elm Dental", "Employer’s address": "1 Elm Street, Hartford",
+        "Employer name": "Elm Dental", "Employer address": "1 Elm Street, Hartford",
     })  # fmt: skip
     await press(page, "Continue")
     await expect(page.get_by_label("DEA number", exact=True)).to_have_accessible_description(
         re.compile("Enter a valid DEA")
     )
-    await expect(page.get_by_label("Employer’s name")).to_have_value("Elm Dental")
+    await expect(page.get_by_label("Employer name")).to_have_value("Elm Dental")
     await check(page)
     await fill(page, {"DEA number": dana.form["dea_number"]})
     await press(page, "Continue")
@@ -109,10 +109,10 @@ async def test_an_administrator_asks_for_corrections_and_approves(site):
     await press(own, "Upload")
     await own.goto(await site.link(dana.email, "information_wanted"))
     await check(own)
-    await fill(own, {"Your answer": "Yes, since May."})
-    await press(own, "Send answer")
+    await fill(own, {"Your response": "Yes, since May."})
+    await press(own, "Submit response")
     await press(own, "Edit your information")
-    await fill(own, {"Employer’s name": "Elm Dental"})
+    await fill(own, {"Employer name": "Elm Dental"})
     await press(own, "Save changes")
 
     await page.reload()

@@ -70,7 +70,8 @@ _REASONS: Final = {
     "too_old": (503, f"The search timed out because the system was busy. {_AGAIN}"),
     "too_many_launches": (
         429,
-        f"There have been too many failed requests from your network. Wait one minute before trying again. {_AGAIN} {_ASK_IT}",
+        "There have been too many failed requests from your network. Please wait one minute, and then reopen the report "
+        f"from the patient's chart. {_ASK_IT}",
     ),
     "unreadable": (422, f"We could not read the patient or user information sent by the EHR. {_ASK_IT}"),
     "bad_form": (400, f"We could not process your form. {_AGAIN}"),
@@ -123,7 +124,7 @@ def _convert_to_failure(error: Exception) -> Failure:  # noqa: PLR0911 - one for
             code = next(
                 (code for prefix, code in _CODE_BY_FHIR_FIELD.items() if field.startswith(prefix)), "unreadable"
             )
-            return Failure(code, f"Check {field}." if field else "")
+            return Failure(code, f"The field {field} is missing or invalid." if field else "")
         case Refused(answer=answer) if answer.status == "refused":
             failure = Failure(answer.code or "")
             failure.text = failure.text or wording.describe_refusal(answer)

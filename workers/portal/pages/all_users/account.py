@@ -63,8 +63,8 @@ async def change_details(context: RequestContext) -> Response:
             "/account", "Your profile has been updated. You do not need to notify the program office separately."
         )
     lead = (
-        "The terms of use require you to report any change of name, workplace or job title. The program office can "
-        "see your changes."
+        "The terms of use require you to report any change of name, workplace or job title. Changes you save here are "
+        "shared with the program office."
     )
     return context.render("form.html", "Edit your profile", form=form, lead=lead, back=_BACK)
 
@@ -89,8 +89,8 @@ async def change_employment(context: RequestContext) -> Response:
     if answer := await form.send(AccountProfileChanged, **change):
         is_under_review = (answer.result or {}).get("before_administrators")
         next_step = "We will email you if your access changes." if is_under_review else "Your access will not change."
-        return context.redirect("/account", f"Your change has been sent to the program office. {next_step}")
-    lead = "If your employment has ended, the program office will decide whether your account remains open."
+        return context.redirect("/account", f"Your change has been submitted to the program office. {next_step}")
+    lead = "If your employment has ended, the program office will decide whether to keep your account active."
     return context.render("form.html", "Report a change in employment", form=form, lead=lead, back=_BACK)
 
 

@@ -26,7 +26,7 @@ from workers.portal.routing import page
 from workers.portal.steps import Step, Steps
 
 _COMPLAINT_TYPE_HINTS: Final = {
-    "unauthorised_use": "Someone used an account that is not theirs, or security was breached.",
+    "unauthorised_use": "Someone used another person's account, or there was a security breach.",
     "suspected_misuse": "Someone viewed or shared a patient's records without a legitimate reason.",
     "policy_violation": "Someone violated another program rule.",
 }
@@ -122,7 +122,7 @@ async def report_sent(context: RequestContext) -> Response:
     paragraphs = [
         "An administrator will review your complaint and may contact you if you provided an email address.",
         "You will not receive a confirmation email. Please save your reference number in case you need to add information later.",
-        "If someone else may know your password, change it now.",
+        "If you think your own password has been compromised, change it now.",
     ]
     return context.render("message.html", "Complaint received", paragraphs=paragraphs)
 

@@ -77,7 +77,13 @@ async def _build_password_form(context: RequestContext, *leading_fields: Field, 
         context,
         *leading_fields,
         Password("password", "New password", hint=hint, autocomplete="new-password", errors=errors),
-        Password("again", "Confirm new password", autocomplete="new-password", is_sent=False),
+        Password(
+            "again",
+            "Confirm new password",
+            autocomplete="new-password",
+            is_sent=False,
+            errors={"missing": "Re-enter your new password."},
+        ),
         button=button,
     )
     if form.is_valid and form.values["again"] != form.values["password"]:

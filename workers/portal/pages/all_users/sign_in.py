@@ -173,14 +173,14 @@ async def request_link(context: RequestContext) -> Response:
     form = Form(context, EMAIL_FIELD, button="Send link")
     if await form.send(SessionLinkRequested):
         paragraphs = [
-            f"If {form.values['address']} is associated with a help desk ticket or is a contact for a pharmacy or "
+            f"If {form.values['address']} is associated with a help desk ticket or is on file for a pharmacy or "
             "practice, we have sent a link to that address.",
             "The link can be used only once and will expire shortly. If you do not receive the email, check your spam folder.",
         ]
         return context.remember_next_page(context.render("message.html", "Check your email", paragraphs=paragraphs))
     lead = (
         "We will email you a link to view your help desk tickets. If you do not have an account, you can also use "
-        "the link to report for your pharmacy or practice."
+        "the link to submit data for your pharmacy or practice."
     )
     return context.render("form.html", "Get a one-time link", form=form, lead=lead, back=("Sign in", "/sign-in"))
 

@@ -110,7 +110,7 @@ async def _find_account_tasks(context: RequestContext) -> AsyncIterator[Task]:
             yield Task(
                 f"Renew your {_CREDENTIALS[credential.credential]}",
                 "/account",
-                f"This credential is not valid on or after {format_date(credential.lapses_on)}.",
+                f"Expiration date: {format_date(credential.lapses_on)}.",
             )
 
 

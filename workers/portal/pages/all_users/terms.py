@@ -29,7 +29,9 @@ async def terms_of_use(context: RequestContext) -> Response:
         terms = await context.read_one("terms", ListedTerms, version)
     else:
         return context.render("message.html", "Terms of use", paragraphs=["No terms of use have been published yet."])
-    form = Form(context, Checkbox("agrees", "I have read these terms and accept them", is_sent=False), button="Accept")
+    form = Form(
+        context, Checkbox("agrees", "I have read and agree to the terms of use", is_sent=False), button="Accept"
+    )
     must_accept = context.visitor is not None and context.visitor.terms_to_accept == terms.version
     if must_accept and await form.send(AccountTermsAccepted, version=terms.version, accepted_at=context.sent_at):
         # Ask for a missing phone number, unless the user was on the way to a specific page.

@@ -48,7 +48,7 @@ async def open_ticket(context: RequestContext) -> Response:
             "description",
             "What happened?",
             rows=6,
-            hint=f"Describe what you were doing and what you saw. {_NO_PATIENTS}",
+            hint=f"Describe your question or problem, including any error message. {_NO_PATIENTS}",
         ),
         Choice("category", "Priority", options=CATEGORIES, hints=CATEGORY_HINTS),
         Group(

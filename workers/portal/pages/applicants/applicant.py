@@ -103,10 +103,12 @@ async def own_document(context: RequestContext) -> Response:
 async def answer_question(context: RequestContext) -> Response:
     """Show the administrators' questions, and take the answer."""
     registration = await _load_own_registration(context)
-    form = Form(context, Text("answer", "Your answer", rows=6), button="Send answer")
+    form = Form(context, Text("answer", "Your response", rows=6), button="Submit response")
     if await form.send(RegistrationInformationSupplied):
-        return context.redirect(_build_status_path(registration), "Thank you. Your answer has been received.")
-    return _render_step(context, "registration/question.html", "Respond to our question", registration, form=form)
+        return context.redirect(_build_status_path(registration), "Thank you. Your response has been received.")
+    return _render_step(
+        context, "registration/question.html", "Provide additional information", registration, form=form
+    )
 
 
 @page("/registrations/{reference}/supervisors", "signed_in")
@@ -136,7 +138,7 @@ async def correct_details(context: RequestContext) -> Response:
         return context.redirect(_build_status_path(registration), "Your changes have been saved.")
     lead = "To change your role or email address, withdraw this registration and register again."
     if registration.state == "information":  # An administrator has asked the applicant a question.
-        lead = "Saving your changes will also mark our question as answered."
+        lead = "Saving your changes also submits your response to our request for more information."
     return _render_step(context, "form.html", "Edit your information", registration, form=form, lead=lead)
 
 

@@ -145,7 +145,7 @@ def _build_review_form(context: RequestContext, programme: ListedProgramme, *, h
     """Return the form for the password and the consent, and check that both passwords match."""
     consent = "I agree to use the PMP only as permitted by law"
     if has_terms:
-        consent = "I have read the terms of use and agree to them"
+        consent = "I have read and agree to the terms of use"
     *requirements, last_requirement = programme.password.needs
     hint = f"Your password must have {', '.join(requirements)} and {last_requirement}."
     form = Form(
@@ -153,9 +153,15 @@ def _build_review_form(context: RequestContext, programme: ListedProgramme, *, h
         Password(
             "password", "Password", hint=hint, autocomplete="new-password", errors={"missing": "Enter a password."}
         ),
-        Password("again", "Confirm password", autocomplete="new-password", is_sent=False),
+        Password(
+            "again",
+            "Confirm password",
+            autocomplete="new-password",
+            is_sent=False,
+            errors={"missing": "Re-enter your password."},
+        ),
         Hidden("terms", is_sent=False),
-        Checkbox("agreed", consent, is_sent=False, errors={"missing": "Check this box to continue."}),
+        Checkbox("agreed", consent, is_sent=False),
         name="review",
         button="Submit registration",
         initial={"terms": programme.terms_version or _NO_TERMS},
@@ -175,7 +181,7 @@ def _build_review_form(context: RequestContext, programme: ListedProgramme, *, h
 async def show_email_sent(context: RequestContext) -> Response:
     """Say what happens after the submission."""
     paragraphs = [
-        "We have sent you an email. Please click the link in it to confirm your email address. If you have "
+        "We have sent you a confirmation email. Please click the link to confirm your email address. If you have "
         "registered before, the email will explain how to sign in instead.",
         "If the email does not arrive within a few minutes, check your spam folder. You can also sign in to get a new link.",
     ]

@@ -35,7 +35,10 @@ from workers.portal.text_input import parse_addresses
 log = structlog.get_logger("pmp.portal")
 
 _IN_USE: Final = {
-    "number_in_use": "This number is already associated with an account. If it is yours, sign in. Otherwise, contact us."
+    "number_in_use": (
+        "This number is already associated with an account. Please check it for typos. If you already have an account, "
+        "sign in to that account instead. Otherwise, contact the program office."
+    )
 }
 _FIELDS_BY_HEADING: Final[dict[str, tuple[Field, ...]]] = {
     "About you": (
@@ -68,14 +71,14 @@ _FIELDS_BY_HEADING: Final[dict[str, tuple[Field, ...]]] = {
         Text(
             "csp_number",
             "State controlled substance registration (CSP) number",
-            hint="Some states call this a CSR or CDS number. It is not the same as a DEA number.",
+            hint="Your state-issued number, also known as a CSP, CSR or CDS number. This is not your DEA number.",
             is_short=True,
         ),
         SPECIALTY,
     ),
     "Your employer": (
-        Text("employer_name", "Employer’s name", autocomplete="organization"),
-        Text("employer_address", "Employer’s address"),
+        Text("employer_name", "Employer name", autocomplete="organization"),
+        Text("employer_address", "Employer address"),
         Text("ncpdp", "Pharmacy’s NCPDP number", is_short=True),
         Text("agency_name", "Agency", hint="Enter the full name, such as Hartford Police Department."),
         Text("badge_number", "Badge number", is_short=True),
@@ -110,7 +113,7 @@ _NO_SUPERVISOR: Final = (
 SUPERVISORS_FIELD: Final = Addresses(
     "supervisors",
     "Supervisor’s email address",
-    hint="The prescriber you will be searching on behalf of. Separate multiple email addresses with commas.",
+    hint="Enter the email address of the prescriber you work for. Separate multiple addresses with commas.",
     errors={"supervisor_unknown": _NO_SUPERVISOR, "not_a_supervisor": _NO_SUPERVISOR},
 )
 
@@ -254,7 +257,7 @@ async def download(context: RequestContext, registration: ListedRegistration) ->
             "The document was submitted through another system, or the stored copy is missing or damaged. Please "
             "contact the program office."
         )
-        return context.render("message.html", "We cannot open this document", paragraphs=[text])
+        return context.render("message.html", "Document unavailable", paragraphs=[text])
     media_type = documents.detect_media_type(content) or "application/octet-stream"
     name = f"{document.document.replace('_', '-')}.{documents.EXTENSIONS.get(media_type, 'bin')}"
     return Response(content, media_type=media_type, headers={"Content-Disposition": f'attachment; filename="{name}"'})

@@ -29,9 +29,12 @@ from workers.portal.forms import Form
 from workers.portal.request_context import RequestContext
 from workers.portal.routing import page
 
-_BACK: Final = ("Back to the list", "/delegates")
+_BACK: Final = ("Back to list", "/delegates")
 _REASON: Final = Text(
-    "reason", "Reason", hint="This may be emailed to the delegate. Do not include patient names.", is_optional=True
+    "reason",
+    "Reason",
+    hint="Your reason may be emailed to the delegate. Do not include patient names.",
+    is_optional=True,
 )
 
 
@@ -76,11 +79,11 @@ async def show_roster(context: RequestContext) -> Response:
         return context.render("delegates/supervisors.html", "Supervisors", supervisors=links)
     approved = [link for link in links if link.state == "approved"]
     addresses = " ".join(link.delegate.email for link in approved)
-    changed_error = "Your list has changed since you opened this page. Please review it and confirm again."
+    changed_error = "Your delegate list has changed since you opened this page. Please review it and confirm again."
     form = Form(
         context,
         Hidden("shown", is_sent=False, is_optional=True),
-        button="Confirm this list",
+        button="Confirm delegates",
         errors={"not_on_roster": changed_error, "incomplete": changed_error},
     )
     shown_addresses = (form.values.get("shown") or "").split()
@@ -119,7 +122,7 @@ async def add_link(context: RequestContext) -> Response:
     lead = (
         "You are responsible for your delegates’ use of the PMP."
         if is_supervisor
-        else "The supervisor must approve your request."
+        else "You can search on this supervisor's behalf once they approve your request."
     )
     return context.render("form.html", f"Add a {other_side}", form=form, lead=lead, back=_BACK)
 
@@ -141,9 +144,7 @@ async def end_link(context: RequestContext) -> Response:
     if await form.send(DelegateUnlinked, acting=own_side, linked_id=person.id, **{other_side: person.email}):
         return context.redirect("/delegates", f"{person.name} is no longer your {other_side}.")
     if own_side == "supervisor":
-        lead = (
-            f"{person.name} ({person.email}) will immediately lose the ability to search for patients on your behalf."
-        )
+        lead = f"{person.name} ({person.email}) will no longer be able to search for patients on your behalf."
     else:
         lead = f"You will no longer be able to search for patients on behalf of {person.name}."
     return context.render("form.html", f"Remove this {other_side}?", form=form, lead=lead, back=_BACK)
@@ -167,12 +168,13 @@ async def decide_link(context: RequestContext) -> Response:
     else:
         answer = await form.send(DelegateDecided, delegate=link.delegate.email, linked_id=reference)
     if answer is None:
-        return context.render("delegates/request.html", "Approve a delegate", form=form, link=link, back=_BACK)
+        return context.render("delegates/request.html", "Review delegate request", form=form, link=link, back=_BACK)
     if form.values["decision"] == "refuse":
         return context.redirect("/delegates", f"You declined the request from {link.delegate.name}.")
-    when = "effective immediately" if link.delegate_standing == "active" else "once the account is active"
+    when = "starting now" if link.delegate_standing == "active" else "once their account is active"
     return context.redirect(
-        "/delegates", f"You approved {link.delegate.name}, who can search for patients on your behalf {when}."
+        "/delegates",
+        f"You approved {link.delegate.name} as your delegate. They can search for patients on your behalf {when}.",
     )
 
 

@@ -99,7 +99,7 @@ def _show_fills(
         report=report,
         text=answer.text,
         cautions=gaps.list_cautions(report),
-        included=gaps.describe_cutoff(report),
+        included=gaps.describe_cutoff(wording.with_time_zone(report, context.site.settings.zone)),
         notices=gaps.list_notices(report),
         patients={patient.no: patient for patient in report.patients or ()},
         pharmacies={pharmacy.no: pharmacy for pharmacy in report.pharmacies},

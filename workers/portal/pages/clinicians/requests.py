@@ -171,12 +171,12 @@ def _describe_candidate(person: ListedPerson, request: ListedRequest) -> str:
 def _build_reopen_form(context: RequestContext, request: ListedRequest) -> Form:
     first_id, *later_ids = request.report_ids or ("",)
     versions = {first_id: "Original report"} | {
-        report_id: f"Report {position}, including a similar patient's fills"
+        report_id: f"Version {position} (includes fills from a possible patient match)"
         for position, report_id in enumerate(later_ids, start=2)
     }
     return Form(
         context,
-        *([Choice("report_id", "Which report?", options=versions)] if later_ids else []),
+        *([Choice("report_id", "Report version", options=versions)] if later_ids else []),
         Text("reason", "Reason for viewing", hint="Your reason will be logged.", errors={"missing": "Enter a reason."}),
         name="reopen",
         button="View saved report",
@@ -190,7 +190,7 @@ async def report_mix_up(context: RequestContext) -> Response:
     request = await read_request(context, context.path["id"])
     if request.patient is None:
         raise HTTPException(404)
-    hint = "For example, which fills belong to someone else and how you know."
+    hint = "For example, list the fills that belong to someone else and explain why."
     form = Form(context, Text("text", "What did you notice?", hint=hint, rows=5, is_optional=True), button="Submit")
     request_path = f"/requests/{request.request_id}"
     if await form.send(PatientMixReported, request_id=request.request_id):

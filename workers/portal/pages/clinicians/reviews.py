@@ -34,7 +34,7 @@ from workers.portal.routing import page
 _CONCERNS: Final = {"misuse": "Misuse", "diversion": "Diversion"}
 _RULES: Final = {
     "prescribers_and_dispensers": "Multiple prescribers and pharmacies",
-    "opioid_with_benzodiazepine": "Opioid with benzodiazepine",
+    "opioid_with_benzodiazepine": "Opioid and benzodiazepine overlap",
     "daily_mme": "Daily MME at or above the threshold",
 }
 

@@ -100,7 +100,7 @@ async def request_role(context: RequestContext) -> Response:
         "anything that has changed."
     )
     return context.render(
-        "form.html", "Your new role", form=form, lead=lead, back=("Choose another role", "/account/role")
+        "form.html", "Role change details", form=form, lead=lead, back=("Choose another role", "/account/role")
     )
 
 
@@ -160,7 +160,7 @@ async def request_dea_number(context: RequestContext) -> Response:
     if await form.send(AccountDeaNumberRequested, change_id=context.new_id()):
         return context.redirect(_REQUESTS_PATH, _SENT)
     lead = (
-        "Your current numbers will remain on your account. Once the new number is approved, prescriptions written "
+        "This will not replace any DEA number already on your account. Once the new number is approved, prescriptions written "
         "under it will also be attributed to you."
     )
     return context.render("form.html", "Add a DEA number", form=form, lead=lead, back=_BACK)
@@ -204,7 +204,7 @@ def build_role_upload_form(
     needs = tuple(requirement for request in requests for requirement in request.needs)
     # The upload form exists only for a pending registration, so it gets a copy that looks like one.
     reopened = registration.model_copy(update={"state": "documents", "needs": needs, "verified_at": registration.since})
-    return parts.build_upload_form(context, reopened, button="Add document")
+    return parts.build_upload_form(context, reopened, button="Upload document")
 
 
 async def _load_registration(context: RequestContext) -> ListedRegistration:

@@ -54,7 +54,7 @@ PERIOD_FIELDS: Final = (
         "Report start date",
         is_optional=True,
         is_sent=False,
-        hint="Leave blank to use the default date range.",
+        hint="Leave blank to use the program's standard lookback period.",
     ),
     Date("until", "Report end date", is_optional=True, is_sent=False, hint="Leave blank to use today's date."),
 )
@@ -133,7 +133,7 @@ def _build_search_fields(access_type: str, supervisors: Mapping[str, str]) -> It
             "animal.name", "Animal's name", hint="Leave blank to include all of the owner's animals.", is_optional=True
         )
     else:
-        hint = "Complete only if the patient is an animal, and enter the owner's information in the fields above."
+        hint = "For veterinary patients only. Enter the owner's name and date of birth in the fields above."
         animal_fields.insert(0, Text("animal.name", "Animal's name", hint=hint, is_optional=True))
     if access_type == "examiner":
         yield Date("date_of_death", "Date of death")
@@ -181,7 +181,7 @@ async def activity(context: RequestContext) -> Response:
         lead = "View the prescriptions that pharmacies have reported under your DEA number or NPI, across all patients."
     else:
         title = "Prescriber or pharmacy activity"
-        lead = "Enter either a prescriber's or a pharmacy's identifier to view the prescriptions reported under it."
+        lead = "Search by prescriber or by pharmacy to view their reported prescriptions. Enter only one of the two numbers."
     return context.render("form.html", title, form=form, back=("Patient search", "/search"), lead=lead)
 
 

@@ -56,7 +56,7 @@ async def ask_to_be_registered(context: RequestContext) -> Response:
             "Email address",
             type="email",
             autocomplete="email",
-            hint="You will use this email address to report.",
+            hint="You will use this email address to sign in and submit data.",
         ),
         button="Submit request",
         initial={"requester_name": user.name, "requester_email": user.address} if user else {},
@@ -64,9 +64,7 @@ async def ask_to_be_registered(context: RequestContext) -> Response:
     name = form.values.get("subject")
     dea = normalize_identifier(form.values.get("dea") or "")
     if dea and not dea_is_valid(dea):
-        form.fail(
-            "Check the DEA number. It must be two letters and seven digits, as shown on your DEA certificate.", "dea"
-        )
+        form.fail("Enter a valid DEA number (two letters and seven digits), as shown on your DEA certificate.", "dea")
     details = f"Kind: {form.values.get('kind')}\nDEA number: {dea or 'none'}"
     description = f"Please register {name} for reporting, with me as its contact.\n{details}"
     # A ticket's ``category`` is its priority.

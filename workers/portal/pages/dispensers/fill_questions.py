@@ -151,7 +151,7 @@ def _build_patient_group(*, is_animal: bool, is_abroad: bool) -> Group:
         Text("PAT14", "City"),
         Choice("PAT15", "State", options=US_STATES | {ABROAD: "Outside the US"}),
         Text("PAT16", "ZIP code", is_optional=is_abroad, is_short=True),
-        Text("PAT22", "Country", hint="Only for an address outside the US.", is_optional=not is_abroad),
+        Text("PAT22", "Country", hint="Required only for addresses outside the US.", is_optional=not is_abroad),
     )
 
 

@@ -33,11 +33,11 @@ async def confirm_not_dispensed(context: RequestContext) -> Response:
         context,
         Hidden("error_id", is_sent=False),
         Hidden("prescription_number", is_optional=True, is_sent=False),
-        button="Close error",
+        button="Dismiss error",
         initial={"error_id": error_id, "prescription_number": prescription_number},
     )
     if await form.send(DispenserErrorDismissed, error_id=int(error_id)):
-        return context.redirect("/reports", "The error has been closed.")
+        return context.redirect("/reports", "The error has been dismissed.")
     return context.render(
         "pharmacy/not_dispensed.html",
         "Mark as not dispensed",
