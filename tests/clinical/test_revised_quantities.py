@@ -100,7 +100,7 @@ async def test_with_two_other_records_the_highest_dose_counts(clinic, fields):
     number = await clinic.fill(OXYCODONE, 900, 30, -5, **fields)
     await revise(clinic, number, 90, **fields)
     await revise(clinic, number, 60, **fields)
-    assert "quantity 900 or 90. Keep the revision with quantity 60." in duplicate_warnings(clinic)[0]
+    assert "quantity 900 or 90. Keep the new record with quantity 60." in duplicate_warnings(clinic)[0]
     report = await clinic.report()
     assert assessed(report, MME) == ("reached", 450)
     assert all("possible_duplicate" in fill.marks and "superseded" not in fill.marks for fill in report.fills)

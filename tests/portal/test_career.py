@@ -72,17 +72,17 @@ async def test_an_officer_brings_documents_for_a_role_that_needs_them(portal):
     assert "Role Local Law Enforcement Officer" in (await own.open("/account")).text
     await own.open("/account/role/details?role=VA+Dispenser")
     await own.press(
-        "Submit request", {"Date of birth": (1, 31, 1980), "Employer’s name": "VA", "Employer’s address": "1 Main St"}
+        "Submit request", {"Date of birth": (1, 31, 1980), "Employer name": "VA", "Employer address": "1 Main St"}
     )
     assert "photo ID" in (await portal.mail(officer.email, "account.change_incomplete")).text
     assert await nothing_waits(staff)
     for _ in range(2):
-        await own.press("Add document", {"File": PDF})
+        await own.press("Upload document", {"File": PDF})
     await from_today(staff, officer)
     await staff.press("Request replacement", {"What is wrong with the document?": ["The document is not legible"]})
     assert "not legible" in (await portal.mail(officer.email, "account.change_incomplete")).text
     await own.open("/account/changes")
-    await own.press("Add document", {"File": PDF})
+    await own.press("Upload document", {"File": PDF})
     await from_today(staff, officer)
     for _ in range(2):
         await staff.press("Accept")

@@ -87,7 +87,7 @@ async def test_the_registry_learns_only_whether_a_card_is_valid(portal):
     await portal.does(CardRosterReceived, as_of=portal.clock(), cards=[card])
     registry = await (await portal.browser(await portal.person("Medical Marijuana Registry"))).open("/")
     assert (
-        "is valid today"
+        "is currently valid"
         in (await registry.press("Verify card", {"Medical marijuana card number": "mmp 1234", "Cardholder": BORN})).text
     )
     assert "No valid card" in (await registry.press("Verify card", {"Cardholder": date(1980, 1, 30)})).text

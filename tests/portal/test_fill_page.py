@@ -196,9 +196,9 @@ async def test_a_veterinarian_finds_the_form_and_reports_for_each_of_her_practic
     practice = Practice(portal, practice.vet, await portal.browser(practice.vet))
     assert (await practice.enter()).error_at("Pharmacy or practice")
     for kind in numbers:
-        assert f"Clinic {kind} is missing data from" in (await practice.browser.open("/reports")).text
+        assert f"Clinic {kind} is missing data starting" in (await practice.browser.open("/reports")).text
         assert (await practice.enter({"Pharmacy or practice": f"Clinic {kind}"})).title == STORED
-    assert "is missing data from" not in (await practice.browser.open("/reports")).text
+    assert "is missing data starting" not in (await practice.browser.open("/reports")).text
     assert sorted(practice.stored("dispenser")) == sorted((number,) for number in numbers.values())
 
 
@@ -218,7 +218,7 @@ async def test_an_open_error_fills_in_the_form_that_ends_it(portal):
     assert (await page.press(ENTER, rest)).title == STORED
     await page.open("/reports")
     await page.press("Mark as not dispensed for prescription 7002")
-    await page.press("Close error")
+    await page.press("Dismiss error")
     assert ("There are no records to correct" in page.text, page.errors) == (True, [])
 
 
@@ -469,9 +469,9 @@ async def test_an_error_of_a_fill_that_was_not_dispensed_closes_with_one_confirm
     mail_count = len(await portal.mails(own.email))
     await page.press("Mark as not dispensed for prescription 8006")
     assert "accepted record" not in page.text
-    click = page.filled("Close error")
+    click = page.filled("Dismiss error")
     for _ in range(2):
-        assert "The error has been closed." in (await page.send(click)).text
+        assert "The error has been dismissed." in (await page.send(click)).text
     assert "for prescription 8006" not in page.text
     assert "for prescription 8007" in page.text
     assert len(await portal.mails(own.email)) == mail_count
@@ -521,4 +521,4 @@ async def test_a_correction_names_the_record_to_void_if_two_quantities_are_activ
     await practice.enter({"Quantity": "20"})
     portal.clock.later(minutes=3)
     page = await practice.correct({"Days' supply": "5"})
-    assert "Void the record with quantity 20. Keep the revision with quantity 30." in page.text
+    assert "Void the record with quantity 20. Keep the new record with quantity 30." in page.text

@@ -97,7 +97,7 @@ async def test_a_registration_shows_all_its_errors_at_once(portal):
     browser = await page_of(portal, None, "/register")
     await browser.press("Continue", {"Your role": DELEGATE})
     answers = {"Email address": "no address", "Last name": "Helper", "Phone number": "12", "Supervisor’s": "x"}
-    await browser.press("Continue", answers | {"License number": "L-1", "Employer’s name": "Elm"})
+    await browser.press("Continue", answers | {"License number": "L-1", "Employer name": "Elm"})
     labels = ("email address", "first name", "date of birth", "phone number", "Supervisor’s email address")
     assert [label in error for label, error in zip(labels, browser.errors, strict=True)] == [True] * 5
     assert "only one name" in browser.error_at("First name")

@@ -58,7 +58,7 @@ async def test_other_records_of_that_number_get_none(bench, records):
     assert faults(await hand_in(bench, file("T2", *records))) == []
 
 
-VOID_THE_FIRST = "Void the record with quantity 30. Keep the revision with quantity 28."
+VOID_THE_FIRST = "Void the record with quantity 30. Keep the new record with quantity 28."
 
 
 @pytest.mark.parametrize("fields", [{}, {"DSP13": "01"}], ids=["whole fill", "partial fill"])
