@@ -172,7 +172,7 @@ class AccountLoginFailed(FromAddress):
 class AccountPasswordResetRequested(FromAddress):
     """Emails a password reset link to a user (rule 36).
 
-    The reply is the same whether or not the address has an account.
+    The response is the same whether or not the address has an account.
     """
 
     refusals = codes("too_many_requests")
@@ -341,9 +341,10 @@ class AccountEmailChangeConfirmed(Message):
 
 
 class AccountEmailChangeStarted(FromAdministrator):
-    """Starts an email address change, on behalf of an administrator, for a user who cannot sign in (rule 125).
+    """Lets an administrator change the email address of a user who cannot sign in (rule 125).
 
-    The change takes effect after the user clicks the link sent to the new address and a second administrator approves it.
+    The change takes effect after the user clicks the link sent to the new address and a second administrator approves it with
+    ``account.change_decided``.
     """
 
     refusals = codes("account_closed", "address_in_use", "address_unchanged", "change_exists")
@@ -409,7 +410,10 @@ class AccountDeaNumberRequested(ChangeOfUser):
 
 
 class AccountChangeWithdrawn(FromUser):
-    """Withdraws a user's change request, or cancels an email change that an administrator started (rule 125)."""
+    """Cancels a pending account change at the user's request (rule 125).
+
+    This can be a change that the user requested, or an email address change that an administrator started.
+    """
 
     refusals = codes("nothing_asked")
     sample = '{"account_id": "REG-1", "change_id": "C-1"}'
@@ -420,8 +424,8 @@ class AccountChangeWithdrawn(FromUser):
 class AccountChangeDecided(FromAdministrator):
     """Records an administrator's decision on a new role, DEA number or email address, or on a correction (rule 125).
 
-    Set ``numbers_confirmed`` to confirm that an NPI or DEA number belongs to this user, even though it appears on a closed
-    account under a different name (rule 3).
+    Set ``numbers_confirmed`` to true to confirm that an NPI or DEA number belongs to this user, even though it appears on a
+    closed account under a different name (rule 3).
     """
 
     refusals = codes(
@@ -435,8 +439,8 @@ class AccountChangeDecided(FromAdministrator):
         "number_unknown",
         "numbers_not_confirmed",
         same_administrator=(
-            "This change requires two independent administrators, and one person could control both of these accounts.",
-            "Ask another administrator to approve it, or list both in PMP_ADMINISTRATORS.",
+            "The change must be approved by a second administrator who is independent of the one who started it.",
+            "Ask another administrator to approve it, or list both administrators in the PMP_ADMINISTRATORS setting.",
         ),
     )
     events = publishes(
@@ -465,14 +469,14 @@ RemovableNumber = Literal["institution_dea_number", "institution_dea_suffix", "n
 
 
 class AccountCorrected(FromAdministrator):
-    """Corrects a user's name or identifiers on behalf of an administrator. The user is notified of the reason (rule 125).
+    """Corrects a user's name or identifiers. Administrators only (rule 125).
 
-    Omitted fields are left unchanged. If an identifier changes, the entire correction is pending until a second administrator
-    sends ``account.change_decided``. A new correction replaces any pending one.
+    The user is notified of the reason. Omitted fields are left unchanged. If an identifier changes, the entire correction is
+    pending until a second administrator sends ``account.change_decided``. A new correction replaces any pending one.
 
-    ``removed`` lists the identifiers to remove, and ``removed_dea_numbers`` lists the additional DEA numbers to remove.
-    ``csp_number`` is the state controlled substance registration number. Set ``numbers_confirmed`` to confirm that the
-    identifiers belong to this user, even though they appear on a closed account (rule 3).
+    ``removed`` lists the identifiers to remove, and ``removed_dea_numbers`` lists the additional DEA numbers to remove. Set
+    ``numbers_confirmed`` to true to confirm that the identifiers belong to this user, even though they appear on a closed
+    account (rule 3).
     """
 
     refusals = codes(
@@ -503,7 +507,7 @@ class AccountCorrected(FromAdministrator):
 
 
 class AccountSuspended(FromAdministrator):
-    """Suspends a user account, on behalf of an administrator (rule 20).
+    """Suspends a user account. Administrators only (rule 20).
 
     The suspension ends at the start of the day given in ``until``. If you omit ``until``, the account stays suspended until an
     administrator reinstates it.
@@ -519,7 +523,7 @@ class AccountSuspended(FromAdministrator):
 
 
 class AccountRevoked(FromAdministrator):
-    """Revokes a user's access, on behalf of an administrator (rule 20)."""
+    """Revokes a user's access. Administrators only (rule 20)."""
 
     refusals = codes("not_possible")
     events = publishes("account.revoked")
@@ -530,7 +534,7 @@ class AccountRevoked(FromAdministrator):
 
 
 class AccountDeactivated(FromAdministrator):
-    """Deactivates a user account that is no longer needed, on behalf of an administrator (rule 20)."""
+    """Deactivates a user account that is no longer needed. Administrators only (rule 20)."""
 
     refusals = codes("not_possible")
     events = publishes("account.deactivated")
@@ -541,7 +545,7 @@ class AccountDeactivated(FromAdministrator):
 
 
 class AccountReinstated(FromAdministrator):
-    """Restores a user's access to their account, on behalf of an administrator (rule 20)."""
+    """Restores a user's access to their account. Administrators only (rule 20)."""
 
     refusals = codes("address_in_use", "credential_lapsed", "not_possible", "number_in_use")
     events = publishes("account.reinstated")

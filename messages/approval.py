@@ -96,11 +96,11 @@ class ApprovalDocumentJudged(FromAdministrator):
 
 
 class ApprovalAdministratorDecided(FromAdministrator):
-    """Approves or rejects a registration, or sends the applicant a question, on behalf of an administrator (rule 6).
+    """Approves or rejects a registration, or sends the applicant a question. Administrators only (rule 6).
 
     ``form_version`` is the version of the form that the administrator reviewed. The registration cannot be approved if the form
-    has changed since then. Set ``numbers_confirmed`` to confirm that an NPI or DEA number belongs to this applicant, even
-    though it appears on a closed account under a different name (rule 3). ``agency_confirmed`` is the agency whose roster
+    has changed since then. Set ``numbers_confirmed`` to true to confirm that an NPI or DEA number belongs to this applicant,
+    even though it appears on a closed account under a different name (rule 3). ``agency_confirmed`` is the agency whose roster
     includes the applicant's email address. It replaces the agency on the form (rule 8).
     """
 

@@ -66,7 +66,7 @@ class CardListLoaded(Message):
 
     Split a long list into several messages with the same ``as_of``, and set ``total`` to the number of cards in the entire
     list. ``source`` is a label, such as the file name. Cards that are not on the list are left unchanged. Set ``is_confirmed``
-    if the message would invalidate more than 20% of the currently valid cards that it lists.
+    to true if the message would invalidate more than 20% of the currently valid cards that it lists.
     """
 
     about = ""
@@ -113,7 +113,10 @@ class CardUnlistedEnded(Message):
 
 
 class CardChecked(Message):
-    """Checks whether a medical marijuana card is valid, on behalf of a user with the registry role (rule 101)."""
+    """Checks whether a medical marijuana card is valid, on behalf of a user with the registry role (rule 101).
+
+    In the decrypted response, ``card`` is either ``valid`` or ``not valid``.
+    """
 
     about = "request_id"
     rights = allow(requester="card_checker")

@@ -52,8 +52,8 @@ class FromAdministrator(Message):
 class ConductReported(Message):
     """Files a complaint of misconduct. The complaint can be anonymous (rule 25).
 
-    ``what`` is the type of misconduct. ``account_id`` or ``account_email`` identifies the subject of the complaint. The
-    reply does not reveal whether that account exists.
+    ``account_id`` or ``account_email`` identifies the subject of the complaint. The response does not reveal whether that
+    account exists.
     """
 
     about = "case_id"
@@ -72,7 +72,7 @@ class ConductReported(Message):
 
 
 class ConductReferred(FromAdministrator):
-    """Refers a complaint of misconduct to an outside agency, on behalf of an administrator (rule 64)."""
+    """Refers a complaint of misconduct to an outside agency. Administrators only (rule 64)."""
 
     refusals = codes("case_closed")
     events = publishes("conduct.referred")
@@ -89,7 +89,7 @@ class ConductNoted(FromAdministrator):
 
 
 class ConductOutcomeRecorded(FromAdministrator):
-    """Records the outcome of a complaint of misconduct and closes it, on behalf of an administrator (rule 25)."""
+    """Records the outcome of a complaint of misconduct and closes it. Administrators only (rule 25)."""
 
     refusals = codes("case_closed")
     events = publishes("conduct.outcome_recorded")

@@ -99,7 +99,7 @@ class DispensationFileUploaded(Message):
     """Submits an ASAP file that a pharmacy contact uploaded to a portal. It must be for their own pharmacies (rule 61).
 
     ``contact`` is the email address of the person who uploaded the file, and ``content`` is the file in Base64. Set
-    ``is_from_form`` if the file was generated from a web form. Such a file is timestamped on receipt and is accepted or
+    ``is_from_form`` to true if the file was generated from a web form. Such a file is timestamped on receipt and is accepted or
     rejected as a whole (rule 49).
     """
 
@@ -125,8 +125,7 @@ _Fault = Annotated[str, Field(max_length=FAULT_LENGTH_MAX, pattern=r"^[^\x00-\x1
 class DispensationUploadsDelayed(Message):
     """Alerts the system operator to a problem on an SFTP server or portal, such as delayed uploads.
 
-    ``complete_files`` and ``unfinished_files`` are the numbers of delayed uploads. To clear an alert, set its field to zero or
-    omit it.
+    To clear an alert, resend the message with the file counts set to 0 and without the field that reported the problem.
     """
 
     about = "server"
@@ -147,7 +146,7 @@ class DispensationZeroReported(Message):
     """Submits a zero report for a period in which a pharmacy dispensed no reportable drugs (rule 42).
 
     The period runs from ``from_on`` through ``to_on``, inclusive. A portal sets ``contact`` to the email address of the user,
-    who must be a contact for the pharmacy. If ``is_from_form`` is set, the zero report is rejected when a prescription filled
+    who must be a contact for the pharmacy. If ``is_from_form`` is true, the zero report is rejected when a prescription filled
     during the period is already on file.
     """
 
@@ -263,7 +262,10 @@ class Record(Part):
 
 
 class DispensationRecordSubmitted(Message, Record):
-    """Submits one dispensation record in JSON format."""
+    """Submits one dispensation record in JSON format.
+
+    The fields correspond to those in ASAP 5.0 and use the same codes and validation checks.
+    """
 
     rights = allow()
     refusals = codes("dispenser_unknown", *RECORD_CHECKS)
@@ -299,8 +301,9 @@ class DispensationRecordsSubmitted(Message):
 class DispensationListRequested(Message):
     """Returns a data submitter's own submissions, records that need correction, or unreported days (rules 42, 47).
 
-    To get a single row, set ``only`` to its ID. To get the next page, set ``after`` to the ``next`` value from the previous
-    reply. The result is a ``ListPage`` (see the OpenAPI specification). It does not identify patients, so it is not encrypted.
+    To get a single item, set ``only`` to its ID. To get the next page, set ``after`` to the ``next`` value from the previous
+    response. The result is a ``ListPage`` (see the OpenAPI specification). It does not identify patients, so it is not
+    encrypted.
     """
 
     about = "list"

@@ -129,7 +129,7 @@ class DispenserRegistered(_DispenserData):
     """Adds a dispenser to the pharmacy registry, or replaces its existing entry (rules 42 and 61).
 
     If a dispenser with any of these identifiers exists, all of its data is replaced, but its additional contacts are kept if
-    you omit ``further_contacts``. Set ``is_new`` to have the message rejected instead. ``facility`` determines which reporting
+    you omit ``further_contacts``. Set ``is_new`` to true to return an error instead. ``facility`` determines which reporting
     exemptions apply (rule 43).
 
     ``submitters`` lists the RabbitMQ users that are authorized to submit records for the dispenser. If the list is empty, only
@@ -152,7 +152,7 @@ class DispenserChanged(_DispenserData, AboutDispenser):
     """Updates a dispenser's name, identifiers or contacts.
 
     The dispenser's data submitters are not changed. Its additional contacts are kept if you omit ``further_contacts``. To
-    reopen a closed dispenser or cancel a scheduled closing, set ``reopens``.
+    reopen a closed dispenser or cancel a scheduled closing, set ``reopens`` to true.
     """
 
     events = publishes("dispenser.registered")
@@ -209,11 +209,11 @@ class ErrorsOfFile(Part):
 
 
 class DispenserErrorsClosed(_RegistryChange):
-    """Closes submission errors without a correction. The rejected records will not appear in patient reports (rule 47).
+    """Dismisses submission errors without requiring a correction (rule 47).
 
-    Closing an error also stops the reminders about a failed file or unreported days, but patient reports will still note the
-    unreported days. Set ``nothing_dispensed`` to record a zero report for those days instead, even if the reminders have
-    already stopped.
+    The rejected records will not appear in patient reports. Dismissing an error also stops the reminders about a rejected file
+    or unreported days, but patient reports will still note the unreported days. Set ``nothing_dispensed`` to true to record a
+    zero report for those days instead, even if the reminders have already stopped.
     """
 
     # An empty name means that the audit trail names no single record.
@@ -230,9 +230,9 @@ class DispenserErrorsClosed(_RegistryChange):
 
 
 class DispenserErrorDismissed(Message):
-    """Closes the error on a rejected record when a pharmacy contact confirms that it was never dispensed (rule 47).
+    """Dismisses the error on a rejected record when the pharmacy confirms that the drug was never dispensed (rule 47).
 
-    ``error_id`` comes from the ``open_errors`` list. Records that are already on file are not changed.
+    Records that are already on file are not changed.
     """
 
     about = ""
@@ -281,8 +281,8 @@ class DispenserExemptionEnded(AboutDispenser):
 class DispenserClosed(AboutDispenser):
     """Records the date on which a pharmacy or other dispenser closed or will close.
 
-    The dispenser must report through ``closed_on``. Later submissions are still accepted. Set ``stops_reminders`` to stop the
-    reminders about missing submissions. Only an administrator can correct a closing date that has passed.
+    The dispenser must report through ``closed_on``. Later submissions are still accepted. Set ``stops_reminders`` to true to
+    stop the reminders about missing submissions. Only an administrator can correct a closing date that has passed.
     """
 
     refusals = codes("closed_before", "in_the_future")

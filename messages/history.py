@@ -154,9 +154,9 @@ class Period(Part):
 class HistoryRequested(Message):
     """Searches for a patient and requests their prescription history, on behalf of a user (rules 80–87).
 
-    Prescribers, pharmacists and delegates set ``is_current_patient`` to attest that the patient is in their care. Delegates
-    also identify their supervisor in ``on_behalf_of``. Law enforcement users must provide a case number, and medical examiners
-    must also provide the date of death. Administrators must provide a reason.
+    Prescribers, pharmacists and delegates set ``is_current_patient`` to true to attest that the patient is in their care.
+    Delegates also identify their supervisor in ``on_behalf_of``. Law enforcement users must provide a case number, and medical
+    examiners must also provide the date of death. Administrators must provide a reason.
 
     For a veterinary search, set ``animal`` and describe the owner in ``patient``. Aliases in ``other_names`` are searched with
     the same date of birth, sex and ZIP code. Investigators cannot search by alias. If ``session`` comes from an EHR launch, the
@@ -282,7 +282,10 @@ class IdentityDocument(Part):
 
 
 class HistoryCopyRequested(Message):
-    """Returns a patient's copy of their own report, after an administrator has verified their identity (rule 104)."""
+    """Returns a patient report for a patient who has requested their own records (rule 104).
+
+    An administrator must verify the patient's identity first.
+    """
 
     about = "request_id"
     rights = allow(requester="history_reader", is_query=True)
@@ -329,7 +332,7 @@ class HistoryReportReopened(Message):
 class HistoryRequestsListed(Message):
     """Returns a user's past requests for patient reports, newest first (rule 114).
 
-    Supervisors also see their delegates' requests, and administrators see all requests. Set ``is_waiting`` to list only
+    Supervisors also see their delegates' requests, and administrators see all requests. Set ``is_waiting`` to true to list only
     requests pending an administrator's decision. To get the next page, set ``before`` to the last number on the previous page.
     To get a single request and its available actions, set ``only`` to its ID.
 
@@ -363,7 +366,7 @@ _AUDIT_REFUSALS = (
 class HistoryUserAudited(Message):
     """Returns an audit of the searches by a user and their delegates in a date range. Administrators only (rule 124).
 
-    To get the next page, set ``before`` to the ``next`` value from the previous reply.
+    To get the next page, set ``before`` to the ``next`` value from the previous response.
     """
 
     about = "account_id"
@@ -384,7 +387,7 @@ class HistoryPatientAudited(Message):
     """Returns an audit of who searched for a patient in a date range. Administrators only (rule 124).
 
     If several patients match, the outcome is ``choose``. Send the message again with the correct ``patient_ids``, or with an
-    empty list if none is correct. To get the next page, set ``before`` to the ``next`` value from the previous reply.
+    empty list if none is correct. To get the next page, set ``before`` to the ``next`` value from the previous response.
     """
 
     about = ""

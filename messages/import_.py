@@ -201,10 +201,7 @@ class ImportedRows(Result):
 # The reason is in this message and not in the batches, whose IDs are hashes of their content. So a run with another reason still
 # continues the first run.
 class ImportStarted(Message):
-    """Records the start of a data import in the audit trail, with the operator's name and the reason.
-
-    ``what`` is the type of data being imported, such as ``accounts``, and ``why`` is the reason.
-    """
+    """Records the start of a data import in the audit trail, with the operator's name and the reason."""
 
     about = ""
     rights = allow()
@@ -436,7 +433,10 @@ class ImportedLink(Part):
 
 
 class ImportDelegates(TableBatch):
-    """Imports delegate relationships from a previous system. It does not restore any that were removed here (rule 7)."""
+    """Imports delegate relationships from a previous system (rule 7).
+
+    Relationships that have since been removed in this system are not restored.
+    """
 
     can_warning_lapse = True
     sample = '{"rows": [{"delegate_id": "U-1003", "supervisor_id": "U-1002", "linked_on": "2022-05-06"}]}'

@@ -109,8 +109,8 @@ class ListRequested(Message):
     registration ID), ``administrator`` or ``staff`` (the email address of an administrator or support staff member), or
     ``address`` (an email address verified through a one-time link). Delegates identify their supervisor in ``on_behalf_of``.
 
-    ``state`` and ``search`` filter the lists that support them. To get a single row, set ``only`` to its ID. To get the next
-    page, set ``after`` to the ``next`` value from the previous reply.
+    ``state`` and ``search`` filter the lists that support them. To get a single item, set ``only`` to its ID. To get the next
+    page, set ``after`` to the ``next`` value from the previous response.
     """
 
     about = "list"

@@ -104,7 +104,7 @@ class PatientMerged(FromAdministrator):
 
 
 class PatientSplit(FromAdministrator):
-    """Splits a patient ID off from the record that it was merged into, on behalf of an administrator.
+    """Unmerges one patient ID from a merged patient record. Administrators only.
 
     The ID in ``split_off`` becomes a separate patient again, along with any IDs that belonged to it before the merge.
     """
@@ -117,9 +117,10 @@ class PatientSplit(FromAdministrator):
 
 
 class PatientToldApart(FromAdministrator):
-    """Separates the records of two people with the same name and date of birth, on behalf of an administrator.
+    """Splits a patient record shared by two people with the same name and date of birth. Administrators only.
 
-    The two patients are then distinguished by ZIP code or, if they share a ZIP code, by middle name and ID number.
+    The two patients are then distinguished by ZIP code or, if they share a ZIP code, by middle name and ID number. To reverse
+    the split, send ``patient.rejoined``.
     """
 
     refusals = codes("merged", "told_apart")
@@ -129,7 +130,10 @@ class PatientToldApart(FromAdministrator):
 
 
 class PatientRejoined(FromAdministrator):
-    """Recombines separated patient records that an administrator has determined belong to the same person."""
+    """Re-merges patient records that were split with ``patient.told_apart``. Administrators only.
+
+    Use this message when the records turn out to belong to the same person.
+    """
 
     refusals = codes("merged", "not_told_apart")
     returns = OnePatient
@@ -138,10 +142,10 @@ class PatientRejoined(FromAdministrator):
 
 
 class PatientMergeDeclined(FromAdministrator):
-    """Dismisses a possible patient match or mix-up, on behalf of an administrator (rule 118).
+    """Dismisses a potential patient match or mix-up. Administrators only (rule 118).
 
-    ``proposal`` is the number returned by ``patient.proposals_listed``. The records will be flagged again only if there is new
-    evidence.
+    A match is two records that may belong to the same person. A mix-up is one record that may include two people. The records
+    will be flagged again only if there is new evidence.
     """
 
     about = "proposal"
@@ -151,16 +155,13 @@ class PatientMergeDeclined(FromAdministrator):
 
 
 class PatientMixReopened(FromAdministrator):
-    """Reopens the review of a possible patient mix-up, on behalf of an administrator (rule 118).
-
-    ``proposal`` is the number returned by ``patient.proposals_listed``.
-    """
+    """Reopens a dismissed patient mix-up (one record that may include two people). Administrators only (rule 118)."""
 
     about = "proposal"
     refusals = codes(
         "proposal_unknown",
         not_closed=(
-            "The number does not refer to a possible patient mix-up that has been closed.",
+            "This number does not refer to a dismissed patient mix-up.",
             "Check the number and its status with `patient.proposals_listed`.",
         ),
     )
@@ -170,10 +171,9 @@ class PatientMixReopened(FromAdministrator):
 
 
 class PatientMergeUndone(FromAdministrator):
-    """Undoes a merge of patient records, on behalf of an administrator (rule 119).
+    """Undoes a merge of patient records. Administrators only (rule 119).
 
-    Each patient ID is restored to the patient it belonged to before the merge. ``proposal`` is the number returned by
-    ``patient.merged``.
+    Each patient ID is restored to the patient it belonged to before the merge.
     """
 
     about = "proposal"
@@ -184,7 +184,7 @@ class PatientMergeUndone(FromAdministrator):
 
 
 class PatientMixReported(Message):
-    """Reports a possible patient mix-up, in which a patient report appears to include two different people.
+    """Reports a potential patient mix-up, in which a patient report appears to include two different people.
 
     Administrators are notified in their daily email. ``text`` is saved, but is never included in emails.
     """
@@ -199,9 +199,9 @@ class PatientMixReported(Message):
 
 
 class PatientProposalsListed(Message):
-    """Returns the possible patient matches and mix-ups for an administrator to review (rule 117).
+    """Returns the potential patient matches and mix-ups for an administrator to review (rule 117).
 
-    The encrypted reply includes the details of both patients. To get the next page, set ``before`` to the last number on the
+    The encrypted response includes the details of both patients. To get the next page, set ``before`` to the last number on the
     previous page. Set ``only`` to get a single entry by number, or ``patient`` to get the latest entries for a patient. In both
     cases, ``state`` is ignored.
     """
@@ -218,9 +218,9 @@ class PatientProposalsListed(Message):
 
 
 class PatientAlertPosted(Message):
-    """Records a user's report of suspected misuse or diversion by a patient (a patient alert) (rule 28).
+    """Creates a patient alert to report suspected misuse or diversion (rule 28).
 
-    ``author`` is the user's account ID. ``text`` is saved, but is never included in emails, events or replies.
+    ``text`` is saved, but is never included in emails or events.
     """
 
     about = "alert_id"

@@ -152,10 +152,7 @@ class RegistrationFormChecked(Message):
 
 
 class RegistrationSubmitted(Message):
-    """Submits a new user's registration for access to the PMP (rule 1).
-
-    ``registration_id`` is the portal's own ID for this registration. Later messages refer to it.
-    """
+    """Submits a new user's registration for access to the PMP (rule 1)."""
 
     about = "registration_id"
     acted_by = person(email="applicants")
@@ -219,7 +216,8 @@ class RegistrationDocumentReceived(FromApplicant):
 class RegistrationInformationSupplied(FromApplicant):
     """Submits an applicant's answer to a question, a corrected registration form or a list of supervisors (rules 6 and 7).
 
-    The applicant can correct the form at any time before a decision is made. ``applicant`` replaces the entire form.
+    Provide at least one of ``answer``, ``applicant`` or ``supervisors``. The applicant can correct the form at any time before
+    a decision is made. ``applicant`` replaces the entire form.
     """
 
     refusals = codes(

@@ -53,7 +53,7 @@ class ReviewRecorded(Message):
 class ReviewRequested(Message):
     """Checks whether a user is authorized to view a patient's prescription history, and logs the request (rule 24).
 
-    Law enforcement users must provide the number of an open case.
+    This message does not return the history. To get a patient report, use ``history.requested``.
     """
 
     about = "patient"

@@ -151,7 +151,7 @@ class SessionCodeEntered(Message):
 class SessionLinkRequested(Message):
     """Emails a one-time link for viewing help desk tickets and pharmacy submissions without a password (rule 121).
 
-    The reply is the same whether or not the address is known.
+    The response is the same whether or not the address is known.
     """
 
     about = "address"

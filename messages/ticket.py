@@ -89,7 +89,7 @@ class TicketAnswered(FromStaff):
 
 
 class TicketRecategorised(FromStaff):
-    """Changes the priority (``category``) of a help desk ticket, on behalf of support staff (rule 71)."""
+    """Changes the priority (``category``) of a help desk ticket (rule 71)."""
 
     refusals = codes("same_category", "ticket_closed", "ticket_resolved")
     events = publishes("ticket.recategorised")
@@ -108,7 +108,7 @@ class TicketAssigned(FromStaff):
 
 
 class TicketEscalated(FromStaff):
-    """Escalates a help desk ticket to the vendor or the state's IT bureau, on behalf of an administrator (rule 73)."""
+    """Escalates a help desk ticket to the software vendor or the state IT department (rule 73)."""
 
     refusals = codes("ticket_closed", "ticket_resolved")
     events = publishes("ticket.escalated")
@@ -118,7 +118,7 @@ class TicketEscalated(FromStaff):
 
 
 class TicketResolved(FromStaff):
-    """Marks a help desk ticket as resolved, on behalf of support staff (rules 74 and 75)."""
+    """Marks a help desk ticket as resolved (rules 74 and 75)."""
 
     refusals = codes("ticket_closed", "ticket_resolved")
     events = publishes("ticket.resolved")
@@ -127,7 +127,7 @@ class TicketResolved(FromStaff):
 
 
 class TicketClosed(FromStaff):
-    """Closes a resolved help desk ticket, on behalf of support staff (rule 74)."""
+    """Closes a resolved help desk ticket (rule 74)."""
 
     refusals = codes("ticket_closed", "ticket_not_resolved")
     events = publishes("ticket.closed")
@@ -136,7 +136,7 @@ class TicketClosed(FromStaff):
 
 
 class TicketReopened(FromStaff):
-    """Reopens a help desk ticket when the problem has recurred, on behalf of support staff (rule 75)."""
+    """Reopens a help desk ticket when the problem has recurred (rule 75)."""
 
     refusals = codes("reopening_over", "ticket_open")
     events = publishes("ticket.reopened")

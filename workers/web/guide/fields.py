@@ -6,7 +6,11 @@ from collections.abc import Iterator, Sequence
 from functools import cache
 from typing import Any, NamedTuple
 
+from messages.asap.table import get_segment_fields
+from messages.dispensation import DispensationRecordSubmitted
 from messages.message import Message
+from messages.record_layout import JSON_NAMES, VERSION
+from workers.web.guide.descriptions import find_field_description
 
 Schema = dict[str, Any]
 
@@ -28,7 +32,7 @@ class _TypeWording(NamedTuple):
 
 _TYPES = {
     "string": _TypeWording("string", "minLength", "maxLength", " characters"),
-    "array": _TypeWording("array", "minItems", "maxItems", " entries"),
+    "array": _TypeWording("array", "minItems", "maxItems", " items"),
     "integer": _TypeWording("integer", "minimum", "maximum"),
     "number": _TypeWording("number", "minimum", "maximum"),
     "boolean": _TypeWording("boolean"),
@@ -36,48 +40,81 @@ _TYPES = {
 }
 _ANY_TYPE = _TypeWording("any value")
 
-_FIELD_NOTES = {
-    "actor": "the email address of the staff member performing the action",
-    "administrator": "the administrator's email address",
-    "answer_key": "see Encrypted reply below",
-    "csp_number": "state controlled substance registration number",
-    "ground": "the category of the reason",
-    "programme_manager": "the program manager's email address",
-    "requester": "the user's account ID",
-    "session": "the SHA-256 hash of the session's secret, in hexadecimal",
-    "species": "01 for a human, 02 for an animal",
+_PATTERNS = {
+    "^[A-Za-z0-9][A-Za-z0-9._:-]{0,63}$": "string, up to 64 letters, digits, periods, hyphens, colons or underscores",
+    "^[A-Za-z0-9_-]{43}$": "string, 32 bytes in Base64url without padding",
+    "^[0-9a-f]{32}$": "string, 32 lowercase hexadecimal characters",
+    "^[0-9a-f]{32}([0-9a-f]{8})?$": "string, 32 or 40 lowercase hexadecimal characters",
+    "^[0-9a-f]{64}$": "string, 64 lowercase hexadecimal characters",
+    "^([01][0-9]|2[0-3]):[0-5][0-9]:[0-5][0-9]Z$": "time in UTC, such as 14:30:00Z",
 }
-"""What a field means, for names that have the same meaning in every message and do not explain themselves."""
+
+_ASAP_FIELDS = {
+    JSON_NAMES[field.name].replace(".{}", "[]"): field
+    for fields in get_segment_fields(VERSION).values()
+    for field in fields
+    if field.name in JSON_NAMES
+}
+"""The ASAP field for each path in a JSON dispensation record."""
 
 
 class FieldRow(NamedTuple):
-    """One field: its path, whether it is required, and what it may contain."""
+    """One field: its path, whether it is required, what it may contain, and what it means."""
 
     path: str
     is_required: bool
     content: str
+    description: str = ""
+
+    @property
+    def requirement(self) -> str:
+        """Return the label for the Required column. The row for the items of an array has none."""
+        if self.path.endswith("[]"):
+            return ""
+        if self.is_required:
+            return "Required"
+        return "Conditional" if "Required " in self.description else "Optional"
 
 
 @cache
 def describe_fields(model: type[Message]) -> Sequence[FieldRow]:
     """Return all fields of a JSON message. The fields of an object or of a list's entries follow it."""
     schema = model.model_json_schema()
-    return tuple(_list_fields(schema, schema.get("$defs", {}), path_prefix=""))
+    return tuple(_list_fields(model, schema, schema.get("$defs", {}), path_prefix=""))
 
 
-def _list_fields(schema: Schema, definitions: Schema, path_prefix: str) -> Iterator[FieldRow]:
+def _list_fields(model: type[Message], schema: Schema, definitions: Schema, path_prefix: str) -> Iterator[FieldRow]:
     required = schema.get("required", ())
     for name, field in schema.get("properties", {}).items():
         path = path_prefix + name
         resolved = _resolve(field, definitions)
-        note = f" ({_FIELD_NOTES[name]})" if name in _FIELD_NOTES else ""
-        yield FieldRow(path, name in required, _describe_content(resolved) + note)
+        content, description = _describe_field(model, path, resolved)
+        if default := field.get("default"):
+            description += f" Defaults to `{default}`."
+        yield FieldRow(path, name in required, content, description)
         if "items" in resolved:
             path = f"{path}[]"
             resolved = _resolve(resolved["items"], definitions)
             if resolved.get("type") != "object":
                 yield FieldRow(path, is_required=False, content=_describe_content(resolved))
-        yield from _list_fields(resolved, definitions, f"{path}.")
+        yield from _list_fields(model, resolved, definitions, f"{path}.")
+
+
+def _describe_field(model: type[Message], path: str, field: Schema) -> tuple[str, str]:
+    """Return the format and the description of a field."""
+    if not (model is DispensationRecordSubmitted or path.startswith("records[].")):
+        return _describe_content(field), find_field_description((model.kind, model.family, "common"), path)
+    note = find_field_description(("record",), path)
+    asap_field = _ASAP_FIELDS.get(path.removeprefix("records[]."))
+    if asap_field is None:
+        return _describe_content(field), note
+    # The schema accepts more than the record's validation checks do, so show ASAP's codes and lengths.
+    if asap_field.codes and field.get("type") == "string" and "enum" not in field:
+        field = field | {"enum": sorted(asap_field.codes)}
+    elif "maxLength" in field:
+        field = field | {"maxLength": asap_field.max_length}
+    name = asap_field.plain_name
+    return _describe_content(field), f"{name[0].upper()}{name[1:]} (ASAP {asap_field.name}). {note}".rstrip()
 
 
 def _resolve(field: Schema, definitions: Schema) -> Schema:
@@ -102,6 +139,8 @@ def _describe_content(field: Schema) -> str:
         return f"must be {choices[0]}"
     if choices:
         return f"one of: {', '.join(map(str, choices))}"
+    if field.get("pattern") in _PATTERNS:
+        return _PATTERNS[field["pattern"]]
     wording = _TYPES.get(field.get("type", ""), _ANY_TYPE)
     label = _FORMATS.get(field.get("format", ""), wording.label)
     return _add_limits(label, field.get(wording.min_keyword), field.get(wording.max_keyword), wording.unit)

@@ -28,6 +28,7 @@ from workers.server_common.guard import HEADERS
 from workers.server_common.styles import stylesheet_route
 from workers.server_common.templates import load_templates
 from workers.web import specifications
+from workers.web.guide.descriptions import describe_errors, describe_result
 from workers.web.guide.fields import describe_fields
 
 _TEMPLATES = load_templates("workers.web.guide")
@@ -70,7 +71,8 @@ async def _show_kind(render: _Render, request: Request) -> Response:
         content_type=model.content_type,
         is_file=model.content_type == ASAP,  # The pharmacy industry's file format for dispensation records.
         sample=load_sample(model),
-        refusals=list_refusal_codes(model.kind),  # The problems with which this kind can be rejected.
+        result=describe_result(model),
+        refusals=describe_errors(model),  # The problems with which this kind can be rejected.
         fields=describe_fields(model) if model.content_type == JSON else (),
         address=request.base_url,
     )

@@ -9,9 +9,10 @@ from starlette.applications import Starlette
 
 from messages.envelope import JSON
 from messages.message import kinds
-from messages.problems import problems
+from messages.problems import list_refusal_codes, problems
 from tests.helpers.web import Browser
 from workers.web import specifications
+from workers.web.guide.descriptions import describe_result, load_descriptions
 from workers.web.guide.fields import describe_fields
 from workers.web.guide.pages import guide_routes
 from workers.web.http_api import parse_file_name
@@ -51,9 +52,24 @@ async def test_programs_can_read_the_descriptions(browser: Browser) -> None:
     assert "ticket.opened" in json.loads((await browser.get("/asyncapi.json")).text)["channels"]
 
 
+def test_each_field_and_result_is_described() -> None:
+    models = [model for model in kinds().values() if model.content_type == JSON]
+    rows = [
+        (model.kind, field) for model in models for field in describe_fields(model) if not field.path.endswith("[]")
+    ]
+    assert [(kind, field.path) for kind, field in rows if not field.description.partition(" Defaults to `")[0]] == []
+    assert [model.kind for model in models if model.returns and not describe_result(model)] == []
+
+
+def test_specific_advice_is_only_for_codes_that_its_message_types_return() -> None:
+    for scope, advice in load_descriptions()["errors"].items():
+        in_scope = [kind for kind, model in kinds().items() if scope in (kind, model.family)]
+        assert advice.keys() <= {problem.code for kind in in_scope for problem in list_refusal_codes(kind)}, scope
+
+
 def test_the_content_of_a_field_is_in_words() -> None:
     found = {field.path: field.content for field in describe_fields(kinds()["registration.submitted"])}
-    assert found["supervisors"] == "array, up to 20 entries"
+    assert found["supervisors"] == "array, up to 20 items"
     assert found["supervisors[]"] == "string, 3 to 254 characters"
     assert found["applicant.date_of_birth"] == "date, such as 1980-01-31"
     assert found["password"] == "string (secret; see Secret fields below)"
@@ -66,8 +82,12 @@ def test_the_content_of_a_field_is_in_words() -> None:
         ("/kinds/account.reinstated", "pending registration with this ID, the message is rejected"),
         ("/kinds/account.factor_added", "<h2>Secret fields</h2>"),
         ("/kinds/account.factor_added", "generates the <code>seed</code>"),
-        ("/kinds/history.requested", "<h2>Encrypted reply</h2>"),
+        ("/kinds/history.requested", "<h2>Encrypted response</h2>"),
         ("/kinds/import.licenses", "exactly 10 characters"),
+        ("/kinds/dispensation.record_submitted", "(ASAP DSP16). <code>01</code> private pay"),
+        ("/kinds/dispensation.records_submitted", "(ASAP CDI03)"),
+        ("/kinds/patient.merge_undone", "No merge was found with this ID."),
+        ("/kinds/review.requested", "<code>patient.facts</code></td><td>Conditional</td>"),
         ("/problems/R04", "<td>The zero report includes future dates.</td>"),
     ],
 )
