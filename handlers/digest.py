@@ -137,9 +137,9 @@ class Section:
 
     def format_email_row(self, entry: DigestEntry) -> str:
         """Return a row as the email shows it."""
-        code, comma, rest = entry.text.partition(",")
+        code, parenthesis, rest = entry.text.partition(" (")  # The text is like "own record (2 searches)".
         description = (self.code_descriptions or {}).get(code, code)
-        return replace(entry, text=f"{description}{comma}{rest}").sentence()
+        return replace(entry, text=f"{description}{parenthesis}{rest}").sentence()
 
 
 _registered: list[Section] = []

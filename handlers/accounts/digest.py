@@ -25,6 +25,7 @@ from handlers.digest import (
     first_rows,
     follow_up_section,
 )
+from messages.values.sentences import join_with_and
 from store.accounts import credentials, suspensions
 
 _make_entry = partial(DigestEntry, separator=":")  # A row then reads "reference: text".
@@ -33,6 +34,8 @@ _ELIGIBILITY_TEXTS = {
     "employment_retired": "retired",
     "role_given_up": "no longer works in this role",
 }
+_FIELD_LABELS = {"facility": "workplace", "job": "job title", "phone": "phone number"}
+"""What the profile form calls the fields whose stored name differs."""
 
 
 @digest_section(
@@ -46,7 +49,7 @@ async def eligibility_reports(context: DigestContext) -> SectionRows:
     return await collect_rows(
         suspensions.open_eligibility_reports(context.tx),
         lambda report: _make_entry(
-            f"{_ELIGIBILITY_TEXTS.get(report.why, report.why.replace('_', ' '))}, reported {context.ago(report.reported_at)}",
+            f"{_ELIGIBILITY_TEXTS.get(report.why, report.why.replace('_', ' '))} (reported {context.ago(report.reported_at)})",
             reference=report.account_id,
         ),
     )
@@ -66,7 +69,8 @@ async def expired_credentials(context: DigestContext) -> SectionRows:
     return await collect_rows(
         pages,
         lambda suspension: _make_entry(
-            CREDENTIAL_NAMES[suspension.cause.removeprefix("credential:")], reference=suspension.account_id
+            f"{CREDENTIAL_NAMES[suspension.cause.removeprefix('credential:')]} is no longer active",
+            reference=suspension.account_id,
         ),
     )
 
@@ -74,8 +78,8 @@ async def expired_credentials(context: DigestContext) -> SectionRows:
 @follow_up_section(
     42,
     "Prescribers without an account",
-    "These prescribers have a state controlled substance registration (CSP) but no PMP account. Please remind them to "
-    "register. If any of them have retired, notify the licensing office.",
+    "These prescribers have a state controlled substance practitioner (CSP) registration but no PMP account. "
+    "Please remind them to register. If any of them have retired, notify the licensing office.",
     about="CSP number",
 )
 async def unregistered_holders(context: DigestContext) -> list[DigestEntry]:
@@ -112,7 +116,7 @@ def _describe_changed_fields(fields: list[str]) -> str:
     """Summarize the changed profile fields in an account's history.
 
     The history has only the name of most fields, but it also has the new status of the employment or role. For example,
-    ``["job", "phone", "employment: is on leave"]`` becomes ``updated job, phone; is on leave``.
+    ``["job", "phone", "employment: is on leave"]`` becomes ``updated their job title and phone number; is on leave``.
     """
     field_names = []
     statuses = []
@@ -121,6 +125,6 @@ def _describe_changed_fields(fields: list[str]) -> str:
         if separator:
             statuses.append(status)
         else:
-            field_names.append(name)
-    phrases = [f"updated {', '.join(field_names)}"] if field_names else []
+            field_names.append(_FIELD_LABELS.get(name, name))
+    phrases = [f"updated their {join_with_and(field_names)}"] if field_names else []
     return "; ".join(phrases + statuses).replace("_", " ")

@@ -112,8 +112,8 @@ async def _uncorrected_entries(
 @digest_section(
     24,
     "File status reports with no recipient",
-    "We could not send these data submitters their file status reports because they have no contact email address on "
-    "file. Please add one for each submitter that is authorized to report.",
+    "We could not send these data submitters their file status reports because we have no email address for "
+    "them. Please add a contact email address for each submitter that is authorized to report.",
     page="admin_sender",
 )
 async def reports_to_nobody(context: DigestContext) -> SectionRows:
@@ -155,7 +155,9 @@ def _describe_unregistered(context: DigestContext, pharmacy: RegisterRejections,
     if context.includes_today:
         name = name or f"Pharmacy ID {pharmacy.dispenser}"
         return DigestEntry(
-            f"{state}; {records}, submitted by {pharmacy.sender}", reference=pharmacy.dispenser, name=name
+            f"{records} (submitted by {pharmacy.sender}); the pharmacy is {state}",
+            reference=pharmacy.dispenser,
+            name=name,
         )
     return DigestEntry(f"{pharmacy.dispenser} ({state}), submitted by {{by}}: {records}", by=pharmacy.sender)
 
@@ -196,7 +198,7 @@ async def _describe_unreported(context: DigestContext, error: UncorrectedSubmiss
 
 
 def _describe_unreachable_sender(context: DigestContext, sender: str, files: int) -> DigestEntry:
-    text = format_count(files, "file")
+    text = f"{format_count(files, 'file status report')} not sent"
     return (
         DigestEntry(text, reference=sender, name=sender) if context.includes_today else DigestEntry(f"{sender}: {text}")
     )

@@ -27,7 +27,7 @@ async def tickets_past_target(context: DigestContext) -> SectionRows:
     return await collect_rows(
         pages,
         lambda target: DigestEntry(
-            f"{target.category} priority: {target.what} was due on {format_long_date(context.policy.local_date(target.due_at))}",
+            f"{target.what} was due on {format_long_date(context.policy.local_date(target.due_at))} ({target.category} priority)",
             reference=target.number,
         ),
     )
@@ -57,7 +57,7 @@ async def conduct_open(context: DigestContext) -> SectionRows:
     """Return the misconduct cases without an outcome, oldest first (rule 25)."""
     cases = [case async for page in conduct.open_cases(context.tx) for case in page]
     return await _build_case_rows(
-        context, [(case.reference, f"{case.state}, filed {context.ago(case.reported_at)}") for case in cases]
+        context, [(case.reference, f"filed {context.ago(case.reported_at)} (status: {case.state})") for case in cases]
     )
 
 
@@ -73,7 +73,8 @@ async def conduct_closed(context: DigestContext) -> SectionRows:
 
     They need a second look, because an administrator who is named only in the text of a complaint can close it.
     """
-    return await _build_case_rows(context, await conduct.closed_between(context.tx, *context.since_last))
+    cases = await conduct.closed_between(context.tx, *context.since_last)
+    return await _build_case_rows(context, [(reference, f"closed as {outcome}") for reference, outcome in cases])
 
 
 async def _build_case_rows(context: DigestContext, cases: list[tuple[str, str]]) -> SectionRows:

@@ -25,7 +25,6 @@ from handlers.digest import (
     digest_section,
     first_rows,
     follow_up_section,
-    format_times,
 )
 from handlers.history.treating import TreatmentChecker, find_users_with_many_untreated_looks, has_many_looks
 from handlers.patients.names import name_words
@@ -147,9 +146,22 @@ async def unusual_use(context: DigestContext) -> list[DigestEntry]:
                 findings[user_id, "no treatment"] = count, ""
     # ``task`` identifies the follow-up, and a later ``newest`` time reopens one that was finished.
     return [
-        DigestEntry(f"{pattern}, {format_times(count)}", reference=user_id, task=f"{user_id} {pattern}", newest=newest)
+        DigestEntry(
+            _describe_pattern(pattern, count),
+            reference=user_id,
+            separator=":",
+            task=f"{user_id} {pattern}",
+            newest=newest,
+        )
         for (user_id, pattern), (count, newest) in sorted(findings.items())
     ]
+
+
+def _describe_pattern(pattern: str, count: int) -> str:
+    """Return a row's text. It begins with the pattern's name, which the email and the portal replace with a description."""
+    if pattern == "guessing":  # This pattern is counted by the hour.
+        return f"{pattern} ({format_count(count, 'occurrence')})"
+    return f"{pattern} ({format_count(count, 'search', 'searches')})"
 
 
 async def _scan_requests(context: DigestContext, treating: TreatmentChecker) -> _Usage:

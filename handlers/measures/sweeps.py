@@ -95,7 +95,7 @@ async def prescriber_figures(context: Context) -> AsyncIterator[None]:
         for recipient in page
         if recipient.account_id in by_account
     ]
-    period = f"{quarter.first_on:%B} to {quarter.last_on:%B %Y}"
+    period = f"{quarter.first_on:%B} through {quarter.last_on:%B %Y}"
     for recipient, template_context in compare_with_peers(prescribers):
         context.notify(
             "review.quarter_figures",

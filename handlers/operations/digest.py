@@ -67,7 +67,9 @@ async def addresses_marked(context: DigestContext) -> list[DigestEntry]:
     for account_id, bounced_at in await bounces.list_suppressed_with_accounts(context.tx):
         if account_id:
             entries.append(
-                DigestEntry("email could not be delivered", reference=account_id, task=account_id, newest=bounced_at)
+                DigestEntry(
+                    "emails to this user are bouncing", reference=account_id, task=account_id, newest=bounced_at
+                )
             )
         else:
             other_bounce_times.append(bounced_at)
@@ -106,10 +108,10 @@ async def failing(context: DigestContext) -> list[DigestEntry]:
 
 def _describe_failure(failure: Failure, context: DigestContext) -> DigestEntry:
     since = format_date(context.policy.local_date(failure.since_at))
-    text = (
-        f"{describe_component(failure.part)}: {failure.error.removesuffix('.')}, "
-        f"{format_times(failure.failures)} since {since}"
-    )
+    component = describe_component(failure.part)
+    job = component.removeprefix("scheduled job ")
+    subject = f"The component “{component}”" if job == component else f"The scheduled job “{job}”"
+    text = f"{subject} has failed {format_times(failure.failures)} since {since} (error: {failure.error.removesuffix('.')})"
     return DigestEntry(text, task=failure.part, newest=format_db_timestamp(failure.since_at))
 
 

@@ -25,10 +25,10 @@ from store.registration.registrations import WaitingRegistration
 _WAITING_SUFFIXES = {"administrator": "", "authorisation": ", awaiting the program manager's authorization"}
 """The end of a row, by the registration's state: it waits for an administrator's decision, or for the program manager's."""
 _CHANGE_LABELS = {
-    "role": "new role",
+    "role": "role change",
     "dea_number": "additional DEA number",
-    "address": "new email address",
-    "numbers": "correction to license or ID numbers",
+    "address": "email address change",
+    "numbers": "license or ID number correction",
 }
 
 
@@ -79,7 +79,7 @@ async def waiting_changes(context: DigestContext) -> SectionRows:
             account = await accounts.get(context.tx, request.account_id)
             # A request is left out while its user still has to do something, such as send a document.
             if account is not None and not await list_requirements_for_user(context, account, request):
-                text = f"{_CHANGE_LABELS[request.what]}, requested {context.ago(request.asked_at)}"
+                text = f"{_CHANGE_LABELS[request.what]} requested {context.ago(request.asked_at)}"
                 rows.append(DigestEntry(text, reference=request.account_id, separator=":"))
     return first_rows(rows[::-1])  # the query returns the newest first
 
@@ -95,8 +95,9 @@ async def delisted_accounts(context: DigestContext) -> SectionRows:
     return await collect_rows(
         agencies.delisted_accounts(context.tx),
         lambda account: DigestEntry(
-            f"{account.agency}, not on the roster dated {format_date(account.dropped_on)}",
+            f"not on the roster dated {format_date(account.dropped_on)} ({account.agency})",
             reference=account.account_id,
+            separator=":",
         ),
     )
 
@@ -116,7 +117,7 @@ async def shared_numbers(context: DigestContext) -> SectionRows:
         for index, account in enumerate(claimants):
             # Each row names the next account in the group, and the last row names the first.
             other = claimants[(index + 1) % len(claimants)]
-            text = f"{account.state}, number also used by {{by}}"  # the digest fills in ``{by}``
+            text = f"shares a number with {{by}} (status: {account.state})"  # the digest fills in ``{by}``
             entries.append(
                 DigestEntry(text, reference=account.registration_id, by=other.registration_id, separator=":")
             )

@@ -12,7 +12,7 @@ from __future__ import annotations
 
 from datetime import date, timedelta
 
-from handlers.digest import DigestContext, DigestEntry, follow_up_section, format_times
+from handlers.digest import DigestContext, DigestEntry, follow_up_section
 from handlers.program.dates import format_count
 from handlers.rights.refused_queries import HARMLESS_REFUSAL_CODES
 from messages.values.date_display import format_date
@@ -24,7 +24,7 @@ _MISSED_DAYS = 30
 
 
 @follow_up_section(
-    50, "New patient alerts", "Review each alert, and withdraw any that are inappropriate.", about="Alert"
+    50, "New patient alerts", "Review each alert and withdraw any that are inappropriate.", about="Alert"
 )
 async def alerts_posted(context: DigestContext) -> list[DigestEntry]:
     """Return the alerts since the last digest that were not withdrawn, without their text (rules 27, 28)."""
@@ -50,8 +50,9 @@ async def queries_refused(context: DigestContext) -> list[DigestEntry]:
     return [
         DigestEntry(
             # ``queries`` is the number of this user's searches that were refused with this error code.
-            f"{refused.code.replace('_', ' ')}, {format_times(refused.queries)}",
+            f"{refused.code.replace('_', ' ')} ({format_count(refused.queries, 'attempt')})",
             reference=refused.requester_id,
+            separator=":",
             task=f"{refused.requester_id} {refused.code}",
             newest=refused.last_at,
         )
@@ -76,7 +77,7 @@ async def reviews_missed(context: DigestContext) -> list[DigestEntry]:
     missed = await treatments.missed_by_prescriber(context.tx, from_on=from_on, to_on=context.today)
     return [
         DigestEntry(
-            f"{format_count(prescription_count, 'prescription')}, most recently on {format_date(date.fromisoformat(last_on))}",
+            f"{format_count(prescription_count, 'prescription')} (most recent: {format_date(date.fromisoformat(last_on))})",
             reference=prescriber,
             task=prescriber,
             newest=last_on,

@@ -52,7 +52,7 @@ async def test_the_folder_can_be_read(tmp_path: Path, renderer: Renderer) -> Non
     first, last = read_folder(tmp_path)
     assert (first.to, last.to) == ("jörg1@example.org", "jörg2@example.org")
     assert last.notice == "account.locked"
-    assert last.subject == "Your account is locked for 10 minutes"
+    assert last.subject == "Your account has been locked for 10 minutes"
     assert "Hello Robin Alvarez," in last.text
 
 

@@ -171,7 +171,7 @@ def test_steps_of_a_ticket_become_one_mail_about_the_last(renderer: Renderer) ->
     text = " ".join(part(parsed(mail), "plain").split())
     assert mail.subject == "Ticket T2026-000042 has been resolved"
     assert text.startswith(
-        "Your ticket has been resolved. If you are still having the problem, please reply on the ticket page by Friday,"
+        "Your ticket has been resolved. If you are still experiencing the issue, please reply on the ticket page by Friday,"
     )
     assert "https://portal.example.org/tickets/T2026-000042 Earlier updates: - The help desk has replied" in text
     assert renderer.render_all(steps[:1]) == renderer.render(steps[0])
@@ -186,7 +186,7 @@ def test_missing_reports_of_several_pharmacies_are_one_table(renderer: Renderer)
     ]
     mail = renderer.render_all(overdue)
     assert mail.subject == "Submissions overdue for 3 pharmacies"
-    assert "Third Pharmacy: submission overdue, starting with Thursday, January 1, 2026." in " ".join(
+    assert "Third Pharmacy: submission overdue (first unreported date: January 1, 2026)" in " ".join(
         part(parsed(mail), "plain").split()
     )
 

@@ -76,8 +76,8 @@ async def test_rule_47_zero_reports_of_many_pharmacies_are_confirmed_in_one_mail
     """The attached file has all of them."""
     (preview,) = await emails_about(bench, zeros(200))
     assert preview.subject == "Zero report accepted – example.dat"
-    assert " ".join(preview.text.split()).count("Friday, June 12, 2026 to Sunday, June 14, 2026") == 25
-    assert preview.html.count("Friday, June 12, 2026 to Sunday, June 14, 2026") == 25
+    assert " ".join(preview.text.split()).count("Friday, June 12, 2026 through Sunday, June 14, 2026") == 25
+    assert preview.html.count("Friday, June 12, 2026 through Sunday, June 14, 2026") == 25
     assert "Only 25 pharmacies are shown. The attached file pharmacies.csv lists all 200." in " ".join(
         preview.text.split()
     )

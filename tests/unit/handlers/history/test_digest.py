@@ -49,10 +49,14 @@ async def test_rule_115_unusual_use_is_listed_by_user_and_pattern(bench: Bench) 
         await office.ask(user, "Robin", "Example", "1980-01-31")
     for _ in range(20):
         await office.ask("DR2", "Nobody", "Known", "1980-01-31")
-    assert await rows(office) == ("DR0, own record, once", "DR1, same last name, once", "DR2, guessing, once")
+    assert await rows(office) == (
+        "DR0: own record (1 search)",
+        "DR1: same last name (1 search)",
+        "DR2: guessing (1 occurrence)",
+    )
     await open_account(bench.store, "DR5", PRESCRIBER)
     await office.ask("DR5", "Robin", "Example", "1980-01-31")
-    assert "DR5, many users for one person, once" in await rows(office), "five of them never treated Robin"
+    assert "DR5: many users for one person (1 search)" in await rows(office), "five of them never treated Robin"
 
 
 async def test_rule_115_no_role_of_administrators_is_listed(bench: Bench, tmp_path: Path) -> None:
@@ -66,9 +70,9 @@ async def test_rule_115_no_role_of_administrators_is_listed(bench: Bench, tmp_pa
         await office.ask(user, "Kim", f"Sample {user}", "1980-01-31")
     await bench.change("UPDATE accounts SET role = 'Admin' WHERE account_id = 'AL'")
     await bench.change("UPDATE accounts SET role = 'Program Auditor' WHERE account_id = 'AUD'")
-    assert await rows(office) == ("DR0, same last name, once",)
+    assert await rows(office) == ("DR0: same last name (1 search)",)
     office.programme = standard
-    assert await rows(office) == ("AUD, same last name, once", "DR0, same last name, once")
+    assert await rows(office) == ("AUD: same last name (1 search)", "DR0: same last name (1 search)")
 
 
 async def test_rule_115_a_user_who_treats_few_of_the_patients_is_listed(bench: Bench) -> None:
@@ -94,7 +98,7 @@ async def test_rule_115_a_user_who_treats_few_of_the_patients_is_listed(bench: B
             for _ in range(20):
                 await office.ask(user, "Robin", "Example", "1980-01-31")
         office.now += timedelta(minutes=11)
-    assert await rows(office) == ("DR1, no treatment, 20 times",)
+    assert await rows(office) == ("DR1: no treatment (20 searches)",)
 
 
 async def test_rule_96_a_request_of_an_investigator_waits_in_the_list(bench: Bench) -> None:

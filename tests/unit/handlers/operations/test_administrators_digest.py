@@ -142,7 +142,7 @@ async def test_rule_22_a_reported_change_is_listed_with_a_link_and_without_its_v
     await open_account(bench.store, "REG-1")
     await bench.send(AccountProfileChanged(account_id="REG-1", last_name="Okafor"))
     await bench.sweep(bench.now.date() + timedelta(days=1), "administrators_digest")
-    assert bench.digest["Profile changes made by users (1)"] == ["REG-1: updated last name"]
+    assert bench.digest["Profile changes made by users (1)"] == ["REG-1: updated their last name"]
     html = build_preview(bench.written[-1]).html
     assert '/admin/accounts/REG-1"' in html
     assert "Okafor" not in html

@@ -157,7 +157,7 @@ async def test_rule_51_a_review_by_a_resident_counts(clinic: Bench) -> None:
         await clinic.send(ReviewRecorded(reviewer="RES-1", patient=patient, reviewed_at=made_at))
     await project(clinic)
     assert await listed(clinic, FIRST + 60 * DAY) == {
-        "Prescribers": [f"{hospital}-013, 1 prescription, most recently on April 11, 2026"]
+        "Prescribers": [f"{hospital}-013, 1 prescription (most recent: April 11, 2026)"]
     }
 
 
@@ -287,7 +287,7 @@ async def test_rule_28_administrators_find_yesterdays_alerts_and_refused_queries
     assert [await listed(clinic, day) for day in (today, today + 2 * DAY)] == [{}, {}]
     assert await listed(clinic, today + DAY) == {
         "New": ["ALERT-1, posted by DR-1"],
-        "Denied": ["NOBODY, account not active, once", "OFF-1, training missing, 2 times"],
+        "Denied": ["NOBODY: account not active (1 attempt)", "OFF-1: training missing (2 attempts)"],
     }
 
 
@@ -313,8 +313,8 @@ async def test_rule_51_missed_reviews_are_listed_by_prescriber(clinic: Bench) ->
     await project(clinic)
     assert await listed(clinic, FIRST + 30 * DAY) == {
         "Prescribers": [
-            "AB1234563, 1 prescription, most recently on March 1, 2026",
-            f"{DEA}, 2 prescriptions, most recently on March 1, 2026",
+            "AB1234563, 1 prescription (most recent: March 1, 2026)",
+            f"{DEA}, 2 prescriptions (most recent: March 1, 2026)",
         ]
     }
     assert await listed(clinic, FIRST + 71 * DAY) == {}
