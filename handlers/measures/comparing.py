@@ -79,7 +79,7 @@ _EMAIL_ROWS: Final = (
     _define_count_row("Patients who received an opioid", lambda stats: stats.opioid_patients),
     _define_count_row("Opioid fills", lambda stats: stats.opioid_fills),
     _EmailRow("Average MME/day", get_value=_compute_daily_mme, format_own=_format_dose),
-    _define_count_row("Fills that could not be assessed", lambda stats: stats.not_assessed_fills),
+    _define_count_row("Fills with missing data", lambda stats: stats.not_assessed_fills),
 )
 
 

@@ -78,7 +78,7 @@ async def test_a_reported_change_leads_from_todays_list_to_the_decision(portal):
     assert (bool(own.error_at("Phone number")), own.value("Last name")) == (True, "Okafor")
     await own.press("Save changes", {"Phone number": "860-555-0142"})
     assert "860-555-0142" in own.text
-    assert "Robin Okafor: updated last name, phone" in (await staff.open("/admin/today")).text
+    assert "Robin Okafor: updated their last name and phone number" in (await staff.open("/admin/today")).text
     await own.follow("Report a change in employment")
     await own.press("Submit change", {"Current employment status": "I have retired"})
     await staff.open("/admin/today")

@@ -187,7 +187,7 @@ async def test_a_change_of_contacts_is_shown_and_never_adds_the_administrator(po
     assert "your own email address" in browser.error_at("Additional contacts")
     await browser.press("Save changes", {"Email address": "new@example.org", "Additional contacts": ""})
     assert f"By {admin.email} Added: new@example.org Removed: {own.email}" in browser.text
-    assert "was removed" in (await portal.mail(own.email, "submission.contacts_changed")).text
+    assert "have been removed" in (await portal.mail(own.email, "submission.contacts_changed")).text
 
 
 async def test_a_form_that_was_opened_earlier_does_not_bring_back_a_removed_contact(portal, admin):

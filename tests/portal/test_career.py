@@ -192,7 +192,7 @@ async def test_the_account_page_ends_the_rows_about_agencies_and_shared_numbers(
     assert all(words in staff.text for words in (f"(was {npi})", "No other administrator is eligible to approve"))
     assert "I have personally verified" not in staff.text
     second = await portal.browser(await portal.person(ADMIN))
-    assert "correction to license or ID numbers" in (await second.open("/admin/today")).text
+    assert "license or ID number correction" in (await second.open("/admin/today")).text
     assert "A typo." in (await second.open(f"/admin/changes/{copier.id}")).text
     await second.press("Approve", {"I have personally verified": True})
     assert f"(was {npi})" in (await staff.open(f"/admin/accounts/{copier.id}")).text

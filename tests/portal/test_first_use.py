@@ -64,12 +64,12 @@ async def test_no_row_of_today_or_the_daily_e_mail_is_a_bare_id(portal):
     staff = await page_of(portal, admin, "/admin/today")
     for row in (
         f"No <b>access ({number})",
-        f"{doctor.name}: updated job; is on leave",
+        f"{doctor.name}: updated their job title; is on leave",
         f"Alert: posted by {doctor.name}",
     ):
         assert row in staff.text
     assert re.search(
-        rf"Prescribers cannot see this list. {doctor.name}: \d+ prescriptions?, most recently on \w+ \d+, ", staff.text
+        rf"Prescribers cannot see this list. {doctor.name}: \d+ prescriptions? \(most recent: \w+ \d+, ", staff.text
     )
     assert not re.search("[0-9a-f]{32}", staff.text)
     await staff.open(re.search(r'href="(/alerts/posted/\w+)"', staff.response.text)[1])

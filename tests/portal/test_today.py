@@ -45,7 +45,7 @@ async def needs_you(browser):
 async def test_a_task_that_is_done_stays_away_until_something_new_happens(portal):
     doctor, admin = await portal.person(), await portal.browser(await portal.person(ADMIN))
     await refuse(portal, doctor)
-    assert f"{doctor.name}: searched without an open case, once" in await needs_you(admin)
+    assert f"{doctor.name}: searched without an open case (1 attempt)" in await needs_you(admin)
     assert f"/admin/searches/by/{doctor.id}" in admin.response.text
     await admin.follow("Mark as done")
     assert (await admin.press("Mark as done")).error_at("Which tasks have you completed?")
@@ -54,14 +54,14 @@ async def test_a_task_that_is_done_stays_away_until_something_new_happens(portal
 
     portal.clock.later(minutes=1)
     await refuse(portal, doctor)
-    assert "searched without an open case, 2 times" in await needs_you(admin)
+    assert "searched without an open case (2 attempts)" in await needs_you(admin)
 
 
 async def test_unusual_use_is_said_in_plain_words(portal):
     doctor, admin = await portal.person(), await portal.browser(await portal.person(ADMIN))
     patient = {"first_name": "Kim", "last_name": doctor.form["last_name"], "date_of_birth": BORN_ON}
     await portal.does(HistoryRequested, request_id="R-1", requester=doctor.id, is_current_patient=True, patient=patient)
-    assert f"{doctor.name}: searched for someone who shares their last name, once" in await needs_you(admin)
+    assert f"{doctor.name}: searched for someone who shares their last name (1 search)" in await needs_you(admin)
 
 
 async def test_what_happens_while_the_page_is_open_is_not_marked(portal):
@@ -112,7 +112,7 @@ async def test_a_cause_that_lasts_is_back_after_30_days(portal):
     admin = await (await portal.browser(person)).open("/admin/today")
     assert "Some background processes are failing" in admin.text
     await (await admin.follow("Mark as done")).press(
-        "Mark as done", {"Which tasks have you completed?": "scheduled job retention"}
+        "Mark as done", {"Which tasks have you completed?": "The scheduled job “retention”"}
     )
     portal.clock.later(days=29)
     assert "retention" not in await needs_you(await portal.browser(person))

@@ -218,7 +218,7 @@ async def says_that_there_was_nothing(system: RunningSystem, listener: Listener)
     assert (event["transaction"], event["verdict"]) == ("ZERO-1", "zero_report")
     assert await own_list(system, "missing_days", "missing_from") == []
     confirmed = await system.reads_one(REPORTS, "Zero report accepted")
-    assert "Tuesday, March 10, 2026 to Monday, March 16, 2026" in confirmed.text
+    assert "Tuesday, March 10, 2026 through Monday, March 16, 2026" in confirmed.text
     await system.day_comes(date(2026, 3, 18))
     assert await system.reads(OWNER) == []
     await system.day_comes(date(2026, 3, 19))

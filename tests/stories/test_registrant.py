@@ -151,7 +151,7 @@ async def lets_the_password_expire(system: RunningSystem) -> None:
 async def tries_too_often(system: RunningSystem) -> None:
     """The address is locked after four wrong passwords. Then the right one does not work, either (rule 37)."""
     assert [await logs_in(system, "Wintertime-2026!") for _ in range(4)] == ["wrong", "wrong", "wrong", "locked"]
-    await system.reads_one(DANA.email, "Your account is locked for 10 minutes")
+    await system.reads_one(DANA.email, "Your account has been locked for 10 minutes")
     assert await logs_in(system, DANA.password) == "locked"
 
 
@@ -212,7 +212,7 @@ async def loses_and_renews_the_csp(system: RunningSystem) -> None:
     assert await logs_in(system, RENEWED) == "not_active"
     await system.days_pass_until(lapses_on + timedelta(days=1))
     digest = await system.reads(ADMINISTRATOR)
-    assert "Dana: state controlled substance registration" in digest[-1].text
+    assert "Dana: state controlled substance registration is no longer active" in digest[-1].text
     renewed = await system.portal.does(CredentialChanged, **csp, expires_on=lapses_on + timedelta(days=730))
     assert renewed["accounts_changed"] == 1
     await system.reads_one(DANA.email, "Your account has been reinstated")

@@ -95,8 +95,8 @@ async def asks_without_and_with_a_case(system: RunningSystem) -> None:
     assert await queries(system, case_number=CASE) == "no_active_case"
     await system.reads_one(ADMINISTRATOR, "New complaint to review")
     digest = await morning_digest(system)
-    assert "Jo, searched without an open case, 3 times" in digest.text
-    assert "Jo, searched before completing training, once" in digest.text
+    assert "Jo: searched without an open case (3 attempts)" in digest.text
+    assert "Jo: searched before completing training (1 attempt)" in digest.text
     used = system.site.counted.number("SELECT count(*) FROM patient_queries WHERE case_number = ?", CASE)
     assert used == 1
 
@@ -112,7 +112,7 @@ async def is_dropped_from_the_list(system: RunningSystem) -> None:
     assert "not on the roster" not in (await morning_digest(system)).text
     await the_agency_lists(system, MAX)
     for _ in range(2):
-        assert f"Jo, {JO.agency}, not on the roster dated March 5, 2026" in (await morning_digest(system)).text
+        assert f"Jo: not on the roster dated March 5, 2026 ({JO.agency})" in (await morning_digest(system)).text
     await system.portal.does(AccountDeactivated, account_id=JO.name, administrator=ADMINISTRATOR, ground="not_eligible")
     await system.reads_one(JO.email, "Your account has been deactivated")
     assert await queries(system, case_number=CASE) == "account_not_active"

@@ -48,7 +48,7 @@ async def is_approved_by_one_of_two(system: RunningSystem) -> None:
     await registers(system, LEE, supervisors=(SAM.email, KIM.email))
     for supervisor in (SAM, KIM):
         asked = await system.reads_one(supervisor.email, "Delegate request from Lee Helper")
-        assert "Lee Helper has requested access to search the" in asked.text
+        assert "Lee Helper has requested permission to search the" in asked.text
     wanted = await system.reads_one(LEE.email, "Submit your registration documents before")
     assert "We have also asked Sam Surgeon and Kim Keeper to approve you as a delegate." in wanted.text
     for document in DOCUMENTS:
@@ -107,7 +107,7 @@ async def may_not_act_while_the_supervisor_is_suspended(system: RunningSystem) -
     assert await system.portal.is_refused(ReviewRequested, **query) == "not_linked"
     await system.day_comes(system.today + timedelta(days=1))
     (digest,) = await system.reads(ADMINISTRATOR)
-    assert "Lee, searched on behalf of someone who is not their supervisor, once" in digest.text
+    assert "Lee: searched on behalf of someone who is not their supervisor (1 attempt)" in digest.text
     await system.portal.does(AccountReinstated, account_id=SAM.name, administrator=ADMINISTRATOR)
     await system.reads_one(SAM.email, "Your account has been reinstated")
     assert (await system.portal.does(ReviewRequested, **query))["patient_id"]

@@ -112,7 +112,7 @@ async def test_the_range_of_expiring_passwords_includes_both_ends(bench, first_d
 async def test_rules_22_26_profile_address_and_terms(bench: Bench) -> None:
     await bench.open_account()
     await _done(bench, AccountProfileChanged(account_id="REG-1", job="Chief", employment="ended"))
-    assert await listed(bench, ELIGIBILITY) == ["REG-1: no longer employed, reported today"]
+    assert await listed(bench, ELIGIBILITY) == ["REG-1: no longer employed (reported today)"]
     await _done(bench, AccountEligibilityKept(account_id="REG-1", administrator=ADMIN))
     await _done(bench, AccountEmailChangeRequested(account_id="REG-1", new_email="lee@example.org"))
     change_id, secret = secret_link(bench)
@@ -138,7 +138,7 @@ async def test_rules_20_21_23_suspensions_and_their_causes(bench: Bench) -> None
     assert await _state(bench) == "suspended"
     await bench.sweep(date(2026, 7, 2), "suspensions_ended")
     assert await _state(bench) == "suspended"
-    assert await listed(bench, LAPSED) == ["REG-1: state license"]
+    assert await listed(bench, LAPSED) == ["REG-1: state license is no longer active"]
     await _done(bench, licence.model_copy(update={"status": "active", "expires_on": date(2026, 7, 15)}))
     assert await _state(bench) == "active"
     assert len(await bench.sweep(date(2026, 7, 1), "credential_expiry")) == 1

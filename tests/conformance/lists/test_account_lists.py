@@ -81,7 +81,7 @@ async def test_users_see_only_their_own_account_and_administrators_learn_of_a_ch
     mails = await rows(office.store, "SELECT count(*) FROM outbox")
     today = {one.title: one for one in (await read(office, "today", **STAFF)).items}
     assert [(one.reference, one.name, one.text) for one in today["Profile changes made by users"].rows] == [
-        ("BO", "Sam O’Brien", "updated job, phone"),
+        ("BO", "Sam O’Brien", "updated their job title and phone number"),
         ("KIM", "Sam Miller", "has retired"),
     ]
     assert today["Users who may no longer be eligible"].page == "admin_account"

@@ -182,5 +182,7 @@ async def test_with_many_requests_the_list_today_shows_the_unusual_use_of_the_la
     await scheduler(store).run_sweep(sweeps()["administrators_digest"], TODAY)
 
     section = await unusual_use()
-    assert [(one.reference, one.name, one.text) for one in section.rows] == [("A7", "Robin Alder", "guessing, once")]
+    assert [(one.reference, one.name, one.text) for one in section.rows] == [
+        ("A7", "Robin Alder", "guessing (1 occurrence)")
+    ]
     assert "June 16" in section.to_do

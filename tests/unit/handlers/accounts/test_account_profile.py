@@ -48,8 +48,8 @@ async def test_rule_22_a_report_changes_only_the_given_fields(bench: Bench) -> N
     ("change", "why"),
     [
         ({"employment": "ended"}, "no longer employed"),
-        ({"employment": "retired", "job": "None"}, "employment retired"),
-        ({"role": "given_up"}, "role given up"),
+        ({"employment": "retired", "job": "None"}, "retired"),
+        ({"role": "given_up"}, "no longer works in this role"),
     ],
 )
 async def test_rule_22_administrators_check_a_change_that_ends_eligibility(
@@ -59,7 +59,7 @@ async def test_rule_22_administrators_check_a_change_that_ends_eligibility(
     await bench.open_account()
     message = AccountProfileChanged.model_validate({"account_id": "REG-1"} | change)
     assert await bench.send(message) == Done({"before_administrators": True})
-    assert await listed(bench, ELIGIBILITY) == [f"REG-1: {why}, reported today"]
+    assert await listed(bench, ELIGIBILITY) == [f"REG-1: {why} (reported today)"]
     assert (await account(bench)).state == "active"
     kept = AccountEligibilityKept(account_id="REG-1", administrator="a@example.org")
     assert await bench.send(kept) == DONE

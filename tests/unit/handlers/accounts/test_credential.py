@@ -205,7 +205,7 @@ async def test_rule_5_a_roster_suspends_accounts_and_lists_unregistered_holders(
     assert await bench.send(roster) == Done({"news": 5, "accounts_changed": 1, "wrong": ["holders.3.npi"]})
     assert bench.sent == [("credential.lapsed", ROBIN)]
     assert await listed(bench, UNREGISTERED) == ["CSP2: Dr. No 2", "CSP4: Dr. No 4", "CSP5: Dr. No 5"]
-    assert await listed(bench, LAPSED) == ["REG-1: state controlled substance registration"]
+    assert await listed(bench, LAPSED) == ["REG-1: state controlled substance registration is no longer active"]
     bench.now = NOW + 2 * DAY
     assert await listed(bench, LAPSED) == []
 

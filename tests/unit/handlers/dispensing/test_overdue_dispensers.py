@@ -87,7 +87,7 @@ async def test_rule_42_the_notice_names_the_first_day_not_covered(bench: Bench) 
     await register(bench)
     (notice,) = await bench.sweep(date(2026, 6, 23), "overdue_dispensers")
     assert (notice.facts["missing_from"], notice.facts["due_on"]) == ("2026-06-20", "2026-06-22")
-    assert "starting with Saturday, June 20, 2026." in " ".join(build_preview(bench.written[-1]).text.split())
+    assert "dispensed on Saturday, June 20, 2026." in " ".join(build_preview(bench.written[-1]).text.split())
 
 
 async def test_rule_42_a_reminder_of_a_missed_sweep_is_sent_later(bench: Bench) -> None:

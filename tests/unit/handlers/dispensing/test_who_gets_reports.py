@@ -62,7 +62,7 @@ async def test_rule_47_the_digest_lists_senders_whose_reports_reached_nobody(ben
     await hand_in(bench, file("T9", dispensing("9")))
     await bench.sweep(bench.today + timedelta(days=1), "administrators_digest")
     assert bench.digest == {
-        "File status reports with no recipient (1)": ["new: 3 files"],
+        "File status reports with no recipient (1)": ["new: 3 file status reports not sent"],
         "Prescriptions with unrecognized drug codes (4)": ["4 prescriptions with 1 unrecognized drug code"],
     }
 

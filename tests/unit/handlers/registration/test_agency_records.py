@@ -121,7 +121,7 @@ async def test_rule_8_a_new_list_replaces_the_old_one(bench: Bench) -> None:
     assert await _dropped(bench) == [DelistedAccount("REG-1", "Example Police", date(2026, 6, 20))]
     await bench.sweep(bench.today, "administrators_digest")
     assert bench.digest["Users no longer on their agency's roster (1)"] == [
-        "REG-1, Example Police, not on the roster dated June 20, 2026"
+        "REG-1: not on the roster dated June 20, 2026 (Example Police)"
     ]
     await bench.send(agency_list(JO, sent_on=bench.today, agency="Other Police"))
     assert await _dropped(bench) == []

@@ -169,8 +169,8 @@ async def test_a_stored_pair_is_reported_and_its_number_finds_nobody(bench, clos
     assert [await found(bench, NPI), await found(bench, DEA)] == [None, None]
     await bench.sweep(bench.today, "administrators_digest")
     assert bench.digest["Accounts that share an NPI or DEA number (2)"] == [
-        "ADA: active, number also used by EVE",
-        "EVE: active, number also used by ADA",
+        "ADA: shares a number with EVE (status: active)",
+        "EVE: shares a number with ADA (status: active)",
     ]
     await close(bench, closed)
     assert await found(bench, NPI) == then

@@ -174,8 +174,8 @@ async def test_one_that_keeps_failing_is_counted_and_stands_in_the_digest(site: 
     assert (failure.failures, failure.since_at) == (11, LATE)
     now = site.programme.policy.day_begins(TOMORROW)
     (row,) = (await site.store.read(lambda tx: failing(DigestContext(tx=tx, programme=site.programme, now=now)))).rows
-    assert row.startswith("scheduled job password_expiry: KeyError at test_failures.py:")
-    assert "11 times since November 24, 2026" in row
+    assert row.startswith("The scheduled job “password_expiry” has failed")
+    assert "11 times since November 24, 2026 (error: KeyError at test_failures.py:" in row
 
 
 async def test_a_relay_that_raises_is_tried_again(site: Site) -> None:

@@ -288,7 +288,8 @@ async def test_several_reminders_to_one_person_become_one_mail(bench: Bench) -> 
     await bench.store.write(lambda tx: outbox.stage_all(tx, staged, bench.now))
     assert await bench.sender().run_once() == 4
     assert sorted(bench.carrier.subjects) == [
-        "Change your password before December 1", "You have 2 SPMP tasks to complete", "Your account is locked for 10 minutes",
+        "Change your password before December 1", "You have 2 SPMP tasks to complete",
+        "Your account has been locked for 10 minutes",
     ]  # fmt: skip
     assert bench.states() == ["sent"] * 4
 
