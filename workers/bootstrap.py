@@ -3,6 +3,8 @@
 The *worker* consumes queues and runs handlers. The *relay* sends emails, events and replies from the outbox table. The
 *scheduler* runs scheduled jobs, and *web* serves HTTP. *Bulk work* is the slow work, such as files and imports, which a worker
 normally leaves to a child process.
+
+``settings.machine`` is the name of this process, as HOST:PID.
 """
 
 from __future__ import annotations

@@ -263,6 +263,7 @@ class CheckedSubmission:
 
     def _locate_finding(self, finding: Finding, line: int) -> int:
         """Return the line of the finding. In a file, the ingredients of a record follow after DSP and PRE."""
+        # ``version`` is a file's ASAP version, or ``LIST_VERSION`` for a JSON list of records.
         if finding.ingredient is None or self._parsed.report.version == LIST_VERSION:
             return line
         # ``line`` is that of the dispensing segment (DSP). The prescriber segment (PRE) follows it, and ``ingredient`` counts

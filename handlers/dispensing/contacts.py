@@ -82,6 +82,7 @@ async def zero_reported(context: HandlerContext[DispensationZeroReported]) -> Do
     if registered is None:
         # The message waits, and is retried when the dispenser is registered.
         raise defer_until_registered(message.dispenser)
+    # ``received_on`` is the day on which the message first arrived, even if it waited or was replayed.
     if message.to_on > context.received_on:
         raise Refuse("in_the_future", "The end date must be today or earlier.", field="to_on")
     if message.is_from_form:

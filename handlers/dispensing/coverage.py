@@ -68,11 +68,13 @@ def advance(duty: Duty, covered_to: date, reported: ReportedDays) -> Progress:
         return Progress(covered_to)
 
     first_day, last_day = span
-    made_on = max(reported.made_on, last_day)
+    # A submission may report days after its stated creation day. Deadlines are then judged as of its last reported day, and it
+    # implies no days beyond that.
+    judged_on = max(reported.made_on, last_day)
     unreported = list_owed_periods(duty, (covered_to + _DAY, first_day - _DAY))
-    has_skipped = any(_find_deadline(duty, period) < made_on for period in unreported)
-    following = list_owed_periods(duty, (last_day + _DAY, made_on))
-    if not any(_find_deadline(duty, period) < made_on for period in following):
+    has_skipped = any(_find_deadline(duty, period) < judged_on for period in unreported)
+    following = list_owed_periods(duty, (last_day + _DAY, judged_on))
+    if not any(_find_deadline(duty, period) < judged_on for period in following):
         last_day = max(last_day, _find_last_implied_day(duty, reported))
     return Progress(last_day, unreported if has_skipped else ())
 

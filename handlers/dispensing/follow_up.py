@@ -44,6 +44,7 @@ async def update_deadlines(
     dispensed_on = _collect_dispensing_days(submission)
     zero_periods = _collect_zero_periods(submission)
 
+    # ``created_at`` is the creation time that the sender states, but no later than the receipt.
     made_on = context.policy.local_date(parse_timestamp(submission.created_at))
     is_from_form = isinstance(context.message, DispensationFileUploaded) and bool(context.message.is_from_form)
     reported_by_dispenser = []

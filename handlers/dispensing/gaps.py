@@ -1,6 +1,7 @@
 """Record how far dispensers have reported, and keep track of the overdue days that they skipped (rule 42 in docs/rules.md).
 
-``context.seq`` is the inbox sequence number of the message being handled.
+``context.seq`` is the inbox sequence number of the message being handled. ``context.today`` is the day on which it is
+processed, and ``context.received_on`` the day on which it first arrived, which is earlier if it waited or was replayed.
 """
 
 from __future__ import annotations

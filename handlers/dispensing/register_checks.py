@@ -277,6 +277,7 @@ async def load_checks_and_registrations(
 ) -> tuple[RegisterChecks, list[PharmacyRegistration]]:
     """Return the checks for the records of a message, and each of its pharmacies as the register knows it."""
     numbers = {number for pharmacy in pharmacies for number in (pharmacy.dea, pharmacy.npi, pharmacy.ncpdp) if number}
+    # The checks use the day on which the message first arrived, even if it waited or was replayed.
     today = context.received_on
     sender = context.envelope.sender
     checks = await load_register_checks(context.tx, numbers, products, today=today, programme=context.programme)

@@ -5,6 +5,10 @@ A zero report states that a pharmacy dispensed nothing in a period. A pharmacy i
 it, because it is not in the register of dispensers or the sender may not report for it. ``context.seq`` is the sequence
 number of the message being handled, and also identifies the submission in the database.
 
+An "open error" stands for a rejected record or a failed file that still awaits its correction. A submission's ``made_at`` is
+the creation time that its sender states. Its ``created_at`` is that time, but no later than the receipt, and decides the order
+in which versions of a record take effect.
+
 ASAP is the standard file format in which pharmacies report dispensations. TH is its transaction header segment. TH02 is field 2
 of TH.
 """
@@ -108,6 +112,8 @@ async def store_submission(
         if void_report is not None:
             return build_outcome(void_report)
     if submission_type == "records" and earlier is not None:
+        # If the same content was sent before, it gets the ``created_at`` of that attempt, so that it undoes no correction made
+        # since.
         submission = await backdate_to_first_attempt(context, submission, contact)
 
     # ``sources`` has the register's entry for each pharmacy, in the order of the submission.
@@ -137,15 +143,19 @@ async def store_submission(
     result = build_result(checked.report, counts)
 
     await _store_zero_reports(context, submission, sources, checked)
+    # This advances each pharmacy's last reported day, from which its next reporting deadline follows.
     await update_deadlines(context, submission, sources, checked)
     await _update_pharmacy_details(context, submission, checked)
+    # The report's ``status`` is accepted, partly_accepted or refused. Its ``verdict`` is the same for records and for a refused
+    # zero report, and otherwise the type of submission.
+    asap_version = submission.report.version or ""  # It is "JSON" for a list of records.
     await submissions.insert(
         tx,
         sender=sender,
         transaction_control=submission.control_number,
         status=checked.report.status,
         verdict=checked.report.verdict,
-        version=submission.report.version or "",
+        version=asap_version,
         file_name=file_name,
         body_bytes=body_bytes,
         report=json.dumps(result),

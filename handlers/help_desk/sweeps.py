@@ -25,9 +25,10 @@ from store.messaging import dead_letters
 async def authorisation_failures(context: Context) -> AsyncIterator[None]:
     """Open a complaint if a sender repeatedly sends messages that it is not authorized to send (rules 25, 61)."""
     since = context.policy.day_begins(context.today)
-    threshold = context.policy.authorisation_failures_max
+    # Although the setting is named "max", reaching this number is enough to open a complaint.
+    failures_to_open_complaint = context.policy.authorisation_failures_max
     for sender, failure_count in (
-        await dead_letters.count_unauthorized(context.tx, since=since, minimum=threshold)
+        await dead_letters.count_unauthorized(context.tx, since=since, minimum=failures_to_open_complaint)
     ).items():
         text = f"The RabbitMQ user {sender} sent {failure_count} unauthorized messages today."
         await change(

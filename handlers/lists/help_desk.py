@@ -36,7 +36,8 @@ async def tickets(context: AnyContext, rows: Sequence[Row]) -> Sequence[ListedTi
     items = []
     for row in rows:
         step_rows = await context.tx.rows("lists_help_desk.ticket_steps", no=row["no"])
-        # A model's fields come from the row unless they are passed. None hides who acted, and to whom the ticket was passed.
+        # A model's fields come from the row unless they are passed. None hides who acted (``by``), to whom the ticket was passed
+        # (``to``), and the ticket's priority after the step (``category``).
         steps = [
             row_to_model(ListedStep, step_row, by=None, to=None, category=None)
             for step_row in step_rows

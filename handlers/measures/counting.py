@@ -128,7 +128,8 @@ class _QuarterTally:
         quarter = self._quarter
         if not self._has_fills_in_quarter:
             raise NotMeasurable(f"The database has no fills for {quarter}.", code="no_fills")
-        # A quarter has review statistics only if reviews were being recorded by its last day.
+        # ``figures`` yields one row of statistics for each prescriber, over all of their identifiers. Its review counts are None
+        # unless reviews were being recorded by the quarter's last day.
         prescribers = list(self._prescribers.figures(has_reviews=self._reviews_start_on <= quarter.last_on))
         for prescriber in prescribers:
             if prescriber.reviews_needed:

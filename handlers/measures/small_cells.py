@@ -65,8 +65,9 @@ class Totals:
         group_sizes = [self._people[cell_key]]
         for parent_key in _PARENT_CELLS[cell_key]:
             group_sizes.append(self._people_differing[cell_key, parent_key])
-            # A patient may be new to opioids, or on a high average dose, by the Medicaid fills alone. People then cancel each
-            # other out, so the visible difference between two counts is checked too. A sum of doses is a Decimal, not a count.
+            # A parent does not always include everyone in its cell: a patient may be new to opioids, or on a high average dose,
+            # by the Medicaid fills but not by all fills. If 20 people count only in the cell and 25 only in its parent, 45
+            # differ, but a reader sees a difference of 5. So that is checked too. A sum of doses is a Decimal, not a count.
             difference = self._sums[parent_key] - total
             if isinstance(difference, int):
                 group_sizes.append(abs(difference))

@@ -32,12 +32,12 @@ async def keys_to_compare(tx: Transaction, own: Sequence[ParsedRecord], unread: 
     numbers. ``unread`` holds people with these names in records that are not indexed yet. They have no blocking keys, so they
     come last.
     """
+    # This keeps one record for each distinct set of patient details, as they were submitted.
+    distinct_entries = select_distinct_records(own)
     # ``traits.numbers`` are a record's identity numbers, such as that of a driver's license.
-    entries_with_numbers = [
-        entry for entry in select_distinct_records(own) if entry.traits.numbers or read_phone(entry)
-    ]
+    entries_with_numbers = [entry for entry in distinct_entries if entry.traits.numbers or read_phone(entry)]
     # A record's ``key`` is its patient key, a hash of the names, birth date and sex.
-    own_identities = {read_identity(entry.row, entry.key) for entry in select_distinct_records(own)}
+    own_identities = {read_identity(entry.row, entry.key) for entry in distinct_entries}
     same_name: set[Identity] = set()
     for identity in own_identities:
         # The index is searched by the phonetic codes of both names.

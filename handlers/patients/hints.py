@@ -6,6 +6,8 @@ likeness of two patients is "none", "weak", "probable" or "same". A proposal is 
 
 A patient's ``decided_id`` is their ID by administrators' decisions alone. Every ID begins with the patient key, a hash of the
 names, birth date and sex.
+
+``select_distinct_records`` keeps one record for each distinct set of patient details, as they were submitted.
 """
 
 from __future__ import annotations

@@ -71,6 +71,7 @@ def build_match(patient: LoadedPatient, identity: Identity, score: float, *, is_
     if newest.traits.generation and not parse_generation(identity.last_name):
         suffix = newest.original(_NAME_SUFFIX).upper()
         identity = identity._replace(last_name=f"{identity.last_name} {suffix}".strip())
+    # This keeps one record for each distinct set of patient details, as they were submitted.
     distinct_entries = select_distinct_records(reversed(patient.entries))
     with_longest_middle = max(distinct_entries, key=lambda entry: len("".join(entry.traits.middle)))
     middle_name = ""

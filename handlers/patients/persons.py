@@ -13,6 +13,8 @@ A ``ParsedRecord`` is a stored record with its parsed patient details.
 The projection is the background job that indexes new records.
 
 ASAP is the standard file format in which pharmacies report dispensations. PAT is its patient segment. PAT12 is field 12 of PAT.
+
+``select_distinct_records`` keeps one record for each distinct set of patient details, as they were submitted.
 """
 
 from __future__ import annotations

@@ -135,7 +135,7 @@ async def _merge_keys(tx: Transaction, old_key: str, new_key: str, person: Perso
     _, new_id = await patients.resolve(tx, new_key, hash_id_suffix(new_key, person.zip))
     if old_id == new_id:
         return
-    # Users may have written down an ID, so keep the one that was in use.
+    # Users may have written down an ID, so keep the one that was in use. ``identities`` is the patient search index.
     is_new_key_in_use = await identities.is_indexed(tx, new_key, born_on=person.born_on)
     target_id = new_id if is_new_key_in_use else old_id
     source_id = old_id if is_new_key_in_use else new_id

@@ -293,6 +293,7 @@ def _sort_matches(matches: Iterable[Match]) -> list[Match]:
 def _collect_searchable_variants(entries: Iterable[ParsedRecord]) -> Mapping[NameVariant, Identity]:
     """Return each record's name variant and index entry, without street and phone, which a query does not have."""
     distinct = {}
+    # ``select_distinct_records`` keeps one record for each distinct set of patient details, as they were submitted.
     for entry in select_distinct_records(entries):
         last_name, first_name, born_on, gender, zip_code, _species = read_fill_patient(entry.row)
         distinct[last_name, first_name, born_on, gender, zip_code, entry.traits] = entry

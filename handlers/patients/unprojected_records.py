@@ -89,6 +89,7 @@ class UnprojectedRecords:
             return
         for key in keys:
             for day in self._by_day:
+                # The patient search index can confirm a key under a given birth date, but cannot be searched by key alone.
                 if await identities.is_indexed(self.tx, key, born_on=day):
                     self._born_on[key] = day
         if all(key in self._born_on for key in keys):

@@ -113,6 +113,7 @@ def calculate_levels(rule: Rule, supplies: Iterable[Supply], policy: Policy) -> 
 def find_counted_period(rule: Rule, supply: Supply, policy: Policy) -> tuple[date, date] | None:
     """Return the first and the last day on which a rule counts a supply; None if it never does."""
     if rule == "prescribers_and_dispensers":
+        # The alert window is the period over which a patient's prescribers and dispensers are counted.
         last_on = supply.filled_on + DAY * (policy.alert_window_days - 1)
         # Only a drug that is or may be monitored counts, and a fill that was reported twice counts once.
         return (supply.filled_on, last_on) if supply.is_counted and not supply.is_repeat else None

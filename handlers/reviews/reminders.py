@@ -5,6 +5,8 @@ one prescriber. The projection is the background job that applies new records an
 
 The ``facts`` of a reminder are the variables of its email template.
 
+A patient key is a hash of the names, birth date and sex in a record, so a patient ID has several after a merge.
+
 Rule numbers refer to docs/rules.md.
 """
 

@@ -101,6 +101,7 @@ async def _find_keys_with_fills(unprojected: UnprojectedRecords, key: str, born_
 
     ``unprojected`` searches the records that are stored but not yet indexed by patient.
     """
+    # ``identities`` is the patient search index, which has the patient keys of the projected records.
     if await identities.is_indexed(unprojected.tx, key, born_on=born_on):
         return {key}
     unprojected.note({key: born_on})  # It needs the birth date to find the records of a key.

@@ -6,6 +6,9 @@ because records with different spellings may belong to one person. MME stands fo
 
 Days in mappings are text (YYYY-MM-DD), and an empty day means "from the first record".
 
+A patient key is a hash of the names, birth date and sex in a record, so a patient ID has several after a merge. A record key
+(``RecordKey``) identifies one fill.
+
 ASAP is the standard file format in which pharmacies report dispensations. PAT is its patient segment. PAT12 is field 12 of PAT.
 
 Rule numbers refer to docs/rules.md.
@@ -171,6 +174,8 @@ async def _load_fills(
     tx: Transaction, lookup: PatientLookup, first_days: Mapping[str, str], policy: Policy
 ) -> dict[RecordKey, _Fill]:
     """Return the fills that may count on each patient's first day or later."""
+    # The alert window is the period over which a patient's prescribers and dispensers are counted. ``LOOKBACK_DAYS`` is the
+    # longest time after its fill date for which a supply can still be running.
     window_days = policy.alert_window_days
     lookback_days = max(LOOKBACK_DAYS, window_days)
     first_months = {}
@@ -191,8 +196,8 @@ async def _load_fills(
     last_seq_before_upgrade = await alerts.load_upgrade_seq(tx)
     time_zone = policy.zone
     fills = {}
-    for key, (patient_id, record) in relevant.items():
-        row = original_rows.get(key)
+    for record_key, (patient_id, record) in relevant.items():
+        row = original_rows.get(record_key)
         if row is None:
             continue
         reported_at = row["said_at"]  # When the sender created the transaction. It also shows whether it was an import.
@@ -204,7 +209,7 @@ async def _load_fills(
         counts_as_imported = is_imported(reported_at) or RETURNED in row["marks"]
         # ``seq`` is the sequence number of the message that stored the record.
         is_earlier = row["seq"] <= last_seq_before_upgrade
-        fills[key] = _Fill(patient_id, supply, row, counts_as_imported, is_earlier)
+        fills[record_key] = _Fill(patient_id, supply, row, counts_as_imported, is_earlier)
     return fills
 
 

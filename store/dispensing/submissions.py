@@ -35,7 +35,7 @@ class EarlierSubmission:
 
     seq: int
     verdict: str
-    """The result: ``accepted``, ``partly_accepted`` or ``refused``."""
+    """The result: ``accepted``, ``partly_accepted``, ``refused``, or ``zero_report`` for a zero report that took effect."""
     report: str
     created_at: str
     """The time at which the sender created the transaction."""
@@ -190,7 +190,8 @@ async def insert(
 ) -> None:
     """Store a submission and its file status report.
 
-    ``status`` and ``verdict`` are copies of the report's fields with these names, which give the result for the file.
+    ``status`` is ``accepted``, ``partly_accepted`` or ``refused``. ``verdict`` is the same for records and for a refused zero
+    report, and otherwise the type of submission: ``zero_report``, ``test``, ``void`` or ``failed``.
     ``version`` is the version of ASAP, the file format in which pharmacies report. ``created_at`` is the time at which the
     sender created the transaction, and ``content_digest`` is a hash by which a resent file is recognized.
 

@@ -68,6 +68,7 @@ async def _publish_changes(settings: Settings, store: Store) -> str | None:
     with ThreadPoolExecutor(1) as threads:
         # ``is_ahead`` reads the journal through a message processor, to find records that this database lacks.
         processor = build_processor(settings, store, threads)
+        # ``settings.machine`` is the name of this process (HOST:PID). It does not limit which records are read.
         is_journal_ahead = await is_ahead(processor, url, settings.machine, keys)  # None: the journal does not exist.
     if is_journal_ahead:  # A new record would fork the chain, and a recovery would prefer it to all the real work.
         return (

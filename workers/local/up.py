@@ -79,6 +79,7 @@ class _Samples:
     """The sample data that a site has."""
 
     has_test_account: bool = False
+    """Whether to tell client developers of the made-up prescriber for requesting patient reports. It is not in ``logins``."""
     logins: Mapping[str, str] = field(default_factory=dict)
     """The password of each sample user, by name."""
     needs_fills: bool = False

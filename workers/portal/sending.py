@@ -88,6 +88,8 @@ class Sender:
     async def send(self, model: type[Message], fields: Mapping[str, Any], file_name: str = "") -> Answer:
         """Seal the secrets, send the message and return the reply, with its result decrypted.
 
+        ``file_name`` is the name of the dispensation file that the message carries, if any.
+
         Raises:
             Invalid: the fields do not fit the kind. Nothing was sent.
             Refused: the message did not take effect.
@@ -108,7 +110,7 @@ class Sender:
             body["answer_key"] = public_part(reply_key)
         if model.content_type == JSON:  # Validate the message exactly as the workers will.
             message = decode(Envelope(message_id, kind=model.kind, sender="", body=to_json(body)), Limits())
-        else:
+        else:  # The body is a raw file in ASAP, the pharmacy reporting format. Uploads to the portal are sent as JSON instead.
             message = model.model_validate(body)
 
         answer = await self.site.publisher.ask(

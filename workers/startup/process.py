@@ -2,6 +2,8 @@
 
 The journal is an optional RabbitMQ stream that receives a change record for each commit, so that a database can be rebuilt from
 a backup and the journal. A service is a function that a background loop calls repeatedly.
+
+``settings.machine`` is the name of this process, as HOST:PID.
 """
 
 from __future__ import annotations

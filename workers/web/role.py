@@ -74,7 +74,7 @@ async def web_services(
     async with AsyncExitStack() as stack:
         store = await stack.enter_async_context(open_store(settings))
         # The tracker records failing components in the database, where they become operator alerts.
-        failures = FailureTracker(store, now, settings.machine)
+        failures = FailureTracker(store, now, settings.machine)  # ``machine`` is the name of this process, as HOST:PID.
         servers = _ServerTasks(failures, stopping)
         # The cache holds the system's status and alerts for the console and the metrics. Only the web role has one.
         snapshots = SnapshotCache(store, settings.programme, now) if "web" in roles else None

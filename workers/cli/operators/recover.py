@@ -4,6 +4,8 @@ The journal is a RabbitMQ stream with a copy of each message, and a chain of cha
 transaction wrote. Recovery first applies the change records. If that leaves a problem (a ``RecoveryFinding``), it also
 processes the remaining messages again. Unsent emails are then held for an operator, because they may have been sent before the
 loss.
+
+``settings.machine`` is the name of this process, as HOST:PID.
 """
 
 from __future__ import annotations

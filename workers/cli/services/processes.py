@@ -8,6 +8,8 @@ program's rules and settings.
 run it without storing or sending anything.
 
 In an option's ``Parameter``, ``negative=""`` keeps cyclopts from adding a negated form such as ``--no-NAME``.
+
+``settings.machine`` is the name of this process, as HOST:PID.
 """
 
 from __future__ import annotations

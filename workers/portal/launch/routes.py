@@ -153,7 +153,7 @@ async def _begin_session(context: LaunchContext, ehr: Ehr, chart: Chart, questio
     """Ask the back end to find the user's account by the EHR's identifiers, and to start a session for it."""
     (user,) = question.users
     fields = {
-        "session": context.session,
+        "session": context.session,  # This hash of the session's secret identifies it in messages.
         "request_id": context.keys.request_id,
         "ehr": ehr.name,
         "subject": chart.subject,

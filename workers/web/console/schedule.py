@@ -71,6 +71,7 @@ async def decide(context: ConsoleContext) -> Response:
     except ValueError:
         return context.refuse("/schedule", "No changes were made. Please select a date.")
     site = context.site
+    # ``machine`` is the name of this process, as HOST:PID.
     scheduler = Scheduler(site.store, site.programme, clock=site.clock, machine=site.settings.machine)
     if button == "rehearse":
         notification_counts = await scheduler.rehearse_sweep(sweep, run_date)

@@ -11,6 +11,8 @@ registration's questions and documents, which the applicants' pages share. A cha
 upload limit, given the portal's settings. ``context.read_list`` and ``context.read_one`` return a page or one row of a named
 query of the back end. A field with ``is_sent=False`` stays out of the message. ``errors`` maps error codes to the texts to
 show, and ``is_dangerous`` styles a button as destructive.
+
+``is_short`` makes a field's input box narrow, and does not limit the length of its value.
 """
 
 from __future__ import annotations

@@ -9,6 +9,8 @@ arguments add to or replace the form's values. The second argument of ``@page`` 
 
 A DEA number is a Drug Enforcement Administration registration, and an NPI is a National Provider Identifier. NCPDP is
 the National Council for Prescription Drug Programs, which issues pharmacy IDs.
+
+``is_short`` makes a field's input box narrow, and does not limit the length of its value.
 """
 
 from __future__ import annotations

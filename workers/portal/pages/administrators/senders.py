@@ -4,6 +4,8 @@ A *sender* is the SFTP or API login of a system that submits files, such as a ph
 
 ``form.send`` returns the back end's reply if the form was posted and took effect, and otherwise None. A pharmacy's
 ``submitters`` are the senders that it has authorized.
+
+``is_short`` makes a field's input box narrow, and does not limit the length of its value.
 """
 
 from __future__ import annotations

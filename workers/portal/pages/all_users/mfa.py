@@ -9,6 +9,8 @@ and random for each replacement.
 
 The arguments of ``@page`` after the path say who may open it: "account" is any user with an approved account. With
 ``is_gated=False``, the page opens even before the user has set up a required MFA or accepted the terms of use.
+
+``is_short`` makes a field's input box narrow, and does not limit the length of its value.
 """
 
 from __future__ import annotations
@@ -66,6 +68,7 @@ async def second_factor(context: RequestContext) -> Response:
     seed = base64.b32encode(context.secret.derive("seed", setup_id)[:20]).decode()  # 160 bits, as RFC 4226 recommends.
     # ``RECOVERY_CODES`` is the number of codes that an account gets.
     codes = [_derive_recovery_code(context, index) for index in range(RECOVERY_CODES)]
+    # ``context.session`` is the hash that identifies this session. The back end ends all of the user's other sessions.
     if await form.send(AccountFactorAdded, seed=seed, recovery_codes=" ".join(codes), session=context.session):
         # A cached page with a form error would show the seed, which is now in use.
         await cached_pages.delete_pages(context)

@@ -47,7 +47,7 @@ async def stay_signed_in(context: RequestContext) -> Response:
 async def health(context: RequestContext) -> Response:
     """Return 200 if the back end replies and documents can be stored, and otherwise 503. The check stores nothing."""
     try:
-        await context.send(SessionChecked, session=context.session)
+        await context.send(SessionChecked, session=context.session)  # ``session`` is the hash of the browser's secret.
     except Refused as refused:
         if refused.answer.code != "session_over":  # A monitor has no session, so this is the normal reply.
             return JSONResponse({"status": "failing"}, 503)

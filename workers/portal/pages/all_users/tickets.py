@@ -4,6 +4,8 @@
 ``context.visitor`` is the signed-in user or None, and a user's ``rights`` are permissions.
 
 The ``errors`` of a form or field map the back end's rejection codes to the texts that the user sees.
+
+``is_short`` makes a field's input box narrow, and does not limit the length of its value.
 """
 
 from __future__ import annotations

@@ -8,6 +8,8 @@ the National Council for Prescription Drug Programs, which issues pharmacy IDs. 
 its type, such as "photo_id".
 
 The ``errors`` of a form or field map the back end's rejection codes to the texts that the user sees.
+
+``is_short`` makes a field's input box narrow, and does not limit the length of its value.
 """
 
 from __future__ import annotations

@@ -9,6 +9,8 @@ registration's questions and documents. A DEA number is a Drug Enforcement Admin
 National Provider Identifier. A CSP number is a state controlled substance registration.
 
 The ``errors`` of a form or field map the back end's rejection codes to the texts that the user sees.
+
+``is_short`` makes a field's input box narrow, and does not limit the length of its value.
 """
 
 from __future__ import annotations

@@ -8,6 +8,8 @@ The form depends on ``user.history``, the role's type of access: "treating" (cli
 Enforcement Administration registration, and an NPI is a National Provider Identifier.
 
 The ``errors`` of a form or field map the back end's rejection codes to the texts that the user sees.
+
+``is_short`` makes a field's input box narrow, and does not limit the length of its value.
 """
 
 from __future__ import annotations

@@ -2,6 +2,8 @@
 
 ``form.send`` returns the back end's reply if the form was posted and took effect, and otherwise None. A field with
 ``is_sent=False`` stays out of the message. A DEA number is a Drug Enforcement Administration registration.
+
+``is_short`` makes a field's input box narrow, and does not limit the length of its value.
 """
 
 from __future__ import annotations

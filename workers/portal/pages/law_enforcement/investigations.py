@@ -9,6 +9,8 @@ each request.
 The second argument of ``@page`` is the permission that the page requires.
 
 The ``errors`` of a form or field map the back end's rejection codes to the texts that the user sees.
+
+``is_short`` makes a field's input box narrow, and does not limit the length of its value.
 """
 
 from __future__ import annotations
