@@ -222,7 +222,7 @@ class Policy(BaseModel):
         5,
         description=(
             "The number of unauthorized messages allowed per sender per day. "
-            "Exceeding it opens a complaint (rules 25 and 61)."
+            "Reaching it opens a complaint (rules 25 and 61)."
         ),
     )
     mails_per_recipient_hour: Positive = Field(
