@@ -221,8 +221,7 @@ class Policy(BaseModel):
     authorisation_failures_max: Positive = Field(
         5,
         description=(
-            "The number of unauthorized messages allowed per sender per day. "
-            "Reaching it opens a complaint (rules 25 and 61)."
+            "The number of unauthorized messages from one sender in one day that opens a complaint (rules 25 and 61)."
         ),
     )
     mails_per_recipient_hour: Positive = Field(

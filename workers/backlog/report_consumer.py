@@ -24,9 +24,8 @@ from workers.backlog.sender_batches import SenderBatches
 from workers.broker.channel import PublishingChannel
 from workers.broker.connection import cancellation_as_broker_away
 from workers.broker.delivery_buffer import Delivered, DeliveryBuffer
-from workers.consumer.quarantine import Delivery
+from workers.consumer.quarantine import to_deliveries
 from workers.consumer.queue_consumer import ConsumerSettings, QueueConsumer
-from workers.consumer.read_ahead import ReadAhead
 from workers.infrastructure.service_loop import (
     FailureTracker,
     WakeSignal,
@@ -87,7 +86,6 @@ class ReportConsumer(QueueConsumer):
             turns.halted = self._halted
             self.turns = turns.progress
         self._buffer: DeliveryBuffer | None = None
-        self._read_ahead = ReadAhead(self._peek_next_batch)
         self._waits_for_room = False
         self._checkpoint: datetime | None = None
         self._stored_checkpoint: datetime | None = None
@@ -185,13 +183,7 @@ class ReportConsumer(QueueConsumer):
             self.deliveries.wait("The backlog is full.")
             await wait_for_any(self._halted, seconds=_LOOK_SECONDS)
         self._waits_for_room = False
-        with self._read_ahead.batch(batch) as envelopes:
-            redelivered_flags = (delivered.redelivered for delivered in batch)
-            deliveries = list(map(Delivery, envelopes, redelivered_flags))
-            await self._intake.receive(deliveries)
-
-    def _peek_next_batch(self) -> Sequence[Delivered]:
-        return () if self._buffer is None else self._buffer.peek(self._settings.batch_max)
+        await self._intake.receive(to_deliveries(batch))
 
     async def _consume(self, connection: AbstractConnection, buffer: DeliveryBuffer) -> None:
         self._buffer = buffer

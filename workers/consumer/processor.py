@@ -32,7 +32,6 @@ from messages.message import Message, sealed_fields
 from store.contract import Store, Transaction
 from store.dispensing import publishers
 from store.messaging.inbox import Claimed
-from workers.consumer import read_ahead
 from workers.consumer.attempt import (
     OUTAGE_ERRORS,
     Attempt,
@@ -157,12 +156,10 @@ class Processor:
         await self._journal.catch_up()  # This raises while earlier commits cannot be written to the journal.
         now = self.clock()
         started = time.monotonic()
-        start_read_ahead = read_ahead.during_commit(self._decode, len(attempt.envelopes))
 
         async def transaction(tx: Transaction) -> tuple[Summary, EncryptedChangeRecords | None]:
             summary = await write(tx, now)
             change_records = await self._journal.seal_within(tx)  # This encrypts and stores the changed rows.
-            start_read_ahead()  # The next batch is decoded while this one waits for the disk.
             return summary, change_records
 
         summary, change_records = await self.store.write(transaction)
@@ -255,7 +252,7 @@ class Processor:
         """Decode a message, and check that its sender may send this kind and act for the person that it names."""
         self.programme.publishers.check(envelope)
         # The message may have been decoded already, during the previous commit.
-        message = read_ahead.decoded(envelope) or decode(envelope, self.limits)
+        message = decode(envelope, self.limits)
         self.programme.publishers.check_person(envelope.sender, message)
         return message
 

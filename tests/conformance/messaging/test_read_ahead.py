@@ -1,4 +1,4 @@
-"""The next batch is decoded during a commit, and each of its messages still gets its own outcome."""
+"""A program that uses the released read-ahead cache still gives each message its own outcome."""
 
 import gzip
 import json
@@ -12,10 +12,10 @@ from messages.codec import Limits, decode
 from store.dispensing import publishers
 from tests.helpers.databases import rows
 from tests.helpers.records import NOW, PROGRAMME, record
+from workers._legacy import ReadAhead
 from workers.broker.delivery_buffer import Delivered, DeliveryBuffer
 from workers.consumer import processor
 from workers.consumer.attempt import Attempt
-from workers.consumer.read_ahead import ReadAhead
 
 KIND = "dispensation.record_submitted"
 
@@ -40,7 +40,9 @@ class Worker:
         """Return the ids of the messages that were decoded meanwhile."""
         self.waiting, self.decoded = waiting, []
         with self._ahead.batch(batch) as envelopes:
+            self.cached = [envelope.message_id for envelope in envelopes if self._ahead.message_of(envelope)]
             await self._processor.process(Attempt(envelopes, NOW))
+            self._ahead.read(self._processor._decode)
         return self.decoded
 
     async def stored(self):
@@ -56,12 +58,13 @@ async def worker(open_store, monkeypatch):
         yield made
 
 
-async def test_a_waiting_message_is_decoded_once_and_takes_effect_in_its_own_batch(worker):
+async def test_a_waiting_message_is_cached_and_takes_effect_in_its_own_batch(worker):
     later = [sent("3"), sent("bad", b"{"), sent("4")]
     assert await worker.process([sent("1"), sent("2")], later) == ["1", "2", "3", "bad", "4"]
     assert await worker.stored() == ["1", "2"]
 
-    assert await worker.process(later) == ["bad"]
+    await worker.process(later)
+    assert worker.cached == ["3", "4"]
     assert await worker.stored() == ["1", "2", "3", "4"]
     assert await rows(worker.store, "SELECT code FROM dead_letters") == [("not_json",)]
 
