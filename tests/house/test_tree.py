@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 import subprocess
+import tomllib
 from importlib import resources
 from pathlib import Path
 
@@ -15,6 +16,7 @@ from handlers.sweeps import IntervalSweep, sweeps
 from messages.message import kinds
 from notifier.catalog import load_catalog
 from store.statements import migrations, statements
+from workers.cli import main
 from workers.infrastructure.logs import ALLOWED
 
 ROOT = Path(__file__).parents[2]
@@ -34,6 +36,12 @@ def test_every_kind_has_a_handler_and_every_sweep_its_hour() -> None:
     """The registries pair by name and refuse to start when one is missing."""
     assert set(handlers()) == set(kinds())
     assert sweeps()
+
+
+def test_the_command_prints_the_version_of_the_package(capsys) -> None:
+    assert main(["--version"]) == 0
+    version = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]["version"]
+    assert capsys.readouterr().out == f"{version}\n", "Update the version in workers/cli/__init__.py."
 
 
 def test_the_schedule_for_health_checks_has_the_time_of_every_sweep() -> None:

@@ -10,6 +10,8 @@ from collections.abc import Sequence
 
 from workers.cli.commands import CHECKS, COMMANDS, EXITS, GROUPS
 
+_VERSION = "0.6.0"
+"""The version in pyproject.toml. Reading it from the package's metadata would double the time of ``--version``."""
 _GC_THRESHOLD = 50_000
 """With Python's default of 700, garbage collection during imports and at exit takes a third of a short command's time."""
 
@@ -21,14 +23,12 @@ def main(argv: Sequence[str] | None = None) -> int:
         sys.stdout.write(_format_overview())
         return 0
     if arguments == ["--version"]:
-        from importlib import metadata  # noqa: PLC0415 - it would slow down --help
-
-        sys.stdout.write(metadata.version("pmp") + "\n")
+        sys.stdout.write(f"{_VERSION}\n")
         return 0
     if argv is None:  # The process is ours. A program that calls this function keeps its own collector.
         gc.set_threshold(_GC_THRESHOLD)
         atexit.register(gc.freeze)  # Frozen objects are skipped by the collection at exit.
-    from workers.cli.app import run_command_line  # noqa: PLC0415 - see above
+    from workers.cli.app import run_command_line  # noqa: PLC0415 - it would slow down --help
 
     return run_command_line(arguments)
 
