@@ -32,7 +32,7 @@ EXPECTED = {
     "register": (PUBLIC, "account"),
     "registration": (PRIVATE, "registration"),
     "documents": (PRIVATE, "documents"),
-    "question": (PRIVATE, "question"),
+    "question": (PRIVATE, "additional information"),
     "supervisors": (PRIVATE, "supervisor"),
     "delegate_request": (PRIVATE, "delegate"),
     "delegates": (EVERYONES_OWN, "delegates"),

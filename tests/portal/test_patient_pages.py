@@ -45,7 +45,7 @@ async def test_a_proposal_is_compared_merged_found_again_and_undone(portal):
     await admin.follow("Match 1")
     assert "Last name Quill Quill Same" in admin.text
     assert re.search("First name (Robert Bob|Bob Robert) Similar", admin.text)
-    assert re.search("Middle name (Lee not reported|not reported Lee) Unknown", admin.text)
+    assert re.search("Middle name (Lee Not reported|Not reported Lee) Unknown", admin.text)
     looks = portal.counted.rows("SELECT on_behalf, record FROM audit WHERE act = 'patient.proposals_listed'")
     assert looks == [(person.email, "1")]
     [ids] = portal.counted.rows("SELECT patient_id, other_id FROM patient_proposals")

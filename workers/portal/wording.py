@@ -35,7 +35,7 @@ _ADVICE_BY_ERROR_TEXT: Final = {
     "is not a person's name": "Enter the name without a web or email address.",
     "contains control characters": "The pasted text contains hidden characters. Please type it instead.",
     "must contain no more than 40 letters, digits, spaces or hyphens": (
-        "Enter a valid card number, such as MM-123456. Use only letters, numbers, spaces and hyphens (40 characters or fewer)."
+        "Enter a card number such as MM-123456. Use only letters, numbers, spaces and hyphens (40 characters or fewer)."
     ),
     PHONE_ADVICE: "Enter a valid phone number, such as 860-555-0123 or 860-555-0123 ext. 12.",
 }
