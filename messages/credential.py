@@ -135,7 +135,7 @@ class CredentialRosterReceived(Message):
     """Loads the licensing system's list of state controlled substance registrations (rule 5).
 
     Split a long list into several messages. A registrant's status is saved even if ``name``, ``email`` or ``npi`` is invalid.
-    An invalid ``expires_on`` is tolerated only for a registration that has ended.
+    An invalid ``expires_on`` is ignored only if the status is lapsed, suspended, surrendered or revoked.
     """
 
     rights = allow()

@@ -123,7 +123,7 @@ _Fault = Annotated[str, Field(max_length=FAULT_LENGTH_MAX, pattern=r"^[^\x00-\x1
 
 
 class DispensationUploadsDelayed(Message):
-    """Alerts the system operator to a problem on an SFTP server or portal, such as delayed uploads.
+    """Alerts the system administrator to a problem on an SFTP server or portal, such as delayed uploads.
 
     To clear an alert, resend the message with the file counts set to 0 and without the field that reported the problem.
     """

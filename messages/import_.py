@@ -582,7 +582,7 @@ class ImportWithdrawal(Message):
     refusals = codes(
         extract_in_future=(
             "The time of the data extract (`extracted_at`) is in the future.",
-            "Correct the time. If it is correct, ask the system operator to check the server's clock.",
+            "Correct the time. If it is correct, ask the system administrator to check the server's clock.",
         )
     )
     sample = '{"extracted_at": "2025-12-01T06:00:00Z", "period": {"first_on": "2021-01-01", "last_on": "2025-11-30"}}'

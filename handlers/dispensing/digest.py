@@ -127,7 +127,7 @@ async def reports_to_nobody(context: DigestContext) -> SectionRows:
     25,
     "Prescriptions with unrecognized drug codes",
     "These prescriptions cannot be included in MME totals because their NDCs are not in the drug table. Please ask your "
-    "system operator to update the table.",
+    "system administrator to update the table.",
     needs_you=False,  # The section is only for information, so the email's subject does not count it.
 )
 async def drugs_unknown(context: DigestContext) -> SectionRows:

@@ -112,7 +112,7 @@ def _explain_unreadable_copy(copy: ReportCopy) -> Refuse:
         )
     text = (
         f"The saved report cannot be decrypted because the key {copy.key_id} is missing or incorrect. "
-        "Please contact the system operator."
+        "Please contact the system administrator."
     )
     return Refuse("report_key_missing", text, field="request_id")
 

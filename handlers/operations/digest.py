@@ -29,7 +29,7 @@ from store.operations import audit, failures, flow, overview
 from store.operations.failures import Failure
 from store.operations.overview import FailureGroup, OutboxCount
 
-_FORWARD = "Please forward this list to your system operator."
+_FORWARD = "Please forward this list to your system administrator."
 _UNSENT_STATE_TEXTS = {"held": "on hold", "refused": "rejected"}
 
 
@@ -52,7 +52,7 @@ async def mails_not_left(context: DigestContext) -> list[DigestEntry]:
 @follow_up_section(
     82,
     "Undeliverable email addresses",
-    "Call these users to get a working email address. Your system operator has the full list and can resume delivery "
+    "Call these users to get a working email address. Your system administrator has the full list and can resume delivery "
     "to an address.",
     # Each row links to this portal page, for the account in its ``reference``.
     page="admin_account",
@@ -118,7 +118,7 @@ def _describe_failure(failure: Failure, context: DigestContext) -> DigestEntry:
 @digest_section(
     99,
     "Audit trail checkpoint",
-    "Please keep this email. Your system operator can use the code below to verify that no earlier audit trail entry "
+    "Please keep this email. Your system administrator can use the code below to verify that no earlier audit trail entry "
     "has been changed or deleted.",
     needs_you=False,  # The email's subject does not count this section as a task.
     is_listed=False,  # The section appears only in the email, and not in the portal's task list.

@@ -21,7 +21,9 @@ from store.operations.flow import Process
 
 QUEUES = ("pmp.dispensation", "pmp.review", "pmp.ticket", "pmp.account", "pmp.registration")
 BUG = Reason(
-    "handler_failed", "Handling failed 5 times, last with KeyError.", place="handlers/reviews/reviews.py:88 recorded"
+    "handler_failed",
+    "Processing failed after 5 attempts. Last error: KeyError.",
+    place="handlers/reviews/reviews.py:88 record_review",
 )
 BODY = json.dumps({"review_id": "P-4711", "patient": {"last_name": "Sample", "born_on": "1980-01-31"}}).encode()
 PHARMACIES = ("Elm Street Pharmacy", "Harbor Pharmacy", "Maple Drugs", "Old Mill Pharmacy")

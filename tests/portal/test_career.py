@@ -186,7 +186,7 @@ async def test_the_account_page_ends_the_rows_about_agencies_and_shared_numbers(
 
     await copy_to(copier)
     assert owner.name in (await from_today(staff, copier)).text
-    assert "second administrator" in (await staff.follow("Correct credential numbers")).text
+    assert "second administrator" in (await staff.follow("Edit license, DEA or NPI numbers")).text
     assert (await staff.press("Submit for approval", {"NPI": "", "Reason": "A typo."})).error_at("NPI")
     await staff.press("Submit for approval", {"NPI": copier.form["npi"]})
     assert all(words in staff.text for words in (f"(was {npi})", "No other administrator is eligible to approve"))
@@ -204,8 +204,8 @@ async def test_the_account_page_ends_the_rows_about_agencies_and_shared_numbers(
     await from_today(staff, successor)
     await staff.follow("Confirm credential numbers")
     await staff.press("Confirm credential numbers", {"Reason": "Checked in the registry."})
-    await staff.follow("Correct name")
-    assert (await staff.press("Correct name", {"Last name": "Okafor", "Reason": "Married."})).title == "Robin Okafor"
+    await staff.follow("Edit name")
+    assert (await staff.press("Edit name", {"Last name": "Okafor", "Reason": "Married."})).title == "Robin Okafor"
     assert await nothing_waits(staff)
 
 

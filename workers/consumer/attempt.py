@@ -173,7 +173,7 @@ def decide_after_failure(error: Exception, attempt: Attempt, now: datetime, poli
         text = f"Processing failed with {type(error).__name__}. Send the request again with a new message_id."
         return Dead(Reason(code, text, place=find_code_location(error)), attempts=failures)
     if failures >= policy.retry_attempts_max:
-        text = f"Processing failed {failures} times, most recently with {type(error).__name__}."
+        text = f"Processing failed after {failures} attempts. Last error: {type(error).__name__}."
         return Dead(Reason(code, text, place=find_code_location(error)), attempts=failures)
     return Wait(
         code,

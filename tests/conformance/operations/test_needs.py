@@ -22,7 +22,11 @@ from tests.helpers.running import process, runs_well
 
 NOW = datetime(2026, 11, 24, 15, 0, tzinfo=UTC)
 LATER = NOW + timedelta(minutes=12)
-BUG = Reason("handler_failed", "Handling failed 5 times, last with KeyError.", place="handlers/a.py:88 recorded")
+BUG = Reason(
+    "handler_failed",
+    "Processing failed after 5 attempts. Last error: KeyError.",
+    place="handlers/a.py:88 record_review",
+)
 Change = Callable[[Transaction], Awaitable[object]]
 
 
@@ -128,7 +132,7 @@ async def test_thirty_failures_name_file_and_line(store: Store) -> None:
     await store.write(lambda tx: retry(tx, 2))
     (need,) = await needs_of(store)
     assert need.text == "30 ticket.opened messages failed, and 2 more are failing and being retried"
-    assert "handlers/a.py:88 recorded" in need.detail
+    assert "handlers/a.py:88 record_review" in need.detail
 
 
 async def test_the_mail_servers_reply_is_shown_without_its_address(store: Store) -> None:

@@ -25,7 +25,7 @@ async def test_a_doctor_stays_signed_in_until_an_administrator_suspends_her(site
     await staff.goto("/")
     await expect(staff.get_by_text(f"{doctor.name}: updated their job title")).to_be_visible()
     await staff.set_viewport_size(NARROW)
-    await expect(staff.get_by_role("link", name="Terms of use")).to_be_hidden()
+    await expect(staff.locator("header").get_by_role("link", name="Terms of use")).to_be_hidden()
     await open_from_menu(staff, "Terms of use")
     await check(staff)
     await press(staff, "Accounts")

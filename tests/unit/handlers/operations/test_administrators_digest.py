@@ -130,7 +130,7 @@ async def test_rule_11_every_section_says_what_to_do(bench: Bench) -> None:
     await bench.sweep(TODAY, "administrators_digest")
     preview = build_preview(bench.written[-1])
     for shown in (" ".join(preview.text.split()), preview.html):
-        assert "Please forward this list to your system operator." in shown
+        assert "Please forward this list to your system administrator." in shown
 
 
 def test_every_section_has_its_own_heading_and_place() -> None:

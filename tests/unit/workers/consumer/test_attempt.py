@@ -61,7 +61,7 @@ def test_after_its_last_attempt_a_message_is_a_dead_letter(number: int) -> None:
     """The reason names the class of the error. The text of the error may contain a person's data."""
     decision = decide_after_failure(ValueError("Ann Lee"), Attempt([TICKET], NOW, number), NOW, POLICY)
     assert decision == Dead(
-        Reason("handler_failed", f"Processing failed {number} times, most recently with ValueError."), number
+        Reason("handler_failed", f"Processing failed after {number} attempts. Last error: ValueError."), number
     )
 
 

@@ -33,7 +33,11 @@ from workers.web.console.sessions import RIGHTS
 from workers.web.role import create_sign_in_link
 
 __all__ = ["bench", "threads"]  # fixtures
-BUG = Reason("handler_failed", "Handling failed 5 times, last with KeyError.", place="handlers/a.py:88 recorded")
+BUG = Reason(
+    "handler_failed",
+    "Processing failed after 5 attempts. Last error: KeyError.",
+    place="handlers/a.py:88 record_review",
+)
 
 
 @dataclass

@@ -113,7 +113,7 @@ _ACTIONS: Final = {
     ),
     "name": _Action(
         AccountCorrected,
-        "Correct name",
+        "Edit name",
         "Check the name against the user’s photo ID. The corrected name will replace the one on the user’s "
         "registration and will be used to match prescriptions to this user.",
         "The name has been corrected.",

@@ -158,7 +158,9 @@ async def correct_numbers(context: RequestContext) -> Response:
     )
     if any(request.what == "numbers" for request in account.requests or ()):
         lead += " Another correction is already pending, and yours will replace it."
-    return context.render("form.html", "Correct credential numbers", form=form, lead=lead, back=(name, account_path))
+    return context.render(
+        "form.html", "Edit license, DEA or NPI numbers", form=form, lead=lead, back=(name, account_path)
+    )
 
 
 def _get_current_numbers(account: ListedAccount, registration: ListedRegistration) -> dict[str, str | None]:

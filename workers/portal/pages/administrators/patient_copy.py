@@ -62,8 +62,8 @@ async def make_copy(context: RequestContext) -> Response:
             "document",
             "Scan or photo of the ID",
             bytes_max=documents.BYTES_MAX,
-            hint="The PMP does not store this file. It saves only a digital fingerprint as proof of which file you "
-            "used, so keep the original with the patient's request.",
+            hint="The PMP does not store this file. It saves only a checksum as proof of which file you "
+            "used, so keep the scan with the patient's request.",
             errors={"missing": "Choose the scan or photo of the ID."},
         ),
         button="Create report",

@@ -27,7 +27,7 @@ async def choose_senders(context: RequestContext) -> Response:
     pharmacy_path = f"/admin/pharmacies/{pharmacy.number}"
     errors = {
         "missing": "Enter the submitter’s username.",
-        "sender_unknown": "No submitter has this username. Check the spelling, or ask your system operator to add it.",
+        "sender_unknown": "No submitter has this username. Check the spelling, or ask your system administrator to add it.",
     }
     login_field = Text(
         "sender",

@@ -16,9 +16,11 @@ from workers.portal.trends import build_trend, format_measure
 _NOTE_WORDING: Final = {
     "long_acting_new and multiple_providers": "the counts of opioid-naive patients and of patients with multiple providers",
     "The database has no fills for": "No dispensing data is available for",
-    "Set PMP_PROGRAMME__BEGINS_ON to exclude them.": "To exclude them, ask your system operator to set PMP_PROGRAMME__BEGINS_ON.",
+    "Set PMP_PROGRAMME__BEGINS_ON to exclude them.": (
+        "To exclude them, ask your system administrator to set PMP_PROGRAMME__BEGINS_ON."
+    ),
 }
-"""Replacements for the parts of a stored note that address a system operator."""
+"""Replacements for the parts of a stored note that address a system administrator."""
 
 
 @page("/admin/figures", "administer")

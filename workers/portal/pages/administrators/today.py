@@ -35,7 +35,7 @@ _OPERATOR_SECTION_TEXTS: Final = {
     "failing": "Some background processes are failing repeatedly, so their work may be delayed or incomplete.",
     "mails-not-left": "Some emails have not been delivered.",
 }
-"""Explanations for the sections whose rows only a system operator can interpret."""
+"""Explanations for the sections whose rows only a system administrator can interpret."""
 
 
 @page("/admin/today", "administer")

@@ -163,7 +163,7 @@ def _describe_candidate(person: ListedPerson, request: ListedRequest) -> str:
     if person.is_exact or request.patient is None:
         comparison = "The name and date of birth match your search."
     else:
-        comparison = f"Differs from your search: {describe_differences(person, request.patient)}."
+        comparison = f"This record has a different {describe_differences(person, request.patient)}."
     # ``among_listed`` adds a sentence if this candidate resembles another one in the list.
     return f"Record {person.no}. {', '.join(filter(None, details))}. {comparison} {words.among_listed(person)}".rstrip()
 
