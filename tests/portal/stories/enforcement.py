@@ -15,7 +15,7 @@ async def test_8_an_investigator_is_told_each_missing_step(site):
     officer = await site.applicant(OFFICER)
     page, admin = await site.browser(officer), await site.browser(await site.person(ADMIN))
     await page.goto("/")
-    await expect(page.locator("main")).to_contain_text("head of each law enforcement agency")
+    await expect(page.locator("main")).to_contain_text("highest-ranking official")
 
     await admin.goto("/admin/agencies/new")
     await fill(
