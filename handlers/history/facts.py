@@ -106,7 +106,7 @@ async def about_animals(tx: Transaction, owner: Collection[Person], span: Span) 
         return []
     text = (
         f"Pharmacies reported {format_count(len(fill_keys), 'fill')} in this period for animals whose owner has this name and "
-        "date of birth. Veterinary fills are not included in this report. To view them, search for an animal patient."
+        "date of birth. Those fills are not included in this report. To view them, search for an animal patient."
     )
     return [Fact(code="animals_have_fills", text=text)]
 

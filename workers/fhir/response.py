@@ -160,7 +160,7 @@ def _report_parameters(report: HistoryReport, listed_persons: Sequence[ListedPer
     warnings = [issue("incomplete", text) for text in _list_warnings(report, listed_persons)]
     # A late pharmacy has not reported the last days of the period. ``reported_to`` is the last day that it has covered.
     late_warnings = [
-        issue("incomplete", f"{late.pharmacy.name} has not yet reported any fills after {format_date(reported_to)}.")
+        issue("incomplete", f"Reporting by {late.pharmacy.name} is incomplete after {format_date(reported_to)}.")
         for late in late_pharmacies(report)
         if (reported_to := late.pharmacy.reported_to)
     ]

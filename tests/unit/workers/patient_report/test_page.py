@@ -34,7 +34,7 @@ ALPRAZOLAM = {"drug": "Alprazolam", "strength": "0.5 mg", "drug_class": "benzodi
 UNKNOWN = {"drug": "Drug 99912345678", "is_unknown": True}
 UNKNOWN_DRUG = Caution(code="unknown_drug", text="One drug is not known.", fills=(1,))
 BILL = {"no": 1, "first_name": "BILL", "last_name": "EXAMPLE", "date_of_birth": date(1980, 1, 31), "town": "AVON"}
-ALL_CLEAR = ("No opioid", "No days", "No more than", "No active prescriptions.")
+ALL_CLEAR = ("No opioid", "No days", "No more than", "No reported fills are active.")
 
 
 def assessed(mme=45, result="not_reached"):
@@ -242,7 +242,7 @@ def test_rule_85_similar_persons_are_named_also_beside_a_report_without_fills():
         assert (
             "Bill Example, DOB January 31, 1980, sex unknown, Avon. If this is your patient, select person 1" in shown
         )
-        assert ("No active prescriptions in this report." in shown, "●" in shown) == (True, False)
+        assert ("No fills in this report are active." in shown, "●" in shown) == (True, False)
 
 
 def test_rule_98_readers_without_indicators_see_no_amounts() -> None:
@@ -255,8 +255,9 @@ def test_rule_98_readers_without_indicators_see_no_amounts() -> None:
 
 def test_a_patient_without_fills_has_a_page() -> None:
     """It names the days that were searched."""
-    assert "No active prescriptions. No fills were found from December 8, 2025 to December 7, 2026." in report_summary(
-        report()
+    assert (
+        "No reported fills are active. No fills were found from December 8, 2025 to December 7, 2026."
+        in report_summary(report())
     )
     assert "Timeline" not in report_page(report())
 

@@ -92,7 +92,7 @@ def test_a_clinics_methadone_is_treatment(mg_per_day, dose):
 def test_devices_are_quiet():
     made = report(fill(1, 5, **STRIPS), assessments=assessed(0))
     assert (
-        "Active today          No active medications.\n                      Diabetes supplies (fill 1)"
+        "Active today          No reported drug fills are active.\n                      Diabetes supplies (fill 1)"
         in report_summary(made)
     )
     assert ("Timeline" in body(made), has_sign(made)) == (False, False)
@@ -157,7 +157,7 @@ def test_rule_85_a_weak_person_is_a_quiet_line():
         shown = report_summary(made, listed)
         assert "Probably a different person: Bill Example" in shown
         assert "Same: last name, date of birth. Different: first name." in shown
-        assert ("▲" in shown, "No active prescriptions." in shown) == (False, True)
+        assert ("▲" in shown, "No reported fills are active." in shown) == (False, True)
 
 
 @pytest.mark.parametrize("likeness", ["same", "probable", None])
