@@ -57,6 +57,18 @@ _ADVICE: Final = {
     "incomplete. If your patient is not listed, please search again in a few minutes.",
     "many": "Only the 10 closest matches are shown. Add a ZIP code to narrow your search.",
 }
+_ROUTINE_ADVICE: Final = frozenset(
+    {
+        _ADVICE["choose"],
+        _ADVICE["no-data"],
+        _ADVICE["no-animal"],
+        # Replies that earlier releases stored say the same in these words.
+        "Choose the persons whom you mean. You may choose several.",
+        "No fills were found for this person. Another spelling of the name may find the patient.",
+        "No fills were found for this animal. Only animals were searched. Try the owner's names and birth date.",
+    }
+)
+"""The texts that only repeat a reply's outcome, and so are no warnings."""
 _AUDIENCES_WITH_SIMILAR: Final = frozenset({"treating", "examiner", "administrator"})
 """The readers whose report also lists other persons who may be the same patient."""
 _ANIMAL_NAME_LENGTH_MAX: Final = 50
@@ -385,7 +397,7 @@ def persons_to_choose(context: HandlerContext[Any], request: Request) -> tuple[L
 
 def extract_warning(text: str | None) -> str | None:
     """Return the text of a reply if it says more than the reply's outcome does."""
-    return None if text in (_ADVICE["choose"], _ADVICE["no-data"], _ADVICE["no-animal"]) else text
+    return None if text in _ROUTINE_ADVICE else text
 
 
 def _is_list_open(context: HandlerContext[Any], request: Request) -> bool:

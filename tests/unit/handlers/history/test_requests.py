@@ -9,6 +9,7 @@ from typing import Any
 import pytest
 from pydantic import ValidationError
 
+from handlers.history.requests import extract_warning
 from messages.history import AnswerKey, HistoryPersonChosen, Period
 from store.history import releases, requests
 from tests.helpers.histories import Office
@@ -149,3 +150,19 @@ async def test_rule_86_a_search_neither_creates_nor_merges_patients(office: Offi
     await office.choose("ADA", await office.ask("ADA", "Bob", "Example", "1980-01-31"), 1, 2)
     await office.read_all()
     assert (await office.count("patient_identities"), await office.count("patient_aliases")) == (2, 0)
+
+
+@pytest.mark.parametrize(
+    ("stored_text", "is_warning"),
+    [
+        ("Choose the persons whom you mean. You may choose several.", False),
+        ("No fills were found for this person. Another spelling of the name may find the patient.", False),
+        (
+            "No fills were found for this animal. Only animals were searched. Try the owner's names and birth date.",
+            False,
+        ),
+        ("These are the ten most similar persons. Add a ZIP code to find the right one.", True),
+    ],
+)
+def test_a_routine_reply_of_an_earlier_release_is_not_shown_as_a_warning(stored_text, is_warning):
+    assert extract_warning(stored_text) == (stored_text if is_warning else None)

@@ -16,6 +16,7 @@ from workers.portal.trends import build_trend, format_measure
 _NOTE_WORDING: Final = {
     "long_acting_new and multiple_providers": "the counts of opioid-naive patients and of patients with multiple providers",
     "The database has no fills for": "No dispensing data is available for",
+    "The store has no fills of": "No dispensing data is available for",  # The wording of earlier releases.
     "Set PMP_PROGRAMME__BEGINS_ON to exclude them.": (
         "To exclude them, ask your system administrator to set PMP_PROGRAMME__BEGINS_ON."
     ),
