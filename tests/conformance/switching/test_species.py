@@ -72,7 +72,7 @@ def old_release(monkeypatch):
     """Store records as release 0.4.0 did, until ``upgrade``."""
     for module in (json_records, parsing, namesakes):
         monkeypatch.setattr(module, "resolve_species", _species_of_0_4_0)
-    monkeypatch.setattr(fill_columns, "_read_words", lambda *_, **__: None)
+    monkeypatch.setattr(fill_columns, "_encode_sex_and_species", lambda *_, **__: None)
     return monkeypatch
 
 
