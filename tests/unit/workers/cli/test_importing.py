@@ -282,7 +282,7 @@ async def test_an_invited_user_sets_a_password_and_passes_both_gates(state):
     assert (await browser.open("/account")).path == "/account"
     told = ["account.invited", "account.password_reset", "account.password_changed", "account.factor_added"]
     assert state.mails() == [(name, address) for name in told]
-    assert "If you set it" in (await portal.mail(address, "Your password has been set")).text
+    assert "If you made this" in (await portal.mail(address, "Your password has been set")).text
 
 
 async def test_a_user_without_a_phone_is_asked_for_it_after_accepting_the_terms(state):
@@ -316,10 +316,10 @@ async def test_the_pattern_for_everything_does_not_allow_an_import(state):
     [
         ('date_format = "%m/%d/%y"', "four-digit year"),
         ('date_format = "%Y%Y"', "four-digit year"),
-        ('[columns]\nsurname = "LNAME"', "no column of accounts"),
-        ("[columns]\nlast_name = 3", "a text"),
+        ('[columns]\nsurname = "LNAME"', "not a column of accounts"),
+        ("[columns]\nlast_name = 3", "a string"),
         ('[columns]\ntrained_on = "Trained"', "is missing Trained"),
-        ('[column]\nlast_name = "LNAME"', "is not known"),
+        ('[column]\nlast_name = "LNAME"', "is not a known key"),
         ('[values]\nrole = "MD"', "must be a table"),
     ],
 )
