@@ -1,7 +1,7 @@
 """Define sweeps, which are scheduled jobs. A sweep takes the time from its context and never reads a clock.
 
-* ``@daily("06:00")`` runs a function once a day. It sends emails and events.
-* ``@every(minutes=5)`` does the same every few minutes. The function finds everything that is due, so a missed run loses nothing.
+* ``@daily`` runs a function once a day. It sends emails and events.
+* ``@every`` does the same every few minutes. The function finds everything that is due, so a missed run loses nothing.
 * ``ChoreSweep`` deletes old rows once a day, in many short transactions.
 
 A sweep only reads from ``context.tx``, outside any write transaction, and passes its writes to ``change``. The scheduler commits
@@ -10,7 +10,8 @@ deduplication key must not depend on the run, and a change must check that it is
 
 Before the program goes live (``policy.first_day``), only sweeps with ``is_for_staff`` send emails. The others run without them.
 
-The name of the function is the name of the sweep. Its docstring appears in ``docs/reference/jobs.md``.
+The name of the function is the name of the sweep. Its docstring appears in ``docs/reference/jobs.md``, and its time is listed in
+``handlers/program/schedule.py``.
 """
 
 from __future__ import annotations

@@ -19,6 +19,7 @@ from handlers.accounts.passwords import warn_of_expiring_password
 from handlers.accounts.states import CREDENTIAL_NAMES
 from handlers.accounts.suspensions import CALENDAR_ACTOR, end_suspension, update_credential_suspensions
 from handlers.context import Context
+from handlers.program.schedule import DAILY_TIMES
 from handlers.sweeps import ChoreSweep, change, daily
 from store.accounts import accounts, credentials, delegates, entry_links, logins, reset_links, sessions, suspensions
 from store.accounts.credentials import CredentialHolder, HeldCredential
@@ -26,7 +27,7 @@ from store.accounts.delegates import Roster
 from store.operations import sweep_runs
 
 
-@daily("00:05")
+@daily(DAILY_TIMES["suspensions_ended"])
 async def suspensions_ended(context: Context) -> AsyncIterator[None]:
     """Lift temporary suspensions that have reached their end date (rule 20)."""
     queued_ids = set[str]()
@@ -45,7 +46,7 @@ async def _end_expired_suspensions(context: Context, account_id: str) -> None:
         await end_suspension(context, account, cause, "Your temporary suspension has ended.", actor=CALENDAR_ACTOR)
 
 
-@daily("00:15", catches_up=True)
+@daily(DAILY_TIMES["credential_expiry"], catches_up=True)
 async def credential_expiry(context: Context) -> AsyncIterator[None]:
     """Warn users whose credentials will expire soon, and suspend accounts with an expired credential (rule 21)."""
     # These are the dates since the last run, including today, so that the warnings of missed days are sent as well.
@@ -95,7 +96,7 @@ def _warn_of_expiry(context: Context, holder: CredentialHolder, lapses_on: date)
     )
 
 
-@daily("05:30")
+@daily(DAILY_TIMES["delegate_roster"])
 async def delegate_roster(context: Context) -> AsyncIterator[None]:
     """Ask supervisors to confirm their delegates every 180 days, and remind them monthly until they do (rule 23)."""
     policy = context.policy
@@ -127,7 +128,7 @@ def _ask_to_confirm(context: Context, roster: Roster) -> None:
     )
 
 
-@daily("06:00")
+@daily(DAILY_TIMES["password_expiry"])
 async def password_expiry(context: Context) -> AsyncIterator[None]:
     """Remind users daily before their password expires, and notify them once after it has expired (rules 33, 35)."""
     today = context.today
@@ -150,7 +151,7 @@ async def password_expiry(context: Context) -> AsyncIterator[None]:
         yield
 
 
-@daily("03:45")
+@daily(DAILY_TIMES["factor_seeds"])
 async def factor_seeds(context: Context) -> AsyncIterator[None]:
     """Re-encrypt MFA secrets with the newest sealing key (rule 122)."""
     async for _ in encrypt_to_newest_key(context):
@@ -185,5 +186,9 @@ async def _old_sessions(context: Context) -> int:
     return await sessions.delete_expired(context.tx, context.now, page=_DELETE_BATCH_SIZE)
 
 
-# This job runs at 3:40 AM, and calls each function until it has nothing left to delete.
-LOGIN_TRACES = ChoreSweep("login_traces", time(3, 40), (_old_failures, _old_links, _old_entry_links, _old_sessions))
+# This daily job calls each function until it has nothing left to delete.
+LOGIN_TRACES = ChoreSweep(
+    "login_traces",
+    time.fromisoformat(DAILY_TIMES["login_traces"]),
+    (_old_failures, _old_links, _old_entry_links, _old_sessions),
+)

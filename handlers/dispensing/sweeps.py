@@ -18,6 +18,7 @@ from handlers.dispensing.failed_files import merge_failed_files, name_file
 from handlers.dispensing.parsing import build_check_rules
 from handlers.dispensing.reports import format_pharmacy_numbers
 from handlers.program.dates import describe_periods, is_business_day
+from handlers.program.schedule import DAILY_TIMES
 from handlers.sweeps import daily
 from messages.message import normalize_address
 from store.dispensing import dispensers, publishers, reporting_gaps, submissions
@@ -29,7 +30,7 @@ _ROWS_MAX = 5000
 """A notification cannot have more rows (notifier/template_variables.py)."""
 
 
-@daily("07:00", waits_for_reports=True)
+@daily(DAILY_TIMES["error_reminders"], waits_for_reports=True)
 async def error_reminders(context: Context) -> AsyncIterator[None]:
     """Send daily reminders about uncorrected errors for one week, in a single email per address (rule 47)."""
     errors_by_address: dict[str, list[UncorrectedSubmission]] = {}
@@ -147,7 +148,7 @@ async def _describe_error(context: Context, error: UncorrectedSubmission) -> dic
     return row
 
 
-@daily("08:00", waits_for_reports=True)
+@daily(DAILY_TIMES["overdue_dispensers"], waits_for_reports=True)
 async def overdue_dispensers(context: Context) -> AsyncIterator[None]:
     """Email overdue dispensers on the first, third and fifth business day after a missed deadline (rule 42)."""
     policy = context.policy

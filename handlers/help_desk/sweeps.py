@@ -14,6 +14,7 @@ from functools import partial
 from handlers.context import Context
 from handlers.help_desk.states import category_name
 from handlers.program.dates import format_local_datetime
+from handlers.program.schedule import INTERVAL_MINUTES
 from handlers.rights.administrators import list_administrator_addresses, list_on_call_addresses
 from handlers.rights.conduct_cases import open_automatic_case
 from handlers.sweeps import change, every
@@ -21,7 +22,7 @@ from store.help_desk.ticket_targets import TargetNotice, iter_due_notifications,
 from store.messaging import dead_letters
 
 
-@every(minutes=5, is_for_staff=True)
+@every(minutes=INTERVAL_MINUTES["authorisation_failures"], is_for_staff=True)
 async def authorisation_failures(context: Context) -> AsyncIterator[None]:
     """Open a complaint if a sender repeatedly sends messages that it is not authorized to send (rules 25, 61)."""
     since = context.policy.day_begins(context.today)
@@ -40,7 +41,7 @@ async def authorisation_failures(context: Context) -> AsyncIterator[None]:
     yield
 
 
-@every(minutes=1, is_for_staff=True)
+@every(minutes=INTERVAL_MINUTES["ticket_targets"], is_for_staff=True)
 async def ticket_targets(context: Context) -> AsyncIterator[None]:
     """Notify administrators, and on-call staff for critical tickets, when a ticket deadline is approaching or missed."""
     async for page in iter_due_notifications(context.tx, context.now):

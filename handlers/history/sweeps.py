@@ -6,11 +6,12 @@ from collections.abc import AsyncIterator
 from functools import partial
 
 from handlers.context import Context
+from handlers.program.schedule import DAILY_TIMES
 from handlers.sweeps import change, daily
 from store.history import requests
 
 
-@daily("00:15")
+@daily(DAILY_TIMES["history_expiry"])
 async def history_expiry(context: Context) -> AsyncIterator[None]:
     """Expire approved law enforcement requests whose reports were not retrieved in time."""
     async for page in requests.uncollected(context.tx, today=context.today):

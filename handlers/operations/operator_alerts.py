@@ -21,7 +21,7 @@ from handlers.operations.alert_help import HELP, Urgency
 from handlers.operations.alert_keys import COMPONENT_FAILS, describe_component, parse_alert_key
 from handlers.program.dates import format_age, format_count
 from handlers.program.policy import Policy
-from handlers.program.schedule import SCHEDULE
+from handlers.program.schedule import DAILY_TIMES, INTERVAL_MINUTES
 from messages.message import kinds
 from messages.values.date_display import format_date
 from store.contract import Transaction
@@ -319,17 +319,18 @@ def list_late_sweeps(status: Status, pauses: Sequence[Pause], policy: Policy) ->
     paused_components = _list_paused_components(pauses)
     return [
         name
-        for name, schedule in SCHEDULE.items()
-        if name not in paused_components and _is_sweep_late(schedule, last_runs.get(name), status.seen_at, policy)
+        for name in sorted(DAILY_TIMES.keys() | INTERVAL_MINUTES.keys())
+        if name not in paused_components and _is_sweep_late(name, last_runs.get(name), status.seen_at, policy)
     ]
 
 
-def _is_sweep_late(schedule: time | timedelta, last_run: LastRun | None, now: datetime, policy: Policy) -> bool:
-    if isinstance(schedule, timedelta):
+def _is_sweep_late(name: str, last_run: LastRun | None, now: datetime, policy: Policy) -> bool:
+    if name in INTERVAL_MINUTES:
+        interval = timedelta(minutes=INTERVAL_MINUTES[name])
         ran_at = last_run.ran_at if last_run else None
-        return ran_at is None or now - ran_at > schedule + _INTERVAL_LATE
+        return ran_at is None or now - ran_at > interval + _INTERVAL_LATE
     today = policy.local_date(now)
-    due_at = datetime.combine(today, schedule, tzinfo=policy.zone)
+    due_at = datetime.combine(today, time.fromisoformat(DAILY_TIMES[name]), tzinfo=policy.zone)
     has_run_today = last_run is not None and last_run.for_date >= today.isoformat()
     return now - due_at > _DAILY_LATE and not has_run_today
 

@@ -20,6 +20,7 @@ from handlers.context import Context
 from handlers.digest import DigestContext, Section, SectionRows, sections, store_section_rows
 from handlers.operations import operator_alerts
 from handlers.operations.alert_help import HELP
+from handlers.program.schedule import DAILY_TIMES, INTERVAL_MINUTES
 from handlers.rights.administrators import list_administrator_addresses
 from handlers.sweeps import ChoreSweep, change, daily, every
 from store.messaging import sealings
@@ -27,7 +28,7 @@ from store.operations import alarms, retention, sweep_runs
 from store.operations.flow import Process
 
 
-@daily("07:00", is_for_staff=True)
+@daily(DAILY_TIMES["administrators_digest"], is_for_staff=True)
 async def administrators_digest(context: Context) -> AsyncIterator[None]:
     """Send the administrators' daily email, which lists pending tasks, overdue items and failures (rule 11)."""
     last_digest_on = await sweep_runs.find_previous_run_date(context.tx, "administrators_digest", context.today)
@@ -112,9 +113,11 @@ def _start_of_day(context: Context, days_ago: int) -> datetime:
     return context.policy.day_begins(context.today - timedelta(days=days_ago))
 
 
-# This defines a daily job that runs these functions at 3:30 AM.
+# This defines a daily job that runs these functions.
 RETENTION = ChoreSweep(
-    "retention", time(3, 30), (_delete_sent, _delete_refused, _delete_messages, _delete_sealings, _erase_reports)
+    "retention",
+    time.fromisoformat(DAILY_TIMES["retention"]),
+    (_delete_sent, _delete_refused, _delete_messages, _delete_sealings, _erase_reports),
 )
 
 
@@ -128,7 +131,7 @@ _SOLVED_BY_STARTING = frozenset(
 """The alerts that are normal while the site starts up. Their emails are then delayed by ``_STARTUP_GRACE``."""
 
 
-@every(minutes=1, is_for_staff=True)
+@every(minutes=INTERVAL_MINUTES["operators_on_call"], is_for_staff=True)
 async def operators_on_call(context: Context) -> AsyncIterator[None]:
     """Email the on-call operators when an urgent alert fires or is resolved."""
     if context.programme.operators_on_call:

@@ -1,36 +1,39 @@
-"""The time of each scheduled job (sweep), for checking whether a job is late.
+"""The times at which the scheduled jobs (sweeps) run. The jobs themselves are in the file ``sweeps.py`` of each feature.
 
-Each job declares its own time where it is defined. This copy lets `pmp health`, which monitoring systems run every minute, avoid
-importing every handler and message model. A test checks that the two agree.
+The times are kept apart from the jobs so that `pmp health` can find late jobs without importing every handler and message model.
+Monitoring systems run that command every minute.
 """
 
 from __future__ import annotations
 
 from collections.abc import Mapping
-from datetime import time, timedelta
 from typing import Final
 
-SCHEDULE: Final[Mapping[str, time | timedelta]] = {
-    "administrators_digest": time(7, 0),
-    "authorisation_failures": timedelta(minutes=5),
-    "clinical_alerts": time(6, 0),
-    "credential_expiry": time(0, 15),
-    "delegate_roster": time(5, 30),
-    "error_reminders": time(7, 0),
-    "factor_seeds": time(3, 45),
-    "history_expiry": time(0, 15),
-    "invitations": time(8, 0),
-    "login_traces": time(3, 40),
-    "operators_on_call": timedelta(minutes=1),
-    "overdue_dispensers": time(8, 0),
-    "password_expiry": time(6, 0),
-    "prescriber_figures": time(8, 0),
-    "quarter_figures": timedelta(minutes=15),
-    "registration_ageing": time(5, 0),
-    "retention": time(3, 30),
-    "review_due": time(6, 0),
-    "suspensions_ended": time(0, 5),
-    "ticket_targets": timedelta(minutes=1),
-    "unregistered_prescribers": time(6, 30),
+DAILY_TIMES: Final[Mapping[str, str]] = {
+    "suspensions_ended": "00:05",
+    "credential_expiry": "00:15",
+    "history_expiry": "00:15",
+    "retention": "03:30",
+    "login_traces": "03:40",
+    "factor_seeds": "03:45",
+    "registration_ageing": "05:00",
+    "delegate_roster": "05:30",
+    "clinical_alerts": "06:00",
+    "password_expiry": "06:00",
+    "review_due": "06:00",
+    "unregistered_prescribers": "06:30",
+    "administrators_digest": "07:00",
+    "error_reminders": "07:00",
+    "invitations": "08:00",
+    "overdue_dispensers": "08:00",
+    "prescriber_figures": "08:00",
 }
-"""For each job, its local time of day, or the interval between its runs."""
+"""The time of day of each job that runs once a day, in the program's time zone."""
+
+INTERVAL_MINUTES: Final[Mapping[str, int]] = {
+    "operators_on_call": 1,
+    "ticket_targets": 1,
+    "authorisation_failures": 5,
+    "quarter_figures": 15,
+}
+"""The minutes between two runs of each of the other jobs."""

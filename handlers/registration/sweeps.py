@@ -19,6 +19,7 @@ from functools import partial
 from pydantic import JsonValue
 
 from handlers.context import Context
+from handlers.program.schedule import DAILY_TIMES
 from handlers.registration.states import (
     PENDING_STATES,
     STEP_VERDICTS,
@@ -34,7 +35,7 @@ from store.registration import registrations
 from store.registration.registrations import Registration
 
 
-@daily("05:00")
+@daily(DAILY_TIMES["registration_ageing"])
 async def registration_ageing(context: Context) -> AsyncIterator[None]:
     """Remind applicants of missing items, and expire registrations that are still incomplete after 30 days (rule 12)."""
     policy = context.policy
@@ -117,7 +118,7 @@ def _remind(context: Context, registration: Registration, missing_texts: list[st
     )
 
 
-@daily("06:30")
+@daily(DAILY_TIMES["unregistered_prescribers"])
 async def unregistered_prescribers(context: Context) -> AsyncIterator[None]:
     """Remind prescribers who have a CSP registration but no account to register, if enabled (rule 5)."""
     today = context.today

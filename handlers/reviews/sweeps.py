@@ -15,6 +15,7 @@ from datetime import date, timedelta
 from functools import partial
 
 from handlers.context import Context
+from handlers.program.schedule import DAILY_TIMES
 from handlers.reviews.reminders import includes_weekly_reminder, last_announced_due_date, list_triggering_due_dates
 from handlers.sweeps import change, daily
 from store.operations import sweep_runs
@@ -26,7 +27,7 @@ from store.reviews.reviews import Prescriber
 from store.reviews.treatments import ReviewCounts
 
 
-@daily("06:00", catches_up=True)
+@daily(DAILY_TIMES["clinical_alerts"], catches_up=True)
 async def clinical_alerts(context: Context) -> AsyncIterator[None]:
     """Email prescribers the number of their new clinical alerts (rule 29).
 
@@ -85,7 +86,7 @@ def _send_alert_digest(
     )
 
 
-@daily("06:00", catches_up=True)
+@daily(DAILY_TIMES["review_due"], catches_up=True)
 async def review_due(context: Context) -> AsyncIterator[None]:
     """Remind prescribers of due and overdue PMP reviews, on Mondays and on each day when a review is due (rule 55).
 

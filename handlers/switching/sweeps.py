@@ -11,13 +11,14 @@ from collections.abc import AsyncIterator
 from functools import partial
 
 from handlers.context import Context
+from handlers.program.schedule import DAILY_TIMES
 from handlers.sweeps import change, daily
 from handlers.switching.invitations import load_todays_invitees, send_invitation
 from store.switching.invitations import page_queue, remove_if_needless
 
 
 # The staff has requested these emails, so they are sent even before the program's first day of operation.
-@daily("08:00", is_for_staff=True)
+@daily(DAILY_TIMES["invitations"], is_for_staff=True)
 async def invitations(context: Context) -> AsyncIterator[None]:
     """Send the next batch of invitations to imported users, once `pmp import invite` has been run (rule 130)."""
     share = await load_todays_invitees(context)

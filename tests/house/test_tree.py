@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from handlers.program.schedule import SCHEDULE
+from handlers.program.schedule import DAILY_TIMES, INTERVAL_MINUTES
 from handlers.registry import handlers
 from handlers.sweeps import IntervalSweep, sweeps
 from messages.message import kinds
@@ -45,8 +45,14 @@ def test_the_command_prints_the_version_of_the_package(capsys) -> None:
 
 
 def test_the_schedule_for_health_checks_has_the_time_of_every_sweep() -> None:
-    declared = {name: sweep.every if isinstance(sweep, IntervalSweep) else sweep.at for name, sweep in sweeps().items()}
-    assert list(SCHEDULE.items()) == list(declared.items()), "Update handlers/program/schedule.py."
+    daily_times, interval_minutes = {}, {}
+    for name, sweep in sweeps().items():
+        if isinstance(sweep, IntervalSweep):
+            interval_minutes[name] = sweep.every.total_seconds() / 60
+        else:
+            daily_times[name] = f"{sweep.at:%H:%M}"
+    assert daily_times == DAILY_TIMES
+    assert interval_minutes == INTERVAL_MINUTES
 
 
 def test_every_notice_that_is_staged_has_a_template() -> None:
