@@ -18,7 +18,7 @@ from pydantic import JsonValue
 
 from handlers.context import Context
 from handlers.digest import DigestContext, Section, SectionRows, sections, store_section_rows
-from handlers.operations import operator_alerts
+from handlers.operations import operator_alerts, status_snapshot
 from handlers.operations.alert_help import HELP
 from handlers.program.schedule import DAILY_TIMES, INTERVAL_MINUTES
 from handlers.rights.administrators import list_administrator_addresses
@@ -135,7 +135,7 @@ _SOLVED_BY_STARTING = frozenset(
 async def operators_on_call(context: Context) -> AsyncIterator[None]:
     """Email the on-call operators when an urgent alert fires or is resolved."""
     if context.programme.operators_on_call:
-        snapshot = await operator_alerts.take_snapshot(context.tx, context.policy, context.now)
+        snapshot = await status_snapshot.take_snapshot(context.tx, context.policy, context.now)
         # ``needs`` has the operator alerts that are firing, and the urgency "now" is the highest.
         urgent_alerts = [alert for alert in snapshot.needs if alert.urgency == "now"]
         firing = {alert.name for alert in urgent_alerts}

@@ -15,7 +15,7 @@ import pytest
 from playwright.async_api import Browser as Chromium
 from playwright.async_api import Page, async_playwright
 
-from handlers.operations.operator_alerts import HELP
+from handlers.operations.alert_help import HELP
 from store.contract import Store
 from tests.helpers.tools import libraries_in, unpacked
 from tests.helpers.web import Browser

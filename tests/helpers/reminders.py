@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from datetime import date, datetime, time, timedelta
 
-from handlers.operations import operator_alerts
+from handlers.operations import status_snapshot
 from handlers.sweeps import sweeps
 from messages.patient import IdentifyingFacts, NamedPatient
 from messages.review import ReviewRecorded
@@ -115,6 +115,6 @@ class Practice:
 
     async def has_mail_held_alert(self) -> bool:
         seen = await self.store.read(
-            lambda tx: operator_alerts.take_snapshot(tx, self.bench.programme.policy, self.bench.now)
+            lambda tx: status_snapshot.take_snapshot(tx, self.bench.programme.policy, self.bench.now)
         )
         return any(alert.name == "mail_held" for alert in seen.needs)

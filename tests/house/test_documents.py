@@ -12,7 +12,7 @@ import pytest
 
 from docs.commands import commands, has_dry_run, options, publishes_change_record
 from docs.generate import TABLES, outdated
-from handlers.operations.operator_alerts import HELP
+from handlers.operations.alert_help import HELP
 from messages.message import kinds
 from messages.problems import problems
 from store.statements import migrations

@@ -10,7 +10,7 @@ from starlette.applications import Starlette
 from starlette.responses import Response
 from starlette.routing import Route
 
-from handlers.operations import operator_alerts
+from handlers.operations import status_snapshot
 from handlers.program.policy import Policy
 from tests.fault.wire import proxy_to, through
 from tests.helpers.databases import sqlite_store
@@ -43,7 +43,7 @@ async def channel(amqp_url):
 async def needs_after(failures, *checks):
     for check in checks:
         await check.run_once()
-    seen = await failures.store.read(lambda tx: operator_alerts.take_snapshot(tx, Policy(), failures.clock()))
+    seen = await failures.store.read(lambda tx: status_snapshot.take_snapshot(tx, Policy(), failures.clock()))
     return {need.name: need.text for need in seen.needs}
 
 

@@ -19,7 +19,7 @@ from prometheus_client.metrics import MetricWrapperBase
 from pydantic import BaseModel
 from starlette.routing import Mount
 
-from handlers.operations.operator_alerts import HELP
+from handlers.operations.alert_help import HELP
 from handlers.program.policy import Policy
 from handlers.sweeps import sweeps
 from messages._moved import MOVED

@@ -10,7 +10,7 @@ from functools import partial
 import aio_pika
 import pytest
 
-from handlers.operations import operator_alerts
+from handlers.operations import status_snapshot
 from handlers.secrets.links import decrypt_links
 from messages.answer import Answer
 from notifier.folder import FolderTransport
@@ -54,7 +54,7 @@ async def test_the_unfinished_work_of_a_release_is_finished(name, empty_store_ur
 async def _assert_no_false_alert(site):
     """No process runs here, so sweeps and the nightly proof are late. The drugs are those of the release."""
     stored = await site.store.read(
-        lambda tx: operator_alerts.take_snapshot(tx, site.settings.programme, site.clock.now)
+        lambda tx: status_snapshot.take_snapshot(tx, site.settings.programme, site.clock.now)
     )
     raised = {need.name for need in (await WriteProbe(site.store).complete(stored)).needs}
     assert raised <= {"nobody_consumes", "sweep_missed", "proof_failed", "drugs_stale"}

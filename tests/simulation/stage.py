@@ -12,7 +12,7 @@ from datetime import datetime, timedelta
 from functools import partial
 from typing import Any
 
-from handlers.operations import operator_alerts
+from handlers.operations import status_snapshot
 from handlers.secrets import Vault
 from handlers.secrets.links import decrypt_links
 from messages.codec import Limits
@@ -84,7 +84,7 @@ class Stage:
         await self.stalls.run_once()
         await check_disks(self.site, bootstrap.ROLES, self.stalls.failures)
         stored = await self.store.read(
-            lambda tx: operator_alerts.take_snapshot(tx, self.site.programme, self.clock.now)
+            lambda tx: status_snapshot.take_snapshot(tx, self.site.programme, self.clock.now)
         )
         self.alerts.append({need.name: need.text for need in (await WriteProbe(self.store).complete(stored)).needs})
 

@@ -14,8 +14,9 @@ from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from typing import Final
 
-from handlers.operations import operator_alerts
-from handlers.operations.operator_alerts import OperatorAlert, Snapshot
+from handlers.operations import status_snapshot
+from handlers.operations.operator_alerts import OperatorAlert
+from handlers.operations.status_snapshot import Snapshot
 from messages.errors import StoreAway, StoreFull
 from store.contract import Store, Transaction
 from store.engines.sqlite import SqliteStore
@@ -48,7 +49,7 @@ class WriteProbe:
             return f"The disk for the database is full. {str(error).removesuffix('.')}"
         # On a full disk, PostgreSQL may still have room in the table of failures, which the trial writes to. The workers have
         # then been able to record their own disk-full errors there.
-        return await self.store.read(lambda tx: operator_alerts.find_disk_full_error(tx, now))
+        return await self.store.read(lambda tx: status_snapshot.find_disk_full_error(tx, now))
 
     async def complete(self, snapshot: Snapshot) -> Snapshot:
         """If the database accepts no writes, return the snapshot with an alert for that in place of its symptoms."""
@@ -62,7 +63,7 @@ class WriteProbe:
                 detail="No data can be saved until space is freed up.",
                 command="df -h",
             )
-            return operator_alerts.put_root_cause_first(alert, snapshot)
+            return status_snapshot.put_root_cause_first(alert, snapshot)
         # Each process writes a heartbeat to the database, so a recent one shows that writes work.
         heartbeats = [process.seen_at for process in snapshot.status.processes if not process.is_stopped]
         if not heartbeats or now - max(heartbeats) <= _HEARTBEAT_TIMEOUT:
@@ -78,7 +79,7 @@ class WriteProbe:
             detail="Messages will stay in RabbitMQ until the database recovers.",
             command="pmp status",
         )
-        return operator_alerts.put_root_cause_first(alert, snapshot)
+        return status_snapshot.put_root_cause_first(alert, snapshot)
 
     async def _try_write(self, now: datetime) -> StoreAway | None:
         """Return the error of the latest finished trial, or None if it succeeded."""

@@ -16,7 +16,7 @@ from starlette.responses import PlainTextResponse, Response
 from starlette.routing import Route
 
 from handlers.operations.alert_help import HELP
-from handlers.operations.operator_alerts import Snapshot
+from handlers.operations.status_snapshot import Snapshot
 from messages.errors import PmpError, StoreFull
 from store.contract import Store
 from store.operations import overview

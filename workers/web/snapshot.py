@@ -7,8 +7,8 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 
-from handlers.operations import operator_alerts
-from handlers.operations.operator_alerts import Snapshot
+from handlers.operations import status_snapshot
+from handlers.operations.status_snapshot import Snapshot
 from handlers.program.policy import Policy
 from store.contract import Store
 from workers.operator_tools.write_probe import WriteProbe
@@ -44,7 +44,7 @@ class SnapshotCache:
             now = self.clock()
             # ``seen_at`` is when the snapshot was taken.
             if self._last is None or now - self._last.status.seen_at > _CACHE_LIFETIME:
-                stored = await self.store.read(lambda tx: operator_alerts.take_snapshot(tx, self.policy, now))
+                stored = await self.store.read(lambda tx: status_snapshot.take_snapshot(tx, self.policy, now))
                 self._last = await self._probe.complete(stored)  # Adds an alert if the trial write fails.
             return self._last
 

@@ -12,7 +12,7 @@ from handlers.dispensing.digest import drugs_unknown
 from handlers.drugs import changes as drug_changes
 from handlers.drugs.table import DrugFiles
 from handlers.drugs.unknown_drugs import unknown_drugs
-from handlers.operations import operator_alerts
+from handlers.operations import status_snapshot
 from handlers.program.policy import Policy
 from store.dispensing import drugs
 from tests.conformance.reviews.test_treatments_projection import project
@@ -154,7 +154,7 @@ async def test_a_missing_or_old_table_needs_a_person(store, texts, example, days
     at = NOW + timedelta(days=days)
     if days:
         await load(store, correction(10, "99911-009"), now=at)
-    seen = await store.read(lambda tx: operator_alerts.take_snapshot(tx, Policy(), at))
+    seen = await store.read(lambda tx: status_snapshot.take_snapshot(tx, Policy(), at))
     assert [need.name for need in seen.needs if need.name.startswith("drugs")] == expected
 
 

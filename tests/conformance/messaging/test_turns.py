@@ -14,7 +14,7 @@ import pytest
 
 from handlers.context import Programme
 from handlers.dispensing.sweeps import overdue_dispensers
-from handlers.operations import operator_alerts
+from handlers.operations import status_snapshot
 from handlers.program.policy import Policy
 from handlers.program.publishers import Publishers
 from handlers.secrets import Vault
@@ -392,7 +392,7 @@ async def test_operators_see_the_backlog(start, clock):
     await worker.receive(*many("a1 a2"))
 
     async def needed():
-        found = await worker.store.read(lambda tx: operator_alerts.take_snapshot(tx, Policy(), clock()))
+        found = await worker.store.read(lambda tx: status_snapshot.take_snapshot(tx, Policy(), clock()))
         return {one.name for one in found.needs} & {"backlog_late", "retries_overdue"}
 
     assert await needed() == set()

@@ -7,8 +7,9 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from handlers.operations import operator_alerts
-from handlers.operations.operator_alerts import HELP, OperatorAlert
+from handlers.operations import status_snapshot
+from handlers.operations.alert_help import HELP
+from handlers.operations.operator_alerts import OperatorAlert
 from handlers.program.policy import Policy
 from store.contract import Store, Transaction
 from store.messaging import dead_letters, deferred, inbox, outbox
@@ -32,7 +33,7 @@ Change = Callable[[Transaction], Awaitable[object]]
 
 async def needs_of(store: Store, at: datetime = NOW) -> list[OperatorAlert]:
     """What needs a person at a moment."""
-    return list((await store.read(lambda tx: operator_alerts.take_snapshot(tx, Policy(), at))).needs)
+    return list((await store.read(lambda tx: status_snapshot.take_snapshot(tx, Policy(), at))).needs)
 
 
 async def everything_runs(tx: Transaction, at: datetime = NOW) -> None:

@@ -7,7 +7,7 @@ from functools import partial
 import pytest
 
 from handlers.digest import DigestContext
-from handlers.operations import digest, operator_alerts
+from handlers.operations import digest, status_snapshot
 from handlers.program.policy import Policy
 from store.operations import failures, flow
 from tests.helpers.records import PROGRAMME
@@ -32,7 +32,7 @@ async def beat(store, machine, at_minute, *, is_stopped=False):
 
 
 async def read_alerts(store, at_minute):
-    snapshot = await store.read(lambda tx: operator_alerts.take_snapshot(tx, Policy(), minute(at_minute)))
+    snapshot = await store.read(lambda tx: status_snapshot.take_snapshot(tx, Policy(), minute(at_minute)))
     return [need.text for need in snapshot.needs if need.name == "part_fails"]
 
 

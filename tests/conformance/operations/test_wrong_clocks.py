@@ -5,7 +5,7 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from handlers.history.completeness import assess_completeness
-from handlers.operations import operator_alerts
+from handlers.operations import alert_checks, status_snapshot
 from handlers.program.policy import Policy
 from messages.envelope import Envelope
 from store.contract import format_db_timestamp
@@ -21,7 +21,7 @@ HOURS, YEAR, LEASE = timedelta(hours=5), timedelta(days=365), timedelta(minutes=
 
 
 async def look(store, now=NOW):
-    return await store.read(lambda tx: operator_alerts.take_snapshot(tx, Policy(), now))
+    return await store.read(lambda tx: status_snapshot.take_snapshot(tx, Policy(), now))
 
 
 async def names(store, now=NOW):
@@ -53,7 +53,7 @@ async def test_a_sweep_for_a_future_date_needs_a_person_and_hides_no_missed_run(
     on = (NOW + YEAR).date()
     await store.write(lambda tx: sweep_runs.claim(tx, "password_expiry", on, by="app", now=NOW + YEAR))
     seen = await look(store)
-    assert "password_expiry" in operator_alerts.list_late_sweeps(seen.status, (), Policy())
+    assert "password_expiry" in alert_checks.list_late_sweeps(seen.status, (), Policy())
     assert "clock_wrong" in await names(store)
     assert await store.write(lambda tx: clocks.delete_future_runs(tx, NOW.date())) == 1
     assert not await store.read(lambda tx: sweep_runs.has_run(tx, "password_expiry", on))
@@ -62,7 +62,7 @@ async def test_a_sweep_for_a_future_date_needs_a_person_and_hides_no_missed_run(
 
 async def test_a_sweep_that_ran_some_hours_early_needs_nobody(store):
     await store.write(lambda tx: sweep_runs.claim(tx, "password_expiry", NOW.date(), by="app", now=NOW + HOURS))
-    assert "password_expiry" not in operator_alerts.list_late_sweeps((await look(store)).status, (), Policy())
+    assert "password_expiry" not in alert_checks.list_late_sweeps((await look(store)).status, (), Policy())
     assert "clock_wrong" not in await names(store)
 
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from handlers.operations import operator_alerts
+from handlers.operations import status_snapshot
 from messages.errors import PmpError, StoreFull
 from workers.cli.app import AsJson, load_site_settings, open_existing_store
 from workers.cli.output import print_json, print_line
@@ -22,7 +22,7 @@ async def health(*, json: AsJson = False) -> int:
     try:
         settings = load_site_settings()
         async with open_existing_store(settings) as store:
-            snapshot = await store.read(lambda tx: operator_alerts.take_snapshot(tx, settings.programme, now()))
+            snapshot = await store.read(lambda tx: status_snapshot.take_snapshot(tx, settings.programme, now()))
             snapshot = await WriteProbe(store).complete(snapshot)  # A database that takes no writes stores no alerts.
     except StoreFull as error:
         code = _CRITICAL

@@ -21,8 +21,9 @@ from typing import Annotated
 
 from cyclopts import Parameter
 
-from handlers.operations import operator_alerts
-from handlers.operations.operator_alerts import OperatorAlert, Snapshot, format_capped_count, sanitize_kind
+from handlers.operations import status_snapshot
+from handlers.operations.operator_alerts import OperatorAlert, format_capped_count, sanitize_kind
+from handlers.operations.status_snapshot import Snapshot
 from handlers.program.dates import format_age, format_count
 from messages.errors import BrokerAway, Misconfigured, PmpError
 from store.contract import Transaction
@@ -69,7 +70,7 @@ async def status(
     current_time = now()
 
     async def read_status(tx: Transaction) -> tuple[Snapshot, int | None, MessageTotals | None]:
-        snapshot = await operator_alerts.take_snapshot(tx, settings.programme, current_time)
+        snapshot = await status_snapshot.take_snapshot(tx, settings.programme, current_time)
         # The projection computes patient data from the records. Its percentage is None unless it is being rebuilt.
         progress = await projection_progress.progress(tx)
         message_totals = await overview.count_messages(tx) if json else None  # Only the JSON output has these counts.

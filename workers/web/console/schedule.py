@@ -16,7 +16,7 @@ from datetime import date, datetime, timedelta, tzinfo
 
 from starlette.responses import Response
 
-from handlers.operations.operator_alerts import list_late_sweeps
+from handlers.operations.alert_checks import list_late_sweeps
 from handlers.sweeps import AnySweep, ChoreSweep, IntervalSweep, sweeps
 from messages.values.date_display import format_date, format_time
 from workers.operator_tools.operator_actions import run_sweep

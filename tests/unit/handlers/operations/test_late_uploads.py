@@ -2,7 +2,7 @@
 
 from datetime import timedelta
 
-from handlers.operations import operator_alerts
+from handlers.operations import status_snapshot
 from handlers.outcomes import DONE
 from handlers.program.policy import Policy
 from messages.dispensation import DispensationUploadsDelayed
@@ -12,7 +12,7 @@ async def test_each_server_begins_and_ends_only_its_own_needs(bench):
     async def report(complete, unfinished, server="sftp-1", sender="pmp-sftp"):
         message = DispensationUploadsDelayed(server=server, complete_files=complete, unfinished_files=unfinished)
         assert await bench.send(message, sender=sender) == DONE
-        seen = await bench.store.read(lambda tx: operator_alerts.take_snapshot(tx, Policy(), bench.now))
+        seen = await bench.store.read(lambda tx: status_snapshot.take_snapshot(tx, Policy(), bench.now))
         return [(need.name, need.urgency, need.text[0]) for need in seen.needs if "sftp-1" in need.detail]
 
     both = [("uploads_wait", "now", "2"), ("uploads_unfinished", "today", "1")]
@@ -30,7 +30,7 @@ async def alerts_after(bench, sender="pmp-portal", **faults):
 
 
 async def alerts_in(bench, time):
-    seen = await bench.store.read(lambda tx: operator_alerts.take_snapshot(tx, Policy(), bench.now + time))
+    seen = await bench.store.read(lambda tx: status_snapshot.take_snapshot(tx, Policy(), bench.now + time))
     return [need.name for need in seen.needs if "portal-1" in need.text]
 
 

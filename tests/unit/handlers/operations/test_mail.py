@@ -7,7 +7,7 @@ from datetime import datetime, timedelta
 
 import pytest
 
-from handlers.operations import operator_alerts
+from handlers.operations import status_snapshot
 from handlers.operations.bounce_waves import count_wave_recipients
 from handlers.outcomes import DONE, Outcome, Refuse
 from handlers.program.policy import Policy
@@ -91,7 +91,7 @@ def _others(number):
 
 
 async def _alerts(bench):
-    seen = await bench.store.read(lambda tx: operator_alerts.take_snapshot(tx, Policy(), bench.now))
+    seen = await bench.store.read(lambda tx: status_snapshot.take_snapshot(tx, Policy(), bench.now))
     return [need.about for need in seen.needs if need.name == "bounces_for_site"]
 
 

@@ -5,7 +5,7 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from handlers.operations import operator_alerts
+from handlers.operations import status_snapshot
 from handlers.program.policy import Policy
 from tests.helpers.databases import sqlite_store
 from workers.broker.comparison import compare, missing_replicas
@@ -47,7 +47,7 @@ async def test_the_alert_ends_with_the_new_replica(tmp_path, monkeypatch):
 
         async def is_raised():
             await check_replicas(Management("", "pmp"), failures)
-            seen = await store.read(lambda tx: operator_alerts.take_snapshot(tx, Policy(), NOW + timedelta(seconds=1)))
+            seen = await store.read(lambda tx: status_snapshot.take_snapshot(tx, Policy(), NOW + timedelta(seconds=1)))
             return any(need.name == "replicas_missing" and JOURNAL in need.text for need in seen.needs)
 
         assert [await is_raised(), await is_raised()] == [False, True]
@@ -75,7 +75,7 @@ async def test_a_node_that_is_down_is_named_until_it_is_back(tmp_path, monkeypat
 
         async def check():
             await check_nodes(Management("", "pmp"), failures)
-            snapshot = await store.read(lambda tx: operator_alerts.take_snapshot(tx, Policy(), NOW))
+            snapshot = await store.read(lambda tx: status_snapshot.take_snapshot(tx, Policy(), NOW))
             return [(need.urgency, need.text) for need in snapshot.needs if need.name == "broker_node_down"]
 
         assert [await check(), await check()] == [[], []]

@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from handlers.operations import operator_alerts
+from handlers.operations import status_snapshot
 from handlers.program.policy import Policy
 from messages.errors import BrokerAway, StoreAway, StoreFull
 from store.operations import flow
@@ -64,7 +64,7 @@ class Worker:
         await self.store.write(lambda tx: flow.write_heartbeat(tx, row, {}))
 
     async def alerts(self):
-        seen = await self.store.read(lambda tx: operator_alerts.take_snapshot(tx, Policy(), self.clock()))
+        seen = await self.store.read(lambda tx: status_snapshot.take_snapshot(tx, Policy(), self.clock()))
         return {need.name: need.text for need in seen.needs}
 
 

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from handlers.operations import operator_alerts
+from handlers.operations import status_snapshot
 from handlers.program.policy import Policy
 from messages.errors import BrokerAway, StoreAway
 from store.contract import is_postgres
@@ -249,7 +249,7 @@ async def test_without_a_journal_nothing_is_captured(site):
 
 async def test_a_finding_needs_an_operator_until_it_is_checked(bench):  # noqa: F811
     async def urgent():
-        seen = await bench.store.read(lambda tx: operator_alerts.take_snapshot(tx, Policy(), BEGIN))
+        seen = await bench.store.read(lambda tx: status_snapshot.take_snapshot(tx, Policy(), BEGIN))
         return [(one.urgency, one.detail) for one in seen.needs if one.name == "recovery_incomplete"]
 
     await bench.store.write(

@@ -5,7 +5,7 @@ from datetime import timedelta
 
 import pytest
 
-from handlers.operations import operator_alerts
+from handlers.operations import status_snapshot
 from handlers.program.policy import Policy
 from notifier.smtp import SmtpSettings, SmtpTransport
 from notifier.transport import Refused, Temporary
@@ -102,7 +102,7 @@ async def test_a_refusal_of_the_site_refuses_no_mail_and_needs_a_person_now(benc
     await bench.stage(5)
     sender = bench.sender()
     await sender.run_once()
-    seen = await bench.store.read(lambda tx: operator_alerts.take_snapshot(tx, Policy(), bench.now))
+    seen = await bench.store.read(lambda tx: status_snapshot.take_snapshot(tx, Policy(), bench.now))
     assert [(one.name, one.urgency) for one in seen.needs if "mail" in one.name] == [("mail_stands_still", "now")]
     await run(bench, sender, 3, 100)
     assert results(bench) == {("due", 0)}

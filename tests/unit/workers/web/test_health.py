@@ -12,7 +12,7 @@ from urllib.parse import urlsplit
 
 import pytest
 
-from handlers.operations.operator_alerts import HELP
+from handlers.operations.alert_help import HELP
 from handlers.program.policy import Policy
 from messages.errors import StoreAway
 from store.contract import Store, Transaction

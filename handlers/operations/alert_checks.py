@@ -1,0 +1,453 @@
+"""The checks that decide which operator alerts are firing.
+
+Most checks take a ``Status`` (the state of the database at the time ``seen_at``) and yield their alerts. A pause is a queue,
+relay service or scheduled job (sweep) that an operator has stopped on purpose. A relay is the process that sends the
+outbox and runs retries. A failure's or pause's ``part`` names its component, and ``status.troubles`` lists the current failures.
+
+No text here contains personal data: there are only message kinds, codes, numbers and the names of our own components.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from datetime import date, datetime, time, timedelta
+from typing import Final
+
+from handlers.operations import component_failures
+from handlers.operations.alert_help import HELP, Urgency
+from handlers.operations.alert_keys import COMPONENT_FAILS, describe_component, parse_alert_key
+from handlers.operations.operator_alerts import (
+    PROCESS_GONE_AFTER,
+    OperatorAlert,
+    format_capped_count,
+    list_running_processes,
+    sanitize_kind,
+)
+from handlers.program.dates import format_age, format_count
+from handlers.program.policy import Policy
+from handlers.program.schedule import DAILY_TIMES, INTERVAL_MINUTES
+from messages.values.date_display import format_date
+from store.dispensing import drugs
+from store.messaging.outbox import ALL_RECIPIENTS_SUFFIX
+from store.operations.failures import Failure
+from store.operations.overview import FailureGroup, LastRun, OutboxCount, Status
+from store.operations.paused import Pause
+from store.recovery import journal
+
+_NOT_SENT_MAX = timedelta(minutes=10)
+_RETRY_LATE = timedelta(minutes=5)
+_BACKLOG_LATE = timedelta(minutes=30)
+_DAILY_LATE = timedelta(minutes=60)
+_INTERVAL_LATE = timedelta(minutes=10)
+_MANY_FAILURES_MIN: Final = 20
+_GREYLISTED_MAX: Final = 5
+"""Fewer due emails than this may just be greylisted: mail servers ask unknown senders to try again later."""
+_LONG_PAUSE = timedelta(hours=1)
+_INTEGRITY_CHECK_LATE = timedelta(hours=26)
+_UPLOAD_ALERTS: Final[Mapping[str, Urgency]] = {"uploads_wait": "now", "uploads_unfinished": "today"}
+"""The alerts that SFTP servers report, with their urgency."""
+_INTAKE_ALERTS: Final = frozenset({"intake_blocked", "queues_unchecked"})
+_CHANNEL_LABELS = {"mail": ("email", "emails"), "event": ("event", "events"), "answer": ("reply", "replies")}
+_HELD_STATES: Final = {
+    "held": ("on hold", "The message may already have been delivered, so resending it could create a duplicate."),
+    "refused": ("rejected", "The mail server or RabbitMQ did not accept the message, or the address is suppressed."),
+    "unknown": ("unconfirmed", "Delivery was not confirmed, but the message may have arrived."),
+}
+"""The outbox states that require an operator's decision, each with its label and explanation."""
+
+
+def _check_consumers(status: Status, pauses: Sequence[Pause], _: Policy) -> Iterator[OperatorAlert]:
+    """Alert if no worker runs, or if a queue has no consumer for a reason that no pause or other alert explains."""
+    if _list_failing_subjects(status, "clock_wrong"):
+        return  # The times of heartbeats cannot be trusted then.
+    workers = [process for process in status.processes if "worker" in process.roles]
+    advice = "Start a worker. If it exits immediately, the last line of its output shows which setting to fix."
+    if not workers:
+        yield OperatorAlert(
+            "nobody_consumes", "now", "No worker is running, so messages are not being processed", advice, "pmp worker"
+        )
+        return
+    explained_queues = _list_paused_components(pauses) | _list_failing_subjects(status, "queue_stalled")
+    queues = workers[0].queues  # The newest worker comes first, and it knows the queues of the current release.
+    idle_since = {}
+    for queue in queues:
+        # ``worker.queues`` has the last time at which the worker was consuming from each queue.
+        consumed_at = max(worker.queues[queue] for worker in workers if queue in worker.queues)
+        if status.seen_at - consumed_at > PROCESS_GONE_AFTER and queue not in explained_queues:
+            idle_since[queue] = consumed_at
+    if not idle_since:
+        return
+    longest_idle_first = sorted(idle_since, key=lambda queue: (idle_since[queue], queue))
+    names = "any queue" if len(idle_since) == len(queues) else ", ".join(longest_idle_first)
+    text = f"No worker has consumed from {names} for {format_age(min(idle_since.values()), status.seen_at)}"
+    yield OperatorAlert("nobody_consumes", "now", text, advice, "pmp doctor")
+
+
+def _list_paused_components(pauses: Sequence[Pause]) -> set[str]:
+    return {pause.part for pause in pauses}
+
+
+def _list_confirmed_failures(status: Status) -> list[Failure]:
+    """Return the health checks that failed twice in a row and recently, and the reasons why servers have exited."""
+    confirmed = []
+    for failure in status.troubles:
+        is_repeating = failure.failures > 1 and status.seen_at - failure.last_at <= PROCESS_GONE_AFTER
+        if is_repeating or parse_alert_key(failure.part).is_server_exit:
+            confirmed.append(failure)
+    return confirmed
+
+
+def _list_failing_subjects(status: Status, name: str) -> set[str]:
+    """Return what the confirmed failures with this alert name are about, such as their queues."""
+    keys = [parse_alert_key(failure.part) for failure in _list_confirmed_failures(status)]
+    return {key.subject for key in keys if key.alert == name}
+
+
+def _check_reported_failures(status: Status, _: Sequence[Pause], __: Policy) -> Iterator[OperatorAlert]:
+    """Alert on failed health checks. If several processes report the same error, the earliest report counts."""
+    covered_elsewhere = {COMPONENT_FAILS, *_UPLOAD_ALERTS, *_INTAKE_ALERTS}
+    if _list_failing_subjects(status, "journal_unconfirmed"):
+        covered_elsewhere.add("queue_stalled")
+    earliest = {}
+    for failure in reversed(_list_confirmed_failures(status)):
+        earliest[parse_alert_key(failure.part).alert, failure.error] = failure
+    for (name, text), failure in earliest.items():
+        if name not in covered_elsewhere:
+            detail = f"The problem started {format_age(failure.since_at, status.seen_at)} ago."
+            yield OperatorAlert(name, HELP[name].urgency, text, detail, HELP[name].command)
+
+
+def _check_intake(status: Status, _: Sequence[Pause], __: Policy) -> Iterator[OperatorAlert]:
+    """Yield the results of the health checks of message intake, once for each check."""
+    earliest: dict[tuple[str, str], Failure] = {}
+    for failure in reversed(_list_confirmed_failures(status)):
+        key = parse_alert_key(failure.part)
+        earliest[key.alert, key.subject] = failure
+    for (name, _check), failure in earliest.items():
+        since = f"The problem started {format_age(failure.since_at, status.seen_at)} ago."
+        if name == "queues_unchecked":
+            detail = (
+                f"{since} Checking the queue size requires RabbitMQ's management API. "
+                "The API is not configured or did not return the size."
+            )
+            yield OperatorAlert(name, "today", failure.error, detail, "pmp doctor")
+        elif name == "intake_blocked":
+            yield OperatorAlert(name, "now", failure.error, f"{since} Incoming messages may be rejected.", "pmp doctor")
+
+
+def _check_outbox(status: Status, pauses: Sequence[Pause], _: Policy) -> Iterator[OperatorAlert]:
+    """Alert if emails, events or replies are due but are not being sent."""
+    # The relay services that are paused or have their own alert. "mail" sends emails, and "publish" events and replies.
+    explained_services = _list_paused_components(pauses)
+    # ``last_reply`` is the mail server's reply to an email that it has not accepted. It begins with the SMTP code, and
+    # gets this suffix when the server refuses other recipients in the same way.
+    is_all_mail_refused = status.last_reply.endswith(ALL_RECIPIENTS_SUFFIX)
+    if is_all_mail_refused and "mail" not in explained_services:
+        smtp_code = status.last_reply[:3]
+        detail = f"The server is returning error {smtp_code} for every recipient. The emails remain queued and will be retried."
+        yield OperatorAlert(
+            "mail_stands_still", "now", "The mail server is rejecting all emails", detail, "pmp outbox list"
+        )
+        explained_services.add("mail")
+    if "mail" in _list_failing_subjects(status, "disk_full"):
+        explained_services.add("mail")
+    for group in status.outbox:
+        is_mail = group.channel == "mail"
+        service = "mail" if is_mail else "publish"
+        if group.oldest_at is None or service in explained_services or not _is_stalled(group, status):
+            continue
+        name = "mail_stands_still" if is_mail else "events_stand_still"
+        plural = _CHANNEL_LABELS[group.channel][1]
+        text = (
+            f"{plural.capitalize()} are not being sent: {format_capped_count(group.count)} pending "
+            f"(oldest: {format_age(group.oldest_at, status.seen_at)} ago)"
+        )
+        yield OperatorAlert(name, "now", text, _explain_stalled_outbox(status, group.channel), "pmp outbox list")
+
+
+def _is_stalled(group: OutboxCount, status: Status) -> bool:
+    """Return whether these outgoing messages are long overdue, while their channel has sent nothing."""
+    cutoff = status.seen_at - _NOT_SENT_MAX
+    if group.state != "due" or group.oldest_at is None or group.oldest_at >= cutoff:
+        return False
+    # ``status.passed`` has message counts in five-minute slots, each with its start time.
+    recent_traffic = [traffic for traffic in status.passed if traffic.slot > cutoff]
+    has_sent = any(traffic.kind == group.channel and traffic.outcome == "sent" for traffic in recent_traffic)
+    is_temporary_refusal = status.last_reply.startswith("4")  # an SMTP reply of the class 4xx
+    is_greylisted = group.channel == "mail" and group.count < _GREYLISTED_MAX and is_temporary_refusal
+    return not (has_sent or is_greylisted)
+
+
+def _explain_stalled_outbox(status: Status, channel: str) -> str:
+    """Return the likely reason. Only the code of an SMTP reply is shown, because its text may contain an address."""
+    relays = [process for process in list_running_processes(status) if "relay" in process.roles]
+    if not relays:
+        return "No relay process is running, so nothing in the outbox can be sent. Start a relay."
+    if channel == "mail" and (code := re.match(r"[2-5]\d\d\b", status.last_reply)):
+        return f"The mail server is returning error {code[0]}."
+    return "A relay process is running but is not sending anything. Check its log."
+
+
+def _check_retries(status: Status, pauses: Sequence[Pause], _: Policy) -> Iterator[OperatorAlert]:
+    since = status.overdue_since
+    are_retries_paused = "waiting" in _list_paused_components(pauses)  # This is the relay service that runs retries.
+    if since is not None and status.seen_at - since > _RETRY_LATE and not are_retries_paused:
+        text = f"Message retries are {format_age(since, status.seen_at)} overdue"
+        yield OperatorAlert(
+            "retries_overdue",
+            "now",
+            text,
+            "Retries and replays are run by the relay process. Check that a relay is running.",
+            "pmp relay",
+        )
+
+
+def _check_backlog(status: Status, pauses: Sequence[Pause], _: Policy) -> Iterator[OperatorAlert]:
+    paused_queues = _list_paused_components(pauses)
+    backlogs = [backlog for backlog in status.backlog if backlog.queue not in paused_queues]
+    if not backlogs:
+        return
+    oldest_at = backlogs[0].oldest_at  # The sender with the oldest submission comes first.
+    if status.seen_at - oldest_at > _BACKLOG_LATE:
+        submissions = format_count(sum(backlog.count for backlog in backlogs), "submission")
+        text = f"{submissions} received but not yet processed (oldest: {format_age(oldest_at, status.seen_at)} ago)"
+        yield OperatorAlert(
+            "backlog_late",
+            "today",
+            text,
+            "Patient reports do not include these records yet. Check that the backlog is decreasing.",
+            "pmp status",
+        )
+
+
+def list_late_sweeps(status: Status, pauses: Sequence[Pause], policy: Policy) -> Sequence[str]:
+    """Return the names of the scheduled jobs that should have run by now and are not paused."""
+    last_runs = {run.sweep: run for run in status.sweeps}
+    paused_components = _list_paused_components(pauses)
+    return [
+        name
+        for name in sorted(DAILY_TIMES.keys() | INTERVAL_MINUTES.keys())
+        if name not in paused_components and _is_sweep_late(name, last_runs.get(name), status.seen_at, policy)
+    ]
+
+
+def _is_sweep_late(name: str, last_run: LastRun | None, now: datetime, policy: Policy) -> bool:
+    if name in INTERVAL_MINUTES:
+        interval = timedelta(minutes=INTERVAL_MINUTES[name])
+        ran_at = last_run.ran_at if last_run else None
+        return ran_at is None or now - ran_at > interval + _INTERVAL_LATE
+    today = policy.local_date(now)
+    due_at = datetime.combine(today, time.fromisoformat(DAILY_TIMES[name]), tzinfo=policy.zone)
+    has_run_today = last_run is not None and last_run.for_date >= today.isoformat()
+    return now - due_at > _DAILY_LATE and not has_run_today
+
+
+def _check_sweeps(status: Status, pauses: Sequence[Pause], policy: Policy) -> Iterator[OperatorAlert]:
+    late = list_late_sweeps(status, pauses, policy)
+    if not late:
+        return
+    text = f"The scheduled job {late[0]} is overdue" if len(late) == 1 else f"{len(late)} scheduled jobs are overdue"
+    if any("scheduler" in process.roles for process in list_running_processes(status)):
+        detail = f"A scheduler is running. Check its log for errors in {', '.join(late[:3])}."
+        yield OperatorAlert("sweep_missed", "now", text, detail, f"pmp sweep {late[0]}")
+    else:
+        yield OperatorAlert("sweep_missed", "now", text, "No scheduler is running. Start a scheduler.", "pmp scheduler")
+
+
+def _check_components(status: Status, _: Sequence[Pause], __: Policy) -> Iterator[OperatorAlert]:
+    for failure in component_failures.select_current(status.troubles, status.processes, status.seen_at):
+        is_lasting = status.seen_at - failure.since_at >= _RETRY_LATE
+        if is_lasting and parse_alert_key(failure.part).alert == COMPONENT_FAILS:
+            frequency = f"{format_count(failure.failures, 'time')} in {format_age(failure.since_at, status.seen_at)}"
+            detail = (
+                f"{failure.error.removesuffix('.')} ({frequency}). It will be retried automatically. "
+                "See the log for details."
+            )
+            yield OperatorAlert(
+                COMPONENT_FAILS,
+                "now",
+                f"A component is failing: {describe_component(failure.part)}",
+                detail,
+                "pmp status",
+            )
+
+
+def _check_uploads(status: Status, _: Sequence[Pause], __: Policy) -> Iterator[OperatorAlert]:
+    for failure in status.troubles:
+        key = parse_alert_key(failure.part)
+        if key.alert in _UPLOAD_ALERTS:
+            detail = f"The files are on the SFTP server {key.subject}. The submitters may be unaware of the delay."
+            yield OperatorAlert(key.alert, _UPLOAD_ALERTS[key.alert], failure.error, detail, "pmp sftp --waiting")
+
+
+def _check_integrity(status: Status, _: Sequence[Pause], __: Policy) -> Iterator[OperatorAlert]:
+    """Alert if the nightly integrity check (`pmp prove`) has found errors or has not run."""
+    if status.proof is None:
+        return
+    since = format_age(status.proof.ended_at, status.seen_at)
+    if status.proof.faults:
+        text = f"The last integrity check found {format_count(status.proof.faults, 'error')} ({since} ago)"
+        yield OperatorAlert(
+            "proof_failed", "now", text, "Back up the database before you make any changes.", "pmp prove"
+        )
+    elif status.seen_at - status.proof.ended_at > _INTEGRITY_CHECK_LATE:
+        text = f"No integrity check has been completed for {since}"
+        yield OperatorAlert(
+            "proof_failed",
+            "now",
+            text,
+            "The scheduler normally runs this check every night at 2:00 AM. Run it manually now.",
+            "pmp prove",
+        )
+
+
+def _check_failed_messages(status: Status, _: Sequence[Pause], __: Policy) -> Iterator[OperatorAlert]:
+    """Yield an urgent alert for each cause with many recent failures, and one alert for all other dead letters.
+
+    Messages that failed for the same reason form a group, whose field ``cause`` is the ID of that reason.
+    """
+    # ``status.waiting`` has the groups of deferred messages, and ``status.causes`` those of open dead letters.
+    retried_by_cause = {group.cause: group for group in status.waiting if group.is_retried}
+    dead_by_cause = {group.cause: group for group in status.causes}
+    other_dead = []
+    for cause_id in retried_by_cause | dead_by_cause:
+        dead = dead_by_cause.get(cause_id)
+        retried = retried_by_cause.get(cause_id)
+        recent_failures = sum(group.recent for group in (dead, retried) if group is not None)
+        if recent_failures >= _MANY_FAILURES_MIN:
+            yield _describe_many_failures(cause_id, dead, retried, status.seen_at)
+        elif dead is not None:
+            other_dead.append(dead)
+    if other_dead:
+        yield _describe_dead_letters(other_dead, status.seen_at)
+
+
+def _describe_dead_letters(groups: Sequence[FailureGroup], now: datetime) -> OperatorAlert:
+    count = sum(group.count for group in groups)
+    oldest_at = min(group.oldest_at for group in groups)
+    text = f"{format_count(count, 'message')} failed (oldest: {format_age(oldest_at, now)} ago)"
+    detail = "Find the cause, then replay or discard the dead letters."
+    cause_id = groups[0].cause if len(groups) == 1 else ""
+    return OperatorAlert("failures", "today", text, detail, "pmp dead-letters list", about=cause_id)
+
+
+def _describe_many_failures(
+    cause_id: str, dead: FailureGroup | None, retried: FailureGroup | None, now: datetime
+) -> OperatorAlert:
+    example = dead or retried
+    assert example is not None
+    clauses = []
+    if dead:
+        clauses.append(f"{dead.count:,} {sanitize_kind(dead.kind)} messages failed")
+    if retried:
+        noun = "more" if dead else f"{sanitize_kind(retried.kind)} messages"
+        clauses.append(f"{retried.count:,} {noun} are failing and being retried")
+    code_location = f"Code location: {example.place}. " if example.place else ""
+    first_at = min(group.first_at for group in (dead, retried) if group)
+    detail = f"{example.text} {code_location}The first failure was {format_age(first_at, now)} ago."
+    return OperatorAlert(
+        "many_failures", "now", ", and ".join(clauses), detail, "pmp dead-letters list", about=cause_id
+    )
+
+
+def _check_held_messages(status: Status, _: Sequence[Pause], __: Policy) -> Iterator[OperatorAlert]:
+    for group in status.outbox:
+        if group.state in _HELD_STATES:
+            state_label, detail = _HELD_STATES[group.state]
+            singular, plural = _CHANNEL_LABELS[group.channel]
+            text = f"{format_capped_count(group.count)} {plural if group.count > 1 else singular} {state_label}"
+            yield OperatorAlert(
+                "mail_held", "today", text, detail, f"pmp outbox list --state {group.state}", about=group.state
+            )
+
+
+def _check_pauses(status: Status, pauses: Sequence[Pause], _: Policy) -> Iterator[OperatorAlert]:
+    for pause in pauses:
+        if status.seen_at - pause.since_at > _LONG_PAUSE:
+            text = f"The component {pause.part} has been paused for {format_age(pause.since_at, status.seen_at)}"
+            yield OperatorAlert(
+                "paused",
+                "today",
+                text,
+                "Resume it, or document why it needs to stay paused.",
+                f"pmp resume {pause.part} --why TEXT",
+                pause.part,
+            )
+
+
+def check_drug_table(loaded: Mapping[drugs.Source, datetime], now: datetime, policy: Policy) -> Iterator[OperatorAlert]:
+    """Alert if the drug table is missing or old. ``loaded`` has the time of the last load from each source.
+
+    The sources include ``directory`` (the FDA's), ``operator`` (corrections) and ``earlier`` (loaded by an earlier
+    release).
+    """
+    command = "pmp drugs update"
+    # A correction does not make an old directory new.
+    newest = loaded.get("directory") or loaded.get("operator")
+    if "earlier" in loaded and "directory" not in loaded:
+        detail = (
+            "That release skipped products for which the FDA listed no DEA schedule. Reload the FDA's NDC Directory."
+        )
+        yield OperatorAlert("drugs_stale", "today", "The drug table was loaded by an earlier release", detail, command)
+    elif newest is None:
+        text = "The drug table contains only sample data" if loaded else "The drug table is empty"
+        detail = (
+            "Drugs that are not in the table appear as unknown in patient reports, and prescribers are not reminded to check "
+            "the PMP for them. Load the FDA's NDC Directory."
+        )
+        yield OperatorAlert("drugs_missing", "today", text, detail, command)
+    elif now - newest > timedelta(days=policy.drug_table_days_max):
+        text = f"The drug table is {format_age(newest, now)} old"
+        yield OperatorAlert(
+            "drugs_stale", "today", text, "Newer products will appear as unknown drugs in patient reports.", command
+        )
+
+
+def check_bounces(recipients_by_status: Mapping[str, int]) -> Iterator[OperatorAlert]:
+    """Alert on each bounce status that so many recipients share that the fault is probably the site's."""
+    for code, number in recipients_by_status.items():
+        text = f"Emails to {format_capped_count(number)} recipients bounced with status {code}"
+        detail = (
+            "These emails were not delivered. The number of bounces suggests a problem with the sending domain or a mail "
+            "server, so no addresses were suppressed."
+        )
+        yield OperatorAlert("bounces_for_site", "today", text, detail, "pmp mail test ADDRESS", code)
+
+
+def check_future_runs(last_on: date | None) -> Iterator[OperatorAlert]:
+    """Alert if a scheduled job has run for a date that is still in the future. ``last_on`` is the latest such date."""
+    if last_on is not None:
+        detail = "Either the clock is behind now, or it was ahead and scheduled jobs ran early."
+        yield OperatorAlert(
+            "clock_wrong",
+            "now",
+            f"Scheduled jobs have run for a future date ({format_date(last_on)})",
+            detail,
+            "timedatectl",
+        )
+
+
+def check_recovery(findings: Sequence[journal.RecoveryFinding]) -> Iterator[OperatorAlert]:
+    """Alert if a recovery of the database has left problems that are not yet resolved."""
+    if findings:
+        detail = " ".join(finding.text for finding in findings)
+        yield OperatorAlert("recovery_incomplete", "now", "Database recovery is incomplete", detail, "pmp status")
+
+
+CHECKS: tuple[Callable[[Status, Sequence[Pause], Policy], Iterator[OperatorAlert]], ...] = (
+    _check_reported_failures,
+    _check_intake,
+    _check_consumers,
+    _check_failed_messages,
+    _check_outbox,
+    _check_retries,
+    _check_sweeps,
+    _check_components,
+    _check_integrity,
+    _check_held_messages,
+    _check_pauses,
+    _check_uploads,
+    _check_backlog,
+)
+"""The checks that need only the status, the pauses and the policy. The public checks above need further queries."""

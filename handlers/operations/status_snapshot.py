@@ -1,0 +1,78 @@
+"""Take a snapshot of the system's status, together with the operator alerts that are firing.
+
+The console, `pmp status`, `pmp health`, the email to the operators on call and the metrics all use this snapshot.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
+from datetime import datetime
+from typing import Final
+
+from handlers.operations import alert_checks, bounce_waves, recoverability
+from handlers.operations.alert_help import HELP
+from handlers.operations.alert_keys import parse_alert_key
+from handlers.operations.operator_alerts import PROCESS_GONE_AFTER, OperatorAlert
+from handlers.program.policy import Policy
+from store.contract import Transaction
+from store.dispensing import drugs
+from store.operations import clocks, failures, overview, paused
+from store.operations.overview import Status
+from store.operations.paused import Pause
+from store.recovery import coverage, journal
+
+
+@dataclass(frozen=True, slots=True)
+class Snapshot:
+    """The state of the database, what is paused, and the operator alerts (``needs``)."""
+
+    status: Status
+    pauses: Sequence[Pause]
+    needs: Sequence[OperatorAlert]
+
+
+_EFFECTS_OF_NO_WRITES: Final = frozenset(
+    {
+        "nobody_consumes",
+        "queue_stalled",
+        "sweep_missed",
+        "retries_overdue",
+        "backlog_late",
+        "mail_stands_still",
+        "events_stand_still",
+    }
+)
+
+
+async def take_snapshot(tx: Transaction, policy: Policy, now: datetime) -> Snapshot:
+    """Return the state of the database with all operator alerts, the urgent ones first."""
+    status = await overview.status(tx, now)
+    pauses = await paused.pauses(tx)
+    alerts = [alert for check in alert_checks.CHECKS for alert in check(status, pauses, policy)]
+    alerts += alert_checks.check_drug_table(await drugs.last_loads(tx), now, policy)
+    alerts += alert_checks.check_future_runs(await clocks.last_future_run(tx, policy.local_date(now), now))
+    alerts += alert_checks.check_recovery(await journal.open_findings(tx))
+    alerts += alert_checks.check_bounces(await bounce_waves.count_wave_recipients(tx, status))
+    if risk := recoverability.find_worst_risk(await coverage.read(tx), now):
+        alerts.append(
+            OperatorAlert(risk.name, HELP[risk.name].urgency, risk.text, risk.detail, HELP[risk.name].command)
+        )
+    return Snapshot(status, pauses, sorted(alerts, key=lambda alert: alert.urgency != "now"))
+
+
+def put_root_cause_first(cause: OperatorAlert, snapshot: Snapshot) -> Snapshot:
+    """Put the alert that explains why the database accepts no writes first, and drop the alerts that follow from it."""
+    unrelated = [
+        alert for alert in snapshot.needs if alert.name not in _EFFECTS_OF_NO_WRITES and alert.text != cause.text
+    ]
+    return replace(snapshot, needs=[cause, *unrelated])
+
+
+async def find_disk_full_error(tx: Transaction, now: datetime) -> str | None:
+    """Return the error of a running worker that found the database's disk full, or None."""
+    for failure in await failures.list_current(tx, after=now - PROCESS_GONE_AFTER):
+        key = parse_alert_key(failure.part)
+        if key.alert == "disk_full" and key.subject == "database":
+            return failure.error
+    return None
