@@ -53,6 +53,7 @@ from workers.history_client import HistoryClient, NotAnswered
 from workers.patient_report.gaps import list_similar_persons
 from workers.patient_report.page import answer_page
 from workers.patient_report.wording import with_time_zone
+from workers.settings import Settings
 
 app = App(name="history", help="Request patient reports as a user of the program.")
 
@@ -135,6 +136,7 @@ async def patient(
     """
     if to_on is not None and from_on is None:
         raise WrongUse("--to-on requires --from-on.")
+    settings = load_site_settings()
     options = _ReportOptions(
         choose=_parse_person_numbers(choose, "--choose"),
         add=_parse_person_numbers(add, "--add"),
@@ -147,16 +149,16 @@ async def patient(
         "reason": reason or None,
         "case_number": case_number or None,
         "date_of_death": died,
-        "period": _build_period(from_on, to_on),
+        "period": _build_period(from_on, to_on, settings),
         "animal": options.animal,
     }
     criteria = _build_criteria(last, first, born, zip_code, middle, gender)
 
     async def send_request(client: HistoryClient) -> int:
         answer = await client.request(criteria, **request_fields)
-        return await _show_patient(client, answer, criteria, options)
+        return await _show_patient(client, answer, criteria, options, settings)
 
-    return await _run_request(account, send_request, json=json)
+    return await _run_request(settings, account, send_request, json=json)
 
 
 @app.command
@@ -174,10 +176,13 @@ async def fills(
 
     Administrators can list the fills of any prescriber or pharmacy.
     """
+    settings = load_site_settings()
     request_fields = {"prescriber": prescriber or None, "pharmacy": pharmacy or None, "reason": reason or None}
 
     async def send_request(client: HistoryClient) -> int:
-        answer = await client.ask(HistoryActivityRequested, **request_fields, period=_build_period(from_on, to_on))
+        answer = await client.ask(
+            HistoryActivityRequested, **request_fields, period=_build_period(from_on, to_on, settings)
+        )
         if json:
             print_json(answer.model_dump(mode="json", exclude_none=True))
             return EXIT_OK if answer.report else EXIT_FAILURE
@@ -187,7 +192,7 @@ async def fills(
             print_wrapped(answer.text)
         return EXIT_OK if answer.report else EXIT_FAILURE
 
-    return await _run_request(account, send_request, json=json)
+    return await _run_request(settings, account, send_request, json=json)
 
 
 @app.command
@@ -213,12 +218,13 @@ async def copy(
     options = _ReportOptions(choose=_parse_person_numbers(choose, "--choose"), add=(), html=html, json=json)
     sha256 = hashlib.sha256(read_file_bytes(document)).hexdigest()
     identity_document = IdentityDocument(kind=document_kind, sha256=sha256)
+    settings = load_site_settings()
 
     async def send_request(client: HistoryClient) -> int:
         answer = await client.ask(HistoryCopyRequested, patient=criteria, identity_document=identity_document)
-        return await _show_patient(client, answer, criteria, options)
+        return await _show_patient(client, answer, criteria, options, settings)
 
-    return await _run_request(account, send_request, json=json)
+    return await _run_request(settings, account, send_request, json=json)
 
 
 @app.command
@@ -236,6 +242,7 @@ async def card(
 
     Exit code 1: the card is not valid.
     """
+    settings = load_site_settings()
 
     async def send_request(client: HistoryClient) -> int:
         answer = await client.ask(CardChecked, number=card_number, date_of_birth=born)
@@ -245,12 +252,13 @@ async def card(
             print_line(answer.text or f"The card is {answer.card}.")
         return EXIT_OK if answer.card == "valid" else EXIT_FAILURE
 
-    return await _run_request(account, send_request, json=json)
+    return await _run_request(settings, account, send_request, json=json)
 
 
-async def _run_request(account: str, send_request: Callable[[HistoryClient], Awaitable[int]], *, json: bool) -> int:
+async def _run_request(
+    settings: Settings, account: str, send_request: Callable[[HistoryClient], Awaitable[int]], *, json: bool
+) -> int:
     """Call ``send_request`` with a client for the account, and return its exit code. If the workers refuse, print why."""
-    settings = load_site_settings()
     vault = Vault(settings.private_keys())
     # The publisher encrypts any secrets in a message to this public key.
     key = vault.sealing_key if vault.can_seal else None
@@ -302,17 +310,17 @@ def _parse_person_numbers(text: str, flag: str) -> tuple[int, ...]:
     return tuple(sorted({int(word) for word in words}))
 
 
-def _build_period(from_on: date | None, to_on: date | None) -> Period | None:
+def _build_period(from_on: date | None, to_on: date | None, settings: Settings) -> Period | None:
     if from_on is None:
         return None
     try:
-        return Period(from_on=from_on, to_on=to_on or load_site_settings().programme.local_date(now()))
+        return Period(from_on=from_on, to_on=to_on or settings.programme.local_date(now()))
     except ValidationError:
         raise WrongUse("The end date (--to-on) must not be before the start date (--from-on).") from None
 
 
 async def _show_patient(
-    client: HistoryClient, answer: HistoryAnswer, criteria: Criteria, options: _ReportOptions
+    client: HistoryClient, answer: HistoryAnswer, criteria: Criteria, options: _ReportOptions, settings: Settings
 ) -> int:
     """Resolve which people are meant, show the final answer, and return the exit code."""
     if answer.outcome == "choose":
@@ -329,11 +337,11 @@ async def _show_patient(
     # The output names the requested animal even if the reply does not.
     answer = answer.model_copy(update={"animal": answer.animal or options.animal})
     if answer.report is not None:  # The reply has only UTC offsets, but people expect the name of the time zone.
-        report = with_time_zone(answer.report, load_site_settings().programme.zone)
+        report = with_time_zone(answer.report, settings.programme.zone)
         answer = answer.model_copy(update={"report": report})
     _print_answer(answer, criteria, options)
     if options.html is not None:
-        page = answer_page(answer, criteria, client.account, programme_name=load_site_settings().programme_name)
+        page = answer_page(answer, criteria, client.account, programme_name=settings.programme_name)
         await asyncio.to_thread(write_page, options.html, page)
         print_notice(
             f"The page was saved to {options.html}. It contains patient data, so delete it when you no longer need it."
