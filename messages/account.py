@@ -130,9 +130,9 @@ class FromAdministrator(Message):
 class AccountLoginAttempted(FromAddress):
     """Checks a user's email address and password at sign-in.
 
-    The system verifies the password and counts failed attempts (rules 34–37). Set ``session`` to start a session, which also
-    allows applicants to sign in (rule 120). ``code`` is the verification code, which is required if the account uses
-    multi-factor authentication (rule 122).
+    The system verifies the password and counts failed attempts (rules 34–37). To start a session, include ``session``. A user
+    whose registration is pending can sign in only with a session (rule 120). ``code`` is the verification code, which is
+    required if the account uses multi-factor authentication (rule 122).
     """
 
     refusals = codes(

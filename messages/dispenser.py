@@ -128,9 +128,9 @@ class _DispenserData(_RegistryChange):
 class DispenserRegistered(_DispenserData):
     """Adds a dispenser to the pharmacy registry, or replaces its existing entry (rules 42 and 61).
 
-    If a dispenser with any of these identifiers exists, all of its data is replaced, but its additional contacts are kept if
-    you omit ``further_contacts``. Set ``is_new`` to true to return an error instead. ``facility`` determines which reporting
-    exemptions apply (rule 43).
+    If a dispenser with the same DEA, NPI or NCPDP number exists, all of its data is replaced, but its additional contacts are
+    kept if you omit ``further_contacts``. Set ``is_new`` to true to return an error instead. ``facility`` determines which
+    reporting exemptions apply (rule 43).
 
     ``submitters`` lists the RabbitMQ users that are authorized to submit records for the dispenser. If the list is empty, only
     users created with ``pmp publishers add`` remain authorized.

@@ -333,12 +333,12 @@ class HistoryRequestsListed(Message):
     """Returns a user's past requests for patient reports, newest first (rule 114).
 
     Supervisors also see their delegates' requests, and administrators see all requests. Set ``is_waiting`` to true to list only
-    requests pending an administrator's decision. To get the next page, set ``before`` to the last number on the previous page.
-    To get a single request and its available actions, set ``only`` to its ID.
+    requests pending an administrator's decision. To get the next page, set ``before`` to the ``next`` value from the previous
+    response. To get a single request and its available actions, set ``only`` to its ID.
 
-    ``hides_others`` hides the patient and reason on other users' requests from an administrator, except on pending requests
-    listed with ``is_waiting``. If ``session`` comes from an EHR launch, ``only`` must be the request ID of that launch (rule
-    123).
+    If the requester is an administrator, ``hides_others`` redacts the patient and the reason in other users' requests. Pending
+    requests listed with ``is_waiting`` are not redacted. If ``session`` comes from an EHR launch, ``only`` must be the request
+    ID of that launch (rule 123).
     """
 
     rights = allow(requester="user")

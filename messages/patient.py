@@ -201,9 +201,9 @@ class PatientMixReported(Message):
 class PatientProposalsListed(Message):
     """Returns the potential patient matches and mix-ups for an administrator to review (rule 117).
 
-    The encrypted response includes the details of both patients. To get the next page, set ``before`` to the last number on the
-    previous page. Set ``only`` to get a single entry by number, or ``patient`` to get the latest entries for a patient. In both
-    cases, ``state`` is ignored.
+    The encrypted response includes the details of both patients. To get the next page, set ``before`` to the number of the last
+    entry on the previous page. Set ``only`` to get a single entry by number, or ``patient`` to get the latest entries for a
+    patient. In both cases, ``state`` is ignored.
     """
 
     rights = allow(administrator="administrator")

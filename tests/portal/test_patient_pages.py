@@ -218,7 +218,7 @@ async def test_a_list_of_cards_is_loaded_and_ends_none_unnoticed(portal, monkeyp
         in admin.text
     )
     await load(future)
-    assert "does not include 1 active card" in admin.text
+    assert "is missing 1 active card" in admin.text
     assert (await admin.press("Deactivate cards not in file")).error_at("I have confirmed that the file")
     await admin.press("Deactivate cards not in file", {"I have confirmed that the file": True})
     assert "You deactivated 1 card" in admin.text

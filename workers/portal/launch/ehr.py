@@ -234,10 +234,14 @@ class EhrClient:
     ) -> JsonValue:
         headers = {"Authorization": f"Bearer {tokens.access_token}", "Accept": "application/fhir+json"}
         resource = await self._fetch_document(
-            http, f"{self.ehr.fhir_url}/{resource_type}/{resource_id}", _Resource, f"The {resource_type}", headers
+            http,
+            f"{self.ehr.fhir_url}/{resource_type}/{resource_id}",
+            _Resource,
+            f"The FHIR {resource_type} resource",
+            headers,
         )
         if (resource.resourceType, resource.id) != (resource_type, resource_id):
-            raise EhrFailed(f"The {resource_type} is not the one that was requested.")
+            raise EhrFailed(f"The FHIR {resource_type} resource is not the one that was requested.")
         return resource.model_dump()
 
     async def _fetch_document(

@@ -37,7 +37,7 @@ async def broker_page(context: ConsoleContext) -> Response:
         except PmpError as error:
             failure = str(error)
     if failure is None:
-        title = _summarize_consumers(queues, pauses_by_component.keys())
+        title = _summarize_queues(queues, pauses_by_component.keys())
     else:
         title = "RabbitMQ is unavailable" if url else "RabbitMQ is not configured"
 
@@ -63,11 +63,12 @@ async def broker_page(context: ConsoleContext) -> Response:
     )
 
 
-def _summarize_consumers(queues: Sequence[Depth], paused_names: Collection[str]) -> str:
-    """Say how many queues have no consumer although they are not paused."""
-    unconsumed = [
-        queue for queue in queues if queue.depth is not None and not queue.consumers and queue.name not in paused_names
-    ]
+def _summarize_queues(queues: Sequence[Depth], paused_names: Collection[str]) -> str:
+    """Say how many queues are missing, or else how many have no consumer although they are not paused."""
+    missing = [queue for queue in queues if queue.depth is None]
+    if missing:
+        return f"{safe_text.pluralize(len(missing), 'queue is', 'queues are')} missing"
+    unconsumed = [queue for queue in queues if not queue.consumers and queue.name not in paused_names]
     if unconsumed:
         return f"{safe_text.pluralize(len(unconsumed), 'queue has', 'queues have')} no consumer"
     return "All active queues have a consumer"

@@ -18,6 +18,7 @@ from starlette.responses import Response
 
 from handlers.operations.alert_help import HELP
 from handlers.operations.operator_alerts import OperatorAlert, list_running_processes
+from handlers.sweeps import sweeps
 from messages.values.date_display import format_time
 from store.operations.flow import SlotCount, sum_by_outcome
 from store.operations.overview import DAY
@@ -40,7 +41,7 @@ _ALERT_BUTTONS: Mapping[str, tuple[str, str]] = {
     "mail_held": ("Review the outbox", "/outgoing"),
     "backlog_late": ("View the backlog", "/messages?state=received"),
     "sweep_missed": ("View scheduled jobs", "/schedule"),
-    "paused": ("View scheduled jobs", "/schedule"),
+    "paused": ("View paused components", "/broker"),
 }
 """The label and path of each alert's button. Other alerts link to their help page."""
 
@@ -79,6 +80,8 @@ def _format_title(alert_count: int) -> str:
 def _alert_button(alert: OperatorAlert) -> tuple[SafeText, SafeText]:
     """Return the label and the path of an alert's button."""
     label, path = _ALERT_BUTTONS.get(alert.name, ("Troubleshoot", f"/help/{alert.name}"))
+    if alert.name == "paused" and alert.about in sweeps():  # A job is resumed on its own page.
+        label, path = _ALERT_BUTTONS["sweep_missed"]
     if alert.about and path == "/failures":
         path = f"{path}/{alert.about}"  # For these alerts, ``about`` is the ID of the failures' cause.
     return SafeText(label), SafeText(path)

@@ -80,7 +80,10 @@ async def follow_up(context: RequestContext) -> Response:
         is_multiple=True,
         is_sent=False,
         errors={
-            "missing": "Select at least one item. If you already did, the list has changed. Please review it and try again."
+            "missing": (
+                "Select at least one item. If you already made a selection, the list has changed since you opened this page. "
+                "Please review it and try again."
+            )
         },
     )
     errors = {"own_account": "One of these items involves your own account. Another administrator must review it."}

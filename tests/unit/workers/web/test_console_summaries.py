@@ -1,0 +1,93 @@
+"""The console's headlines and buttons describe the real state, and never show an unknown state as a good one."""
+
+from __future__ import annotations
+
+import re
+from datetime import timedelta
+
+import pytest
+
+from handlers.sweeps import sweeps
+from store.operations import paused
+from store.operations.audit import Operator
+from tests.helpers.console import every_page, site_of
+from tests.helpers.site_at_night import at_night
+from tests.unit.workers.processing import bench, threads, ticket
+from workers.broker.queue_depths import Depth
+from workers.settings import load_settings
+
+__all__ = ["bench", "threads"]  # fixtures
+
+
+async def open_page(bench, path, **settings):
+    site = site_of(bench.store, load_settings(**settings), clock=bench.clock)
+    pages = await every_page(site, (), ())
+    return pages[path]
+
+
+def headline(page):
+    return re.search(r"<h1[^>]*>(.*?)</h1>", page, re.DOTALL)[1].strip()
+
+
+async def pause_for_two_hours(bench, component):
+    since = bench.clock() - timedelta(hours=2)
+    await bench.store.write(
+        lambda tx: paused.pause(tx, component, operator=Operator("ana"), reason="Maintenance.", now=since)
+    )
+
+
+@pytest.mark.parametrize(
+    ("component", "path"), [("pmp.files", "/broker"), ("mail", "/broker"), ("password_expiry", "/schedule")]
+)
+async def test_the_alert_about_a_pause_links_to_the_page_that_can_resume_it(bench, component, path):
+    await pause_for_two_hours(bench, component)
+
+    overview = await open_page(bench, "/")
+
+    after_the_alert = overview.partition(f"The component {component} has been paused")[2]
+    assert re.search(r'class="button[^>]*href="([^"]+)"', after_the_alert)[1] == path
+    assert re.search(rf'<option[^>]*(value="{component}"|>{component}<)', await open_page(bench, path))
+
+
+@pytest.mark.parametrize(
+    ("queue", "expected"),
+    [
+        (Depth("pmp.tickets", 0, 1), "All active queues have a consumer"),
+        (Depth("pmp.files", 7, 0), "All active queues have a consumer"),  # This queue is paused.
+        (Depth("pmp.tickets", 7, 0), "1 queue has no consumer"),
+        (Depth("pmp.tickets", None, None), "1 queue is missing"),
+        (Depth("pmp.files", None, None), "1 queue is missing"),
+    ],
+)
+async def test_the_rabbitmq_headline_names_the_worst_state_of_a_queue(bench, monkeypatch, queue, expected):
+    async def read_depths(url, management):
+        return [Depth("pmp.accounts", 0, 2), queue]
+
+    monkeypatch.setattr("workers.web.console.broker.depths", read_depths)
+    await pause_for_two_hours(bench, "pmp.files")
+
+    assert headline(await open_page(bench, "/broker", amqp_url="amqps://broker.invalid/")) == expected
+
+
+async def test_pharmacy_reporting_is_not_monitored_until_a_pharmacy_is_registered(bench):
+    page = await open_page(bench, "/reporting")
+    assert headline(page) == "No pharmacies are registered"
+    assert "Not monitored" in page
+
+    await bench.store.write(lambda tx: at_night(tx, bench.clock(), failures=1))
+    assert "Not monitored" not in await open_page(bench, "/reporting")
+
+
+async def test_the_dead_letters_headline_counts_messages_that_are_being_retried(bench):
+    assert headline(await open_page(bench, "/failures")) == "No dead letters"
+
+    bench.refuse_tickets_like("bad%")
+    await bench.process(ticket("bad1"), ticket("bad2"), ticket("good"))
+    assert headline(await open_page(bench, "/failures")) == "2 messages are being retried"
+
+
+async def test_every_scheduled_job_has_a_description(bench):
+    page = await open_page(bench, "/schedule")
+
+    described = re.findall(r'data-label="Job"><span>(\w+)<br><span class="note">\w', page)
+    assert described == list(sweeps())
