@@ -96,14 +96,30 @@ SELECT passed_seq FROM projections WHERE name = 'proposals'
 -- name: pass_to
 UPDATE projections SET passed_seq = :upto WHERE name = 'proposals'
 
--- name: shared_prescriptions
--- Prescriptions that stand under two persons: the pharmacy, the number and the date written are equal.
+-- name: shared_prescriptions sqlite
+-- Prescriptions that were reported for two different people: the pharmacy, the number and the date written are equal.
 SELECT d.dispenser, d.prescription_number, d.patient_last_name, d.patient_first_name, d.patient_born_on, d.patient_gender,
     d.patient_zip, e.patient_last_name, e.patient_first_name, e.patient_born_on, e.patient_gender, e.patient_zip
 FROM dispensations AS d JOIN dispensations AS e
     ON e.dispenser = d.dispenser AND e.prescription_number = d.prescription_number AND e.written_on = d.written_on
 WHERE (d.seq, d.patient_born_on, d.prescription_number) >= (:from_seq, :from_born_on, :from_number)
     AND (d.seq, d.patient_born_on, d.prescription_number) < (:to_seq, :to_born_on, :to_number)
+    AND d.state = 'active' AND e.state = 'active' AND d.species <> '02' AND e.species <> '02'
+    AND (e.patient_last_name <> d.patient_last_name OR e.patient_first_name <> d.patient_first_name
+        OR e.patient_born_on <> d.patient_born_on)
+
+-- name: shared_prescriptions postgres
+-- PostgreSQL greatly overestimates the rows between two row values, and would join them by reading the whole table.
+-- The plain bounds on seq correct its estimate, and LATERAL with OFFSET 0 forces one index search for each record.
+SELECT d.dispenser, d.prescription_number, d.patient_last_name, d.patient_first_name, d.patient_born_on, d.patient_gender,
+    d.patient_zip, e.patient_last_name, e.patient_first_name, e.patient_born_on, e.patient_gender, e.patient_zip
+FROM dispensations AS d CROSS JOIN LATERAL (
+    SELECT * FROM dispensations
+    WHERE dispenser = d.dispenser AND prescription_number = d.prescription_number AND written_on = d.written_on OFFSET 0
+) AS e
+WHERE (d.seq, d.patient_born_on, d.prescription_number) >= (:from_seq, :from_born_on, :from_number)
+    AND (d.seq, d.patient_born_on, d.prescription_number) < (:to_seq, :to_born_on, :to_number)
+    AND d.seq >= :from_seq AND d.seq <= :to_seq
     AND d.state = 'active' AND e.state = 'active' AND d.species <> '02' AND e.species <> '02'
     AND (e.patient_last_name <> d.patient_last_name OR e.patient_first_name <> d.patient_first_name
         OR e.patient_born_on <> d.patient_born_on)

@@ -6,6 +6,7 @@ range of everybody's rows, such as a month. `plan_exceptions.py` says what an ow
 
 from __future__ import annotations
 
+import json
 import sqlite3
 from contextlib import closing
 from fnmatch import fnmatchcase
@@ -13,6 +14,7 @@ from fnmatch import fnmatchcase
 import asyncpg
 import pytest
 
+from store.reviews.spans import Position, Span
 from store.statements import _statement, statements
 from tests.conformance import plan_exceptions
 from tests.helpers.databases import create_tables
@@ -92,3 +94,43 @@ async def test_postgres_scans_no_growing_table_and_no_exception_is_stale(sqlite,
     _, used_by_sqlite = await judge(sqlite, statements("sqlite").values())
     stale = (SMALL_TABLES | OPEN_WORK | BOUNDED | JOBS) - used - used_by_sqlite
     assert not stale, f"Remove from tests/conformance/plan_exceptions.py: {' '.join(sorted(stale))}"
+
+
+MANY_RECORDS = """
+    INSERT INTO dispensations (dispenser, prescription_number, filled_on, fill_number, quantity, partial_fill, state, received_on,
+        written_on, days_supply, product_id, prescriber_dea, prescriber_npi, patient_last_name, patient_first_name,
+        patient_born_on, patient_gender, patient_zip, species, payment_type, original, warnings, revision, seq)
+    SELECT 'BE0000001', number::text, '2026-03-02', 0, '30', 0, 'active', '2026-03-02', '2026-03-01', 30, '11111000001', '', '',
+        'ALDER', 'ROBIN', '1980-03-04', 'F', '06101', '01', '04', '', '', 1, number / 100
+    FROM generate_series(1, 20000) AS number
+"""
+
+
+def count_rows_read(step):
+    """Return how many rows a step of an executed PostgreSQL plan, and the steps below it, have read from tables."""
+    own_rows = 0
+    if "Relation Name" in step:
+        own_rows = (step["Actual Rows"] + step.get("Rows Removed by Filter", 0)) * step["Actual Loops"]
+    return own_rows + sum(count_rows_read(child) for child in step.get("Plans", ()))
+
+
+@pytest.mark.parametrize("plan_mode", ["force_custom_plan", "force_generic_plan"])
+async def test_postgres_reads_only_the_span_in_a_step_of_a_background_job(fresh_postgres_url, plan_mode):
+    """The tests above forbid table scans, so they show only that an index can serve. Here the planner is free to choose."""
+    one_message = Span(Position(100), Position(101))  # These are 100 of the 20,000 records.
+    span_statements = [
+        statement for statement in statements("postgres").values() if "to_born_on" in statement.parameters
+    ]
+    rows_read = {}
+    connection = await asyncpg.connect(fresh_postgres_url, statement_cache_size=0)
+    try:
+        await connection.execute(f"{MANY_RECORDS}; ANALYZE dispensations; SET plan_cache_mode = {plan_mode}")
+        for number, statement in enumerate(span_statements):
+            arguments = ", ".join(repr(one_message.parameters[name]) for name in statement.parameters)
+            await connection.execute(f"PREPARE step{number} AS {statement.sql}")
+            plan = await connection.fetchval(f"EXPLAIN (ANALYZE, FORMAT JSON) EXECUTE step{number}({arguments})")
+            rows_read[statement.name] = count_rows_read(json.loads(plan)[0]["Plan"])
+    finally:
+        await connection.close()
+    assert "proposals.shared_prescriptions" in rows_read
+    assert {name: count for name, count in rows_read.items() if not 100 <= count <= 300} == {}
