@@ -29,7 +29,7 @@ _LAST_COLUMN_MIN_WIDTH = 32
 """The last column of a table is a text. It gets its own line if less than this is left for it."""
 
 
-def format_timestamp(text: str) -> str:
+def format_stored_timestamp(text: str) -> str:
     """Format a stored UTC timestamp for a table, as in ``Nov 24, 2026, 3:59:42 PM UTC``. It may also be only a date."""
     if len(text) <= len("2026-11-24"):
         return format_stored_date(text, short=True)
@@ -136,7 +136,7 @@ def print_fields(row: Mapping[str, object]) -> None:
         if value in (None, ""):
             continue
         label = name.replace("_", " ")
-        displayed = format_timestamp(str(value)) if name.endswith("_at") else value
+        displayed = format_stored_timestamp(str(value)) if name.endswith("_at") else value
         print_line(f"{label:<{label_width}}{displayed}")
 
 

@@ -11,7 +11,7 @@ from datetime import date
 
 from messages.history_report import Indicator
 from messages.values.alert_gaps import is_short_gap
-from workers.patient_report.wording import count, format_long_date, format_period
+from workers.patient_report.wording import count, format_date_without_current_year, format_period
 
 
 def describe_days(indicators: Iterable[Indicator], report_from_on: date, today: date) -> str:
@@ -27,8 +27,8 @@ def describe_days(indicators: Iterable[Indicator], report_from_on: date, today: 
         return format_period(first_on, last_on, today) + perhaps_before
     days = sum((indicator.last_day - indicator.day).days + 1 for indicator in ordered)
     text = (
-        f"on {count(days, 'day')} from {format_long_date(first_on, today)} to "
-        f"{format_long_date(last_on, today)}{perhaps_before}"
+        f"on {count(days, 'day')} from {format_date_without_current_year(first_on, today)} to "
+        f"{format_date_without_current_year(last_on, today)}{perhaps_before}"
     )
     period_starts = _find_period_starts(ordered)
     if len(period_starts) == 1:

@@ -15,7 +15,13 @@ from typing import Final
 
 from messages.history_report import UNKNOWN_DAYS_MAX, Fill, HistoryReport
 from messages.values.sentences import join_with_and
-from workers.patient_report.wording import count, format_long_date, format_number, lowercase_drug_name, readable
+from workers.patient_report.wording import (
+    count,
+    format_date_without_current_year,
+    format_number,
+    lowercase_drug_name,
+    readable,
+)
 
 _FLAG_TEXTS: Final = {
     "late": "reported late",
@@ -185,9 +191,9 @@ def remarks(fill: Fill, report: HistoryReport) -> Iterator[str]:
         ),
     )
     if fill.sold_on and fill.sold_on != fill.filled_on:
-        yield f"sold {format_long_date(fill.sold_on, today)}"
+        yield f"sold {format_date_without_current_year(fill.sold_on, today)}"
     if fill.starts_on not in (fill.filled_on, fill.sold_on):
-        yield f"supply assumed to start on {format_long_date(fill.starts_on, today)}"
+        yield f"supply assumed to start on {format_date_without_current_year(fill.starts_on, today)}"
     if fill.filled_on < report.period.from_on:
         yield "filled before the report period"
     yield from _describe_flags(fill, report)

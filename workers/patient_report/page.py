@@ -29,7 +29,7 @@ _FILTERS: Final[dict[str, Callable[..., object]]] = {
     "clock": wording.format_clock_time,
     "timestamp": wording.format_timestamp,
     "brief": wording.format_month_day,
-    "long": wording.format_long_date,
+    "long": wording.format_date_without_current_year,
     "number": wording.format_number,
     "within": wording.lowercase_drug_name,
     "sex": wording.sex,

@@ -54,7 +54,7 @@ def format_month_day(day: date, *, column: bool = False) -> str:
     return with_year[: -len(", 2026")]
 
 
-def format_long_date(day: date, today: date) -> str:
+def format_date_without_current_year(day: date, today: date) -> str:
     """Format a date as "December 7". The year is added unless it is the current one."""
     return format_date(day, year=day.year != today.year).replace(" ", "\u00a0")
 
@@ -89,10 +89,10 @@ def with_time_zone(report: HistoryReport, zone: tzinfo) -> HistoryReport:
 def format_period(first: date, last: date, today: date) -> str:
     """Format a period as "May 8–17" or "September 28 – October 4"."""
     if first == last:
-        return format_long_date(first, today)
+        return format_date_without_current_year(first, today)
     if (first.year, first.month) != (last.year, last.month):
-        return f"{format_long_date(first, today)} – {format_long_date(last, today)}"
-    return format_long_date(last, today).replace(str(last.day), f"{first.day}–{last.day}", 1)
+        return f"{format_date_without_current_year(first, today)} – {format_date_without_current_year(last, today)}"
+    return format_date_without_current_year(last, today).replace(str(last.day), f"{first.day}–{last.day}", 1)
 
 
 def count(number: int, singular: str, plural: str = "") -> str:

@@ -29,7 +29,7 @@ from workers.cli.app import (
     open_existing_store,
     parse_time_option,
 )
-from workers.cli.output import format_timestamp, print_json, print_line, print_table, print_wrapped
+from workers.cli.output import format_stored_timestamp, print_json, print_line, print_table, print_wrapped
 from workers.command_support.terminal import print_notice
 
 app = App(name="audit", help="Verify the audit trail, or show its entries for a record or a user.")
@@ -169,7 +169,7 @@ def _add_previous_hashes(entries: Sequence[dict[str, Any]]) -> None:
 def _print_entry(entry: dict[str, Any]) -> None:
     """Print who did what with which outcome, and the names of the changed fields."""
     who = f"{entry['actor']} ({entry['on_behalf']})" if entry["on_behalf"] else entry["actor"]
-    cells = (format_timestamp(entry["acted_at"]), who, entry["act"], entry["record"], entry["outcome"])
+    cells = (format_stored_timestamp(entry["acted_at"]), who, entry["act"], entry["record"], entry["outcome"])
     print_wrapped("  ".join(cell for cell in cells if cell))
     fields_by_table: dict[str, list[str]] = {}
     for change in entry["changes"]:

@@ -31,7 +31,7 @@ from store.messaging.outbox import OutgoingMessage
 from workers.cli.app import AsJson, WrongUse, load_site_settings, open_existing_store
 from workers.cli.operators.bounces import bounce
 from workers.cli.operators.suppressed_addresses import restore, stopped
-from workers.cli.output import format_timestamp, print_json, print_line, print_list
+from workers.cli.output import format_stored_timestamp, print_json, print_line, print_list
 from workers.command_support.files import open_for_writing
 from workers.command_support.terminal import print_notice
 from workers.factory import build_renderer, build_transport, now
@@ -66,7 +66,7 @@ def list_(*, json: AsJson = False) -> None:
         mails,
         {
             "id": lambda mail: mail["id"][:12],
-            "date": lambda mail: format_timestamp(mail["date"]),
+            "date": lambda mail: format_stored_timestamp(mail["date"]),
             "template": "notice",
             "to": "to",
             "subject": "subject",

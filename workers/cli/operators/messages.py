@@ -14,7 +14,7 @@ from handlers.operations.operator_alerts import sanitize_kind
 from store.contract import format_db_timestamp
 from store.messaging.message_search import SearchPage, WrongFilter
 from workers.cli.app import EXIT_FAILURE, EXIT_OK, AsJson, WrongUse, load_site_settings, open_existing_store
-from workers.cli.output import format_timestamp, print_json, print_table, print_wrapped
+from workers.cli.output import format_stored_timestamp, print_json, print_table, print_wrapped
 from workers.command_support.terminal import print_notice
 from workers.operator_tools.message_filters import INCOMPLETE_SEARCH_WARNING, STATES, find_messages
 
@@ -62,7 +62,7 @@ def _print_page(page: SearchPage) -> None:
     rows = [
         [
             message.seq or "",
-            format_timestamp(format_db_timestamp(message.received_at)),
+            format_stored_timestamp(format_db_timestamp(message.received_at)),
             _STATE_LABELS[message.state],
             sanitize_kind(message.kind),
             message.sender,

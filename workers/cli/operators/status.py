@@ -36,8 +36,8 @@ from workers.broker import queue_depths
 from workers.broker.queue_depths import Depth
 from workers.cli.app import EXIT_FAILURE, EXIT_OK, AsJson, exit_code, load_site_settings, open_existing_store
 from workers.cli.output import (
+    format_stored_timestamp,
     format_table_time,
-    format_timestamp,
     print_json,
     print_line,
     print_table,
@@ -192,7 +192,7 @@ def _show_queues(queues: Sequence[Depth], *, include_empty: bool) -> None:
 
 def _show_sweeps_and_processes(site: Status) -> None:
     sweeps = [
-        (run.sweep, format_timestamp(run.for_date), f"{format_age(run.ran_at, site.seen_at)} ago")
+        (run.sweep, format_stored_timestamp(run.for_date), f"{format_age(run.ran_at, site.seen_at)} ago")
         for run in site.sweeps
     ]
     print_table("Scheduled jobs", ["job", "scheduled for", "last run"], sweeps)

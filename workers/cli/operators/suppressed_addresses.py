@@ -31,7 +31,7 @@ from workers.cli.app import (
     store_to_change,
 )
 from workers.cli.bulk_actions import build_decision
-from workers.cli.output import format_timestamp, print_json, print_line, print_list
+from workers.cli.output import format_stored_timestamp, print_json, print_line, print_list
 from workers.command_support.terminal import print_notice
 from workers.operator_tools.operator_actions import Decision
 from workers.operator_tools.suppressed_addresses import RESTORE, describe_bounce_cause, find_suppressed_addresses
@@ -143,7 +143,7 @@ def _print_addresses(
         entries,
         {
             "address": "address",
-            "bounced": lambda entry: format_timestamp(format_db_timestamp(entry.bounced_at)),
+            "bounced": lambda entry: format_stored_timestamp(format_db_timestamp(entry.bounced_at)),
             "status": "status",
             "cause": describe_bounce_cause,
         },

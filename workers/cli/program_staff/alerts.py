@@ -25,7 +25,7 @@ from workers.cli.app import (
     open_existing_store,
 )
 from workers.cli.bulk_actions import build_decision
-from workers.cli.output import format_timestamp, print_fields, print_json, print_list
+from workers.cli.output import format_stored_timestamp, print_fields, print_json, print_list
 from workers.operator_tools.operator_actions import read_alert
 
 app = App(name="alerts", help="List or read the patient alerts that users have posted.")
@@ -52,7 +52,7 @@ async def list_(
         rows,
         {
             "no": "no",
-            "posted": lambda row: format_timestamp(row["posted_at"]),
+            "posted": lambda row: format_stored_timestamp(row["posted_at"]),
             "alert": "alert_id",
             "concern": "concern",
             "author": "author_id",

@@ -36,7 +36,7 @@ from workers.cli.app import (
 )
 from workers.cli.output import (
     format_stored_date,
-    format_timestamp,
+    format_stored_timestamp,
     print_fields,
     print_json,
     print_line,
@@ -87,7 +87,7 @@ async def list_(
         rows,
         {
             "no": "no",
-            "received": lambda row: format_timestamp(row["received_at"]),
+            "received": lambda row: format_stored_timestamp(row["received_at"]),
             "sender": "sender",
             "status": _format_status,
             "to correct": lambda row: row["open_errors"] or None,

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from tests.unit.workers.cli.filled_store import Pmp, change, rows
-from workers.cli.output import format_timestamp
+from workers.cli.output import format_stored_timestamp
 
 
 def test_rule_60_the_trail_fits_and_shows_who_did_what(store: Path, pmp: Pmp) -> None:
@@ -28,7 +28,7 @@ def test_rule_60_the_newest_are_shown_and_fields_by_table(store: Path, pmp: Pmp)
     first, *fields = out.splitlines()
     assert (code, len(fields) <= 1, "--most" in err) == (0, True, True)
     assert everything[-1]["act"] in first
-    assert first.startswith(format_timestamp(everything[-1]["acted_at"]))
+    assert first.startswith(format_stored_timestamp(everything[-1]["acted_at"]))
     assert " UTC  " in first
     changes = json.dumps(
         [["dead_letters.discard", {"state": "a", "decided_at": "b"}], ["outbox.stage", {"state": "c"}]]
