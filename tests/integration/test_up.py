@@ -8,6 +8,7 @@ import gzip
 import http.client
 import json
 import os
+import pty
 import signal
 import socket
 import stat
@@ -148,6 +149,31 @@ def test_an_operator_works_beside_it_ends_it_and_starts_it_again(tmp_path: Path)
         assert asyncio.run(read_from_queue(variables["PMP_AMQP_URL"])) == b"before Ctrl-C"
         process.kill()
     assert_nothing_runs(tmp_path)
+
+
+@pytest.mark.timeout(600)
+@pytest.mark.server
+def test_a_terminal_shows_the_summary_without_routine_log_lines(tmp_path):
+    """The file is stored by the child process, which must be as quiet as its parent."""
+    screen, terminal = pty.openpty()
+    variables = environment(tmp_path, **own_addresses())
+    with subprocess.Popen([*PMP, "up"], stdout=terminal, stderr=terminal, cwd=tmp_path, env=variables) as process:
+        os.close(terminal)
+        shown = b""
+        try:
+            while b"Ready." not in shown:
+                shown += os.read(screen, 4096)
+            assert pmp(tmp_path, {}, "submit", str(SAMPLE))[0] == 0
+            process.send_signal(signal.SIGINT)
+            assert process.wait(END_SECONDS) == 0
+            with suppress(OSError):  # On Linux, reading fails when the last process has closed the terminal.
+                while more := os.read(screen, 4096):
+                    shown += more
+        finally:
+            process.kill()
+            os.close(screen)
+    assert b"prescriber@example.org" in shown
+    assert b'"level": "info"' not in shown
 
 
 def published_by_http(folder: Path, variables: Mapping[str, str], kind: str, message_id: str) -> object:

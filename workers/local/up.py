@@ -67,7 +67,7 @@ from workers.server_common.guard import is_loopback
 from workers.server_common.serve import reserve_address
 from workers.settings import Settings
 from workers.settings.descriptions import mask_url
-from workers.startup.bulk_process import BULK_COMMAND
+from workers.startup.bulk_process import BULK_COMMAND, QUIET_OPTION
 from workers.startup.portal_role import serving_portal
 from workers.web.role import create_sign_in_link
 
@@ -86,10 +86,11 @@ class _Samples:
     """Whether the sample prescriptions must still be sent."""
 
 
-async def up(settings: Settings, say: Say, *, no_samples: bool = False) -> None:
+async def up(settings: Settings, say: Say, *, no_samples: bool = False, quiet: bool = False) -> None:
     """Run all roles until SIGINT or SIGTERM. A broker that was started for them ends too. The next run finds its messages.
 
-    With ``no_samples``, the site gets no made-up data, in this run and all later ones.
+    With ``no_samples``, the site gets no made-up data, in this run and all later ones. With ``quiet``, the child
+    process for bulk work logs only warnings and errors.
 
     Raises:
         Misconfigured: no broker can run here, a setting is wrong, or ``no_samples`` meets a site that has some.
@@ -131,7 +132,7 @@ async def up(settings: Settings, say: Say, *, no_samples: bool = False) -> None:
             portal_settings = site.model_copy(update={"amqp_url": portal_amqp_url})
             portal_server = serving_portal(portal_settings) if site.portal_listen else nullcontext()
             async with portal_server, serve_sftp_if_configured(site, say):
-                await _run_roles(site, say, samples.logins, needs_fills=samples.needs_fills)
+                await _run_roles(site, say, samples.logins, needs_fills=samples.needs_fills, quiet=quiet)
         say("Stopping after the messages in progress are finished.")
 
 
@@ -174,7 +175,7 @@ async def _print_addresses(
             say(f"Console:      {await create_sign_in_link(store, site)} (one-time link)")
 
 
-async def _run_roles(site: Settings, say: Say, logins: Mapping[str, str], *, needs_fills: bool) -> None:
+async def _run_roles(site: Settings, say: Say, logins: Mapping[str, str], *, needs_fills: bool, quiet: bool) -> None:
     """Run the roles. When they work, send the sample fills and say where the portal is."""
     roles_ready = asyncio.Event()
 
@@ -196,9 +197,10 @@ async def _run_roles(site: Settings, say: Say, logins: Mapping[str, str], *, nee
             say(f"              Sample patient: {SAMPLE_PATIENT}")
         say("Ready. Press Ctrl-C to stop.")
 
+    bulk_command = (*BULK_COMMAND, QUIET_OPTION) if quiet else BULK_COMMAND
     greeting = asyncio.create_task(greet())
     try:
-        await bootstrap.run(site, on_ready=roles_ready.set, bulk_command=BULK_COMMAND)
+        await bootstrap.run(site, on_ready=roles_ready.set, bulk_command=bulk_command)
     finally:
         greeting.cancel()
 

@@ -7,6 +7,7 @@ to standard output.
 from __future__ import annotations
 
 import asyncio
+import logging
 import os
 import pickle
 import signal
@@ -25,7 +26,7 @@ from workers.infrastructure.priority import lower_priority
 from workers.infrastructure.process import EXIT_CODE, run, tune_interpreter
 from workers.infrastructure.service_loop import wait_for_any
 from workers.settings import Settings
-from workers.startup.bulk_process import STATE_SECONDS, WAKE_BACKLOG, Report, State
+from workers.startup.bulk_process import QUIET_OPTION, STATE_SECONDS, WAKE_BACKLOG, Report, State
 from workers.startup.bulk_work import BulkWork
 from workers.startup.process import Process, open_process
 
@@ -40,7 +41,7 @@ _STDERR = 2
 
 def main() -> int:
     """Work until SIGTERM, or until the parent is gone. Return the exit code."""
-    logs.configure(process="bulk")
+    logs.configure(logging.WARNING if QUIET_OPTION in sys.argv else logging.INFO, process="bulk")
     pipe_to_parent = os.fdopen(os.dup(_STDOUT), "wb")
     os.dup2(_STDERR, _STDOUT)  # Stray output goes to the log, because nothing else may write to the parent.
     report = partial(_send_report, pipe_to_parent)

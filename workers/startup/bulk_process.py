@@ -33,6 +33,8 @@ from workers.startup.process import Process
 log = structlog.get_logger("pmp")
 
 BULK_COMMAND: Final = (sys.executable, "-P", "-m", "workers.startup.bulk_main")
+QUIET_OPTION: Final = "--quiet"
+"""With this option after ``BULK_COMMAND``, the child logs only warnings and errors."""
 WAKE_BACKLOG: Final = signal.SIGUSR1  # Unlike a pipe, a signal never blocks its sender.
 STATE_SECONDS: Final = 1.0
 _SILENT_SECONDS = 60.0  # Far more than a child at low priority waits for a core.
