@@ -137,14 +137,17 @@ async def test_bad_addresses_are_refused_and_block_nobody(bench, sink, reply, ba
     assert bench.states() == ["refused"] * bad + ["sent"] * (8 - bad)
 
 
-async def test_an_urgent_mail_that_alone_is_turned_away_blocks_nobody(bench, sink):
+@pytest.mark.parametrize("seconds_each", [0, 2 * mail._URGENT_POLL_SECONDS], ids=["fast server", "slow server"])
+async def test_an_urgent_mail_that_alone_is_turned_away_blocks_nobody(bench, sink, seconds_each):
+    sink.seconds_each = seconds_each
     sink.fail("rcpt", Say("450 4.2.0 Later"), times=3)
     sink.fail("rcpt", Say("450 4.2.0 Later"), times=None, recipient="robin@")
     await bench.stage(3)
     sender = bench.sender()
     await run(bench, sender, 1, 2)
     await stage(bench)
-    await run(bench, sender, 1, 2)
+    # The relay may end a batch early to try the urgent email again, but every batch sends at least one ordinary email.
+    await run(bench, sender, 3, 2)
     assert bench.states() == ["sent"] * 3 + ["due"]
 
 
