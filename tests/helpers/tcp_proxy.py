@@ -60,6 +60,11 @@ class TcpProxy:
         await asyncio.gather(*self._tasks, return_exceptions=True)
         await self._server.wait_closed()
 
+    @property
+    def open_connections(self) -> int:
+        """The number of connections that neither side has closed."""
+        return len(self._lines)
+
     def when(self, side: Side, sends: bytes, then: Callable[[], None]) -> None:
         """Hold back the next bytes that contain these, and run the fault once."""
         self._awaited = (side, sends, then)
@@ -79,21 +84,29 @@ class TcpProxy:
             line.is_dead = True
 
     async def _accept(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        assert self._server is not None
         self.connections += 1
-        if self.is_away:
+        if self.is_away or not self._server.is_serving():
             writer.transport.abort()
             return
+        self._await_at_exit(asyncio.current_task())
         try:
             onward, towards = await asyncio.open_connection(self.host, self.server_port)
         except OSError:
             writer.transport.abort()
             return
+        if not self._server.is_serving():  # The proxy was closed while it connected to the server.
+            writer.transport.abort()
+            towards.transport.abort()
+            return
         line = _Line((writer, towards), self.is_silent)
         self._lines.add(line)
         for carrying in (self._carry(line, reader, towards, "client"), self._carry(line, onward, writer, "server")):
-            task = asyncio.create_task(carrying)
-            self._tasks.add(task)
-            task.add_done_callback(self._tasks.discard)
+            self._await_at_exit(asyncio.create_task(carrying))
+
+    def _await_at_exit(self, task: asyncio.Task[None]) -> None:
+        self._tasks.add(task)
+        task.add_done_callback(self._tasks.discard)
 
     async def _carry(self, line: _Line, source: asyncio.StreamReader, sink: asyncio.StreamWriter, side: Side) -> None:
         try:
