@@ -58,17 +58,22 @@ class PublishingChannel:
             await self.close()
             self._connection = await open_connection(self._url, name=self._name)
             try:
-                # If the connection is lost, the AMQP library cancels this task. That is raised as BrokerAway instead.
-                with cancellation_as_broker_away():
-                    channel = await self._connection.channel(
-                        publisher_confirms=self._confirms, on_return_raises=self._confirms
-                    )
-                    if self._prepare is not None:
-                        await self._prepare(channel)
-            except (AMQPError, OSError, TimeoutError, RuntimeError) as error:
-                raise BrokerAway(f"A RabbitMQ channel could not be opened: {type(error).__name__}.") from error
-            self._channel = channel
-            return channel
+                self._channel = await self._open_channel(self._connection)
+            except BaseException:
+                await self.close()  # A caller that got no channel does not expect an open connection.
+                raise
+            return self._channel
+
+    async def _open_channel(self, connection: AbstractConnection) -> AbstractChannel:
+        try:
+            # If the connection is lost, the AMQP library cancels this task. That is raised as BrokerAway instead.
+            with cancellation_as_broker_away():
+                channel = await connection.channel(publisher_confirms=self._confirms, on_return_raises=self._confirms)
+                if self._prepare is not None:
+                    await self._prepare(channel)
+        except (AMQPError, OSError, TimeoutError, RuntimeError) as error:
+            raise BrokerAway(f"A RabbitMQ channel could not be opened: {type(error).__name__}.") from error
+        return channel
 
     async def close(self) -> None:
         """Close the connection. The next call of ``open`` makes a new one."""

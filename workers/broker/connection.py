@@ -18,6 +18,7 @@ from urllib.parse import urlsplit
 import aio_pika
 from aio_pika.abc import AbstractConnection
 from aio_pika.exceptions import AMQPConnectionError, AuthenticationError, InvalidFrameError, ProbableAuthenticationError
+from aiormq.connection import TCPTransportFactory, TLSTransportFactory, TransportFactory
 from aiormq.exceptions import ConnectionNotAllowed
 from yarl import URL
 
@@ -77,15 +78,42 @@ async def _connect(
     # aio-pika passes these to aiormq.
     if url.scheme == "amqps":
         connection.kwargs["server_hostname"] = url.host  # the certificate has the name, not the address
-    if intake is not None:
-        connection.kwargs["transport_factory"] = BufferedTransport(intake)
+    transport_factory = _AbortableTransportFactory(_choose_transport_factory(url, intake))
+    connection.kwargs["transport_factory"] = transport_factory
     try:
         await connection.connect(timeout_seconds)
     except BaseException:
-        # Otherwise the garbage collector would close it, perhaps in another thread.
+        transport_factory.abort()
+        # Otherwise the garbage collector would close the connection object, perhaps in another thread.
         await connection.close()
         raise
     return connection
+
+
+def _choose_transport_factory(url: URL, intake: DeliveryBuffer | None) -> TransportFactory:
+    if intake is not None:
+        return BufferedTransport(intake)
+    return TLSTransportFactory() if url.scheme == "amqps" else TCPTransportFactory()
+
+
+class _AbortableTransportFactory(TransportFactory):
+    """Remembers the socket that another factory opens, so that a failed attempt to connect can close it.
+
+    If an attempt is canceled just as its handshake ends, aio-pika drops the finished connection without closing it.
+    """
+
+    def __init__(self, factory: TransportFactory) -> None:
+        self._factory = factory
+        self._writer: asyncio.StreamWriter | None = None
+
+    async def create(self, url: URL, **kwargs: Any) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
+        reader, self._writer = await self._factory.create(url, **kwargs)
+        return reader, self._writer
+
+    def abort(self) -> None:
+        """Close the socket at once, if one was opened and is still open."""
+        if self._writer is not None and not self._writer.is_closing():
+            self._writer.transport.abort()
 
 
 def _build_tls_context(url: URL) -> ssl.SSLContext:
