@@ -20,6 +20,7 @@ from tests.helpers import forked
 from tests.helpers.compiled_templates import share_compiled_templates
 from tests.helpers.databases import create_tables
 from tests.helpers.declared import undeclared, watch_handlers
+from tests.helpers.open_sockets import left_open, watch_event_loops
 from tests.helpers.postgres import Database, postgres_with_template
 from tests.helpers.servers import fresh_database, fresh_vhost, shared_server
 from workers.local.private import Say
@@ -53,6 +54,7 @@ for name, examples in (("short", 50), ("long", 2000)):
 settings.load_profile("short")
 use_secret("")  # Tests make keys when they are collected.
 watch_handlers()
+watch_event_loops()
 share_compiled_templates()
 
 
@@ -75,6 +77,16 @@ def _only_what_is_declared():
     yield
     found = sorted(undeclared)
     undeclared.clear()
+    if found:
+        pytest.fail("\n".join(found), pytrace=False)
+
+
+@pytest.fixture(autouse=True)
+def _no_open_sockets():
+    """Fail a test whose event loop closed while one of its sockets was still open."""
+    yield
+    found = list(left_open)
+    left_open.clear()
     if found:
         pytest.fail("\n".join(found), pytrace=False)
 
