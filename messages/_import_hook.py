@@ -16,7 +16,7 @@ import sys
 from collections.abc import Callable, Mapping, Sequence
 from functools import cache, wraps
 from importlib import import_module
-from importlib.machinery import ModuleSpec, PathFinder, SourceFileLoader
+from importlib.machinery import ModuleSpec
 from types import CodeType, ModuleType
 from typing import Any
 
@@ -48,11 +48,11 @@ class OldPaths:
             return None
         # The module either provides old names, or is a parent package of an old path.
         names = self._old_names_by_module.get(name, {})
-        spec = PathFinder.find_spec(name, path)
+        spec = _find_real_spec(name, path)
         if spec is None or spec.origin is None:  # An upgrade may leave a folder with only ``__pycache__``.
             return ModuleSpec(name, _RemovedModule(names), is_package=name in self._parent_packages)  # type: ignore[arg-type]
         if names:
-            spec.loader = _ModuleWithOldNames(name, spec.origin, names)
+            spec.loader = _ModuleWithOldNames(spec.loader, names)  # type: ignore[assignment]
         return spec
 
     def _new_path(self, name: str) -> str | None:
@@ -63,6 +63,14 @@ class OldPaths:
         if package and name not in self._old_names_by_module and (new := self._new_path(package)):
             return f"{new}.{last}"
         return None
+
+
+def _find_real_spec(name: str, path: Sequence[str] | None) -> ModuleSpec | None:
+    """Ask Python's other finders. A packaged program keeps its modules in an archive, and may bring a finder of its own."""
+    for finder in sys.meta_path:
+        if not isinstance(finder, OldPaths) and (spec := finder.find_spec(name, path)):
+            return spec
+    return None
 
 
 class _MovedModule:
@@ -84,7 +92,8 @@ class _MovedModule:
         from importlib.util import find_spec  # noqa: PLC0415 - slow, and needed only here
 
         spec = find_spec(self._new_path)
-        return SourceFileLoader(spec.name, spec.origin).get_code(spec.name) if spec and spec.origin else None
+        loader: Any = spec and spec.loader
+        return loader.get_code(self._new_path) if loader else None
 
 
 class _RemovedModule:
@@ -100,19 +109,23 @@ class _RemovedModule:
         """There is no code to run."""
 
 
-class _ModuleWithOldNames(SourceFileLoader):
-    """Load a module from its file, and add the names, methods and keywords that it had in earlier releases."""
+class _ModuleWithOldNames:
+    """Wrap a module's real loader, and add the names, methods and keywords that the module had in earlier releases."""
 
-    def __init__(self, name: str, file: str, rows: Mapping[str, str]) -> None:
-        super().__init__(name, file)
+    def __init__(self, loader: Any, rows: Mapping[str, str]) -> None:
+        self._loader = loader
         self._rows = rows
+
+    def __getattr__(self, name: str) -> Any:
+        """Leave everything else, such as reading the source or a package's data files, to the real loader."""
+        return getattr(self._loader, name)
 
     def create_module(self, spec: ModuleSpec) -> ModuleType:
         old_names = {name: row for name, row in self._rows.items() if "." not in name}
         return _create_module_with_old_names(spec.name, old_names)
 
     def exec_module(self, module: ModuleType) -> None:
-        super().exec_module(module)
+        self._loader.exec_module(module)
         namespace = vars(module)
         for old_name, row in self._rows.items():
             class_name, _, old_member = old_name.partition(".")

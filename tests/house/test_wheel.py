@@ -77,7 +77,24 @@ def test_what_the_wheel_installs_works_without_the_tree(installed: Path, tmp_pat
     assert "OK in the database" in done.stdout
 
 
-@pytest.mark.timeout(600)
+def test_each_package_tells_type_checkers_about_its_annotations(installed: Path) -> None:
+    assert [package for package in PACKAGES if not (installed / package / "py.typed").is_file()] == []
+
+
+def test_a_client_program_can_import_the_packages_from_a_zip_file(installed: Path, tmp_path: Path) -> None:
+    """Tools that package a program do the same. Names of earlier releases must work there too."""
+    archive = shutil.make_archive(str(tmp_path / "pmp"), "zip", installed)
+    script = (
+        "import workers.client, workers.history_client; from messages import ticket; "
+        "from store.messaging.bounces import charge_to_site; print(ticket.__file__, charge_to_site.__name__)"
+    )
+    done = subprocess.run(
+        [sys.executable, "-P", "-c", script],
+        cwd=tmp_path, capture_output=True, text=True, check=False, env=os.environ | {"PYTHONPATH": archive},
+    )  # fmt: skip
+    assert done.stdout.split() == [f"{archive}/messages/ticket.py", "record_wave"], done.stderr[-2000:]
+
+
 @pytest.mark.server
 def test_the_installed_package_leads_from_an_empty_folder_to_a_history(installed, tmp_path):
     """It starts its own broker without a warning. The user's cache is the checkout's, so that nothing is downloaded twice."""

@@ -1,7 +1,4 @@
-"""Handle the ways in which the OAuth servers of EHR vendors differ, and describe their errors without quoting them.
-
-An EHR is an electronic health record system. SMART is the standard by which it launches an app with OAuth.
-"""
+"""Handle the ways in which the OAuth servers of EHR vendors differ, and describe their errors without quoting them."""
 
 from __future__ import annotations
 
@@ -51,11 +48,10 @@ def list_client_authentications(ehr: Ehr, supported_methods: object) -> list[Cli
     authentications = []
     if isinstance(supported_methods, list) and "client_secret_post" in supported_methods:
         authentications.append(ClientAuth(ehr.client_id, ehr.client_secret, auth_method="client_secret_post"))
-    authentications.append(ClientAuth(ehr.client_id, ehr.client_secret, auth_method="client_secret_basic"))
-    encoded_id = quote(ehr.client_id, safe="")
-    encoded_secret = quote(ehr.client_secret, safe="")
-    if encoded_id != ehr.client_id or encoded_secret != ehr.client_secret:
-        authentications.append(ClientAuth(encoded_id, encoded_secret, auth_method="client_secret_basic"))
+    authentications.append(ClientAuth(ehr.client_id, ehr.client_secret, encode_client_credentials=False))
+    credentials = ehr.client_id + ehr.client_secret
+    if quote(credentials, safe="") != credentials:
+        authentications.append(ClientAuth(ehr.client_id, ehr.client_secret, encode_client_credentials=True))
     return authentications
 
 

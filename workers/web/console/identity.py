@@ -2,8 +2,6 @@
 
 A setting maps the provider's groups to permissions (``Right``): ``look`` to view pages, ``act`` to change something, and
 ``reveal`` to see the content of a failed message.
-
-``site`` is the state that all console pages share.
 """
 
 from __future__ import annotations
@@ -50,6 +48,7 @@ class IdentityProvider:
             client_kwargs={
                 "scope": self._settings.oidc_scopes,
                 "code_challenge_method": "S256",
+                "encode_client_credentials": False,  # Not every provider decodes a secret in the Basic header.
                 "timeout": _TIMEOUT_SECONDS,
                 "verify": client_context(),
             },

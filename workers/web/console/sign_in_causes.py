@@ -46,6 +46,8 @@ _GROUP_ID = re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}", re.IGNORECA
 
 def explain_failure(error: Exception) -> str:
     """Return the cause of an error in the exchange with the provider, and what to do."""
+    if isinstance(error.__cause__, JoseError):  # Authlib wraps the reason why an ID token is not valid.
+        error = error.__cause__
     if isinstance(error, OAuthError):
         return _explain_oauth_error(error)
     if isinstance(error, HTTPError):
