@@ -68,6 +68,11 @@ class Machine:
         """Plug it in again, at full speed."""
         run(f"ip link set {self.name} master bridge")
 
+    def never_forget(self, other: Machine) -> None:
+        """Keep sending to a machine that is off, as through a firewall. Otherwise the kernel reports it as unreachable."""
+        hardware_address = run(f"ip -n {other.name} -brief link show eth0").split()[2]
+        run(f"ip -n {self.name} neigh replace {ADDRESSES[other.name]} lladdr {hardware_address} dev eth0 nud permanent")
+
     def lose_power(self) -> None:
         """Cut the machine off and kill all its processes, so that nobody hears of their end."""
         self.cut()

@@ -29,8 +29,8 @@ PER_SECOND = 10
 LOST_SECONDS = 240.0
 _ALERTS_OF_A_NEW_SITE = {"drugs_missing"}
 _ALERT_POLL_SECONDS = 10
-_FALSE_ALERT_SECONDS = 120
-"""How long a node stays down. A queue with an unknown reader would be reported within this time."""
+_FALSE_ALERT_SECONDS = 360
+"""How long a node stays down. A check that fails all the time raises its alert after five minutes."""
 _AMQP_URL = f"amqp://pmp:{PASSWORD}@mq/pmp?heartbeat=5"
 _MANAGEMENT_URL = f"http://pmp:{PASSWORD}@mq:15672"
 _PMP = str(Path(sys.executable).with_name("pmp"))
@@ -79,7 +79,7 @@ class Cluster:
         standby.start()
         await until(self.is_whole, "RabbitMQ has three nodes")
         await sql(f"CREATE ROLE pmp LOGIN PASSWORD '{PASSWORD}'", "CREATE DATABASE pmp OWNER pmp")
-        await self.pmp("topology", "declare")
+        await self.pmp("topology", "declare", "--journal")
         await self.pmp("migrate")
 
     def supervise(self, tasks: asyncio.TaskGroup) -> list[asyncio.Task[None]]:
@@ -158,7 +158,7 @@ class Scenario:
         faults = {
             "nothing, for comparison": self.nothing,
             "RabbitMQ: the queue's leader cut off for 40 s": self.broker_cut_off,
-            "RabbitMQ: the queue's leader lost its power, and came back after 2 min": self.broker_lost,
+            "RabbitMQ: the queue's leader lost its power, and came back after 6 min": self.broker_lost,
             "app1 cut off from everything for 40 s": self.worker_cut_off,
             "app2 with 100 ms more delay in each direction for 20 s": self.worker_slow,
             "PostgreSQL: the primary lost its power, and the standby was promoted after 5 s": self.database_lost,
@@ -230,6 +230,8 @@ class Scenario:
     async def broker_lost(self) -> None:
         """The other two elect a leader, and an alert names the node."""
         node = await self.cluster.leader()
+        for machine in self.cluster.machines.values():
+            machine.never_forget(node.machine)
         node.machine.lose_power()
         await self._expect_node_alert(node)
         node.machine.heal()

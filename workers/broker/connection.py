@@ -1,7 +1,4 @@
-"""Open connections to RabbitMQ, translate their errors, and convert deliveries into envelopes.
-
-An *envelope* is a message's undecoded body with its sanitized properties. ``BrokerAway`` means temporarily unavailable.
-"""
+"""Open connections to RabbitMQ, translate their errors, and convert deliveries into envelopes."""
 
 from __future__ import annotations
 
@@ -25,6 +22,7 @@ from yarl import URL
 from messages.envelope import JSON, UNKNOWN_SENDER, Envelope, OriginalBody, compute_digest
 from messages.errors import BrokerAway, Misconfigured
 from messages.tls import client_context, explain_certificate_error
+from workers.broker import silent_nodes
 from workers.broker.amqp_frames import BufferedTransport
 from workers.broker.delivery_buffer import Delivered, DeliveryBuffer
 
@@ -41,6 +39,7 @@ async def open_connection(
     With an ``intake`` this buffer gets all deliveries, and aiormq gets none (``workers.broker.amqp_frames``).
 
     The host name may have an address for each node of a cluster. They are tried in random order, each for the given time.
+    Those that were recently silent come last.
 
     Raises:
         Misconfigured: the login or the virtual host is refused. A broker that starts or stops does this too. So a caller that was
@@ -50,7 +49,7 @@ async def open_connection(
     with translate_connection_errors(amqp_url):
         *first_addresses, last_address = await _resolve_addresses(URL(amqp_url))
     for address in first_addresses:
-        with suppress(BrokerAway), translate_connection_errors(amqp_url):
+        with suppress(BrokerAway), translate_connection_errors(amqp_url), silent_nodes.watching(address):
             return await _connect(address, URL(amqp_url), name, timeout_seconds, intake)
     with translate_connection_errors(amqp_url):
         return await _connect(last_address, URL(amqp_url), name, timeout_seconds, intake)
@@ -63,7 +62,7 @@ async def _resolve_addresses(url: URL) -> list[str]:
     )
     addresses = [str(socket_address[0]) for *_, socket_address in address_infos]
     random.shuffle(addresses)
-    return addresses
+    return sorted(addresses, key=silent_nodes.was_silent)
 
 
 async def _connect(

@@ -10,9 +10,10 @@ import asyncio
 import base64
 import http.client
 import json
+import socket
 import ssl
 from collections.abc import Mapping
-from contextlib import closing
+from contextlib import closing, suppress
 from dataclasses import dataclass, field
 from typing import TypeVar
 from urllib.parse import quote, unquote, urlsplit
@@ -22,6 +23,7 @@ from tenacity import stop_after_attempt
 
 from messages.errors import BrokerAway, Misconfigured
 from messages.tls import client_context, explain_certificate_error
+from workers.broker import silent_nodes
 from workers.broker.snapshot import (
     COUNTS,
     Alarm,
@@ -38,6 +40,8 @@ from workers.broker.topology import Policy, Version
 from workers.infrastructure.retry import retrying
 
 TIMEOUT_SECONDS = 10.0
+_CONNECT_SECONDS = 3.5
+"""How long to wait for a node if another one can be tried. That is enough for TCP to repeat a lost packet twice."""
 ANSWER_BYTES_MAX = 64 * 1024 * 1024
 """More than any virtual host of the workers can list."""
 ATTEMPTS_MAX = 4
@@ -237,14 +241,31 @@ class Management:
 
 
 def _create_connection(scheme: str, host: str, port: int | None, timeout_seconds: float) -> http.client.HTTPConnection:
+    """Return an open connection. ``http.client`` itself would wait for a silent node again in every request."""
     match scheme:
         case "http":
-            return http.client.HTTPConnection(host, port or 15672, timeout=timeout_seconds)
+            connection = http.client.HTTPConnection(host, port or 15672)
+            connection.sock = _connect_to_any_node(host, connection.port, timeout_seconds)
         case "https":
             context = client_context()
-            return http.client.HTTPSConnection(host, port or 15671, timeout=timeout_seconds, context=context)
+            connection = http.client.HTTPSConnection(host, port or 15671, context=context)
+            plain_socket = _connect_to_any_node(host, connection.port, timeout_seconds)
+            connection.sock = context.wrap_socket(plain_socket, server_hostname=host)
         case _:
             raise Misconfigured("PMP_MANAGEMENT_URL must begin with http:// or https://.")
+    return connection
+
+
+def _connect_to_any_node(host: str, port: int, timeout_seconds: float) -> socket.socket:
+    """Connect to the first address of the host that answers. Those that were recently silent come last."""
+    addresses = [str(address[0]) for *_, address in socket.getaddrinfo(host, port, type=socket.SOCK_STREAM)]
+    *first_addresses, last_address = sorted(addresses, key=silent_nodes.was_silent)
+    for address in first_addresses:
+        with suppress(OSError), silent_nodes.watching(address):
+            connected = socket.create_connection((address, port), min(_CONNECT_SECONDS, timeout_seconds))
+            connected.settimeout(timeout_seconds)
+            return connected
+    return socket.create_connection((last_address, port), timeout_seconds)
 
 
 def _build_status_error(status: int, method: str, path: str, response: bytes) -> Misconfigured | BrokerAway:

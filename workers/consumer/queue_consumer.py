@@ -3,10 +3,6 @@
 The messages that arrive during a commit form the next batch, so there is no timer. Deliveries wait in a buffer that limits their
 number and size. A batch is acknowledged on the channel that delivered it. If that channel has closed, RabbitMQ delivers the
 messages again, and the processor recognizes them as duplicates.
-
-``BrokerAway`` and ``StoreAway`` mean that RabbitMQ or the database is temporarily unavailable.
-
-A ``FailureTracker`` logs failures and stores them in the database, where they become operator alerts.
 """
 
 from __future__ import annotations
@@ -186,7 +182,6 @@ class QueueConsumer(Consumer):
     async def _connect_and_consume(self) -> None:
         buffer = DeliveryBuffer(self._settings.held_bytes, self._settings.body_bytes_max)
         connection = await open_connection(self._url, name=f"pmp {self._settings.queue}", intake=buffer)
-        # If the connection is lost, the AMQP library cancels this task. That is raised as BrokerAway instead.
         with cancellation_as_broker_away():
             try:
                 await self._consume(connection, buffer)
@@ -307,14 +302,16 @@ class QueueConsumer(Consumer):
             BrokerAway: the queue has messages while this consumer is idle, or the queue has no consumers.
         """
         silent_checks = 0
+        channel = None  # One channel serves all checks, because aio-pika keeps closed ones until the connection closes.
         while True:
             await wait_for_any(self._stopping, seconds=self._settings.watch_seconds)
             if self._stopping.is_set():
                 return
             async with asyncio.timeout(self._settings.watch_seconds):
-                async with connection.channel(publisher_confirms=False) as channel:
-                    queue = await channel.declare_queue(self._settings.queue, passive=True)
-                    state = queue.declaration_result
+                if channel is None:
+                    channel = await connection.channel(publisher_confirms=False)
+                queue = await channel.declare_queue(self._settings.queue, passive=True)
+                state = queue.declaration_result
             self.other_readers = max((state.consumer_count or 0) - 1, 0)
             if self._idle.is_set() and state.message_count:
                 self.deliveries.wait("RabbitMQ is not delivering the messages.")

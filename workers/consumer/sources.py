@@ -2,8 +2,6 @@
 
 A source *claims* its messages by entering them in the inbox, the table that detects duplicates. It removes its own rows in the
 same transaction, so a message is never in both places or in neither.
-
-``seq`` is a message's sequence number in the inbox.
 """
 
 from __future__ import annotations
@@ -14,7 +12,7 @@ from datetime import datetime
 
 from messages.envelope import Envelope, Key
 from store.contract import Store, Transaction
-from store.messaging import backlog, deferred, inbox
+from store.messaging import backlog, deferred, inbox, receipts
 from store.messaging.backlog import SenderBatch
 from store.messaging.deferred import Deferred
 from store.messaging.inbox import Claimed
@@ -55,6 +53,21 @@ class Source:
 
     async def finish(self, tx: Transaction, envelopes: Sequence[Envelope]) -> None:
         """Delete what the source has stored about the messages."""
+
+
+@dataclass
+class Recovery(Source):
+    """A message from the journal, whose first outcome a database failover has lost."""
+
+    arrived_at: datetime
+    recovered_at: datetime
+
+    async def claim(self, tx: Transaction, envelopes: Sequence[Envelope], now: datetime) -> Claimed:
+        """Enter the messages in the inbox, with their original place in the order of receipt (rule 49)."""
+        claimed = await inbox.claim_all(tx, envelopes, now)
+        for seq in claimed.values():
+            await receipts.store_recovery(tx, seq, arrived_at=self.arrived_at, recovered_at=self.recovered_at)
+        return claimed
 
 
 @dataclass
@@ -101,7 +114,6 @@ class DeferredRow(Redelivery):
     def __init__(self, row: Deferred) -> None:
         super().__init__(row.lost_attempts)
         self._row = row
-        # ``RETRIED`` has the codes for a write conflict and for a bug in a handler.
         self.follows_failure = row.code in RETRIED
         self.gives_up_at = row.gives_up_at
         self.waits_for = row.waits_for

@@ -44,8 +44,8 @@ def configure(level: int = logging.INFO, *, to: TextIO | None = None, process: s
         logger_factory=structlog.WriteLoggerFactory(to or sys.stderr),
         cache_logger_on_first_use=True,
     )
-    logging.getLogger("aiormq").setLevel(logging.CRITICAL)  # it logs every lost connection with a traceback
-    logging.getLogger("aio_pika").setLevel(logging.CRITICAL)
+    for library in ("aiormq", "aio_pika", "asyncpg"):  # They log every lost connection with a plain-text traceback.
+        logging.getLogger(library).setLevel(logging.CRITICAL)
 
 
 def list_frames(error: BaseException) -> list[str]:

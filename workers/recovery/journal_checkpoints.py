@@ -1,21 +1,21 @@
 """Publish checkpoints to the journal, and read short ranges of it from a known offset.
 
-The journal is a RabbitMQ stream with a numbered, encrypted change record (a note) for each commit. A checkpoint (a
-mark) is an empty message in that stream. The database stores its ID, an offset at or before it, and ``note_no``, the
-number of the last record before it. If the checkpoint cannot be found later, the journal has lost messages.
+A checkpoint (a mark) is an empty message in the journal. The database stores its ID, an offset at or before it, and
+``note_no``, the number of the last record before it. If the checkpoint cannot be found later, the journal has lost
+messages.
 """
 
 from __future__ import annotations
 
 import asyncio
 import secrets
-from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
+from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Mapping
 from contextlib import asynccontextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Final, cast
 
 from aio_pika import DeliveryMode, Message
-from aio_pika.abc import AbstractConnection, AbstractIncomingMessage
+from aio_pika.abc import AbstractChannel, AbstractConnection, AbstractIncomingMessage
 from aio_pika.exceptions import AMQPError, ChannelInvalidStateError, PublishError
 
 from messages.errors import BrokerAway
@@ -26,7 +26,10 @@ from workers.recovery.change_records import ChangeRecord
 from workers.recovery.journal import END_MARKER_TYPE
 from workers.recovery.journal_publisher import CHANGE_RECORD_TYPE
 
-ANSWER_SECONDS: Final = 10.0
+ANSWER_SECONDS: Final = 30.0
+"""While a node of a cluster is silent, RabbitMQ needs up to 14 seconds to start a consumer of a stream."""
+_CONFIRM_SECONDS = 10.0
+"""A silent node does not delay confirmations. Their absence blocks all senders, so it must be reported soon."""
 _CONNECTION_ERRORS = (AMQPError, ChannelInvalidStateError, OSError, RuntimeError)
 
 
@@ -36,18 +39,21 @@ class NoJournal(Exception):
 
 @dataclass(frozen=True, slots=True)
 class JournalCheckpoints:
-    """Works on one connection. Each method raises ``NoJournal``, or ``BrokerAway`` if RabbitMQ refuses or does not answer."""
+    """Works on one connection. Each method raises ``NoJournal``, or ``BrokerAway`` if RabbitMQ refuses or does not answer.
+
+    Keep one instance for as long as the connection lasts. It reuses its channels, because aio-pika keeps every closed
+    channel in memory until the connection closes.
+    """
 
     connection: AbstractConnection
+    _idle_channels: list[AbstractChannel] = field(default_factory=list, init=False, compare=False)
 
     async def publish(self) -> str:
         """Append a checkpoint, and return its ID when RabbitMQ has confirmed it."""
         checkpoint_id = secrets.token_hex(12)
         checkpoint = Message(b"", type=END_MARKER_TYPE, message_id=checkpoint_id, delivery_mode=DeliveryMode.PERSISTENT)
-        async with _translate_errors(), asyncio.timeout(ANSWER_SECONDS):
-            channel = await self.connection.channel(on_return_raises=True)
+        async with _translate_errors(), asyncio.timeout(_CONFIRM_SECONDS), self._borrow_channel() as channel:
             await channel.default_exchange.publish(checkpoint, JOURNAL)
-            await channel.close()  # after an error this could hang, so the caller closes the connection
         return checkpoint_id
 
     async def place(self, publish_notes: Callable[[], Awaitable[int]]) -> Checkpoint:
@@ -81,12 +87,25 @@ class JournalCheckpoints:
                 if message.message_id == mark.message_id:
                     is_checkpoint_found = True
                 if message.type == CHANGE_RECORD_TYPE and missing_numbers:
-                    # ``opened`` decrypts a record, or returns None if no key fits. ``no`` is the record's number.
                     if record := ChangeRecord.opened(message.body, keys):
                         missing_numbers.discard(record.no)
                     else:  # another machine has a newer key, which is no loss
                         missing_numbers.remove(min(missing_numbers))
         return 0
+
+    async def find_end(self) -> int:
+        """Return the offset of a message that follows everything that the journal had before this call."""
+        async with self._reading("next") as next_message:
+            await self.publish()
+            return _read_offset(await next_message())
+
+    async def read_records(self, start: int, end: int, keys: Mapping[str, bytes]) -> AsyncGenerator[ChangeRecord]:
+        """Yield the change records from the offset ``start`` until ``end``, except those that no key decrypts."""
+        async with self._reading(start) as next_message:
+            while _read_offset(message := await next_message()) < end:
+                is_record = message.routing_key == JOURNAL and message.type == CHANGE_RECORD_TYPE
+                if is_record and (record := ChangeRecord.opened(message.body, keys)):
+                    yield record
 
     async def has_dropped(self, offset: int) -> bool:
         """Return whether the journal now begins after this offset."""
@@ -107,16 +126,36 @@ class JournalCheckpoints:
                 unacknowledged.append(await arrived.get())
             return unacknowledged[0]
 
-        async with _translate_errors():
+        async with _translate_errors(), self._borrow_channel() as channel:
             async with asyncio.timeout(ANSWER_SECONDS):
-                channel = await self.connection.channel(publisher_confirms=False)
-                await channel.set_qos(prefetch_count=1)
                 queue = await channel.get_queue(JOURNAL, ensure=False)
-                await queue.consume(arrived.put, arguments={"x-stream-offset": offset})
+                consumer_tag = await queue.consume(arrived.put, arguments={"x-stream-offset": offset})
             try:
                 yield next_message
             finally:
-                await asyncio.wait_for(channel.close(), ANSWER_SECONDS)
+                if not channel.is_closed:
+                    await _stop_reading(channel, consumer_tag)
+
+    @asynccontextmanager
+    async def _borrow_channel(self) -> AsyncIterator[AbstractChannel]:
+        """Provide a channel that nothing else uses, and keep it for the next call."""
+        channel = self._idle_channels.pop() if self._idle_channels else None
+        if channel is None or channel.is_closed:
+            async with asyncio.timeout(ANSWER_SECONDS):
+                channel = await self.connection.channel(on_return_raises=True)
+                await channel.set_qos(prefetch_count=1)
+        try:
+            yield channel
+        finally:
+            self._idle_channels.append(channel)
+
+
+async def _stop_reading(channel: AbstractChannel, consumer_tag: str) -> None:
+    """Cancel the consumer, and acknowledge all that it was sent. RabbitMQ would otherwise keep track of those messages."""
+    async with asyncio.timeout(ANSWER_SECONDS):
+        raw_channel = await channel.get_underlay_channel()
+        await raw_channel.basic_cancel(consumer_tag)
+        await raw_channel.basic_ack(0, multiple=True)  # The tag 0 stands for all outstanding deliveries.
 
 
 def _read_offset(message: AbstractIncomingMessage) -> int:
@@ -126,7 +165,6 @@ def _read_offset(message: AbstractIncomingMessage) -> int:
 @asynccontextmanager
 async def _translate_errors() -> AsyncIterator[None]:
     try:
-        # If the connection is lost, the AMQP library cancels this task. That is raised as BrokerAway instead.
         with cancellation_as_broker_away():
             yield
     except PublishError as error:
