@@ -1,4 +1,4 @@
-"""The audit trail (rule 60 in docs/rules.md): who did what to which record, when, and on whose behalf.
+"""The audit trail (rule 60): who did what to which record, when, and on whose behalf.
 
 Entries are stored in the same transaction as their effects. The trail consists of several hash chains, so that writers
 need not wait for each other. A row's ``place`` is its position in its chain, from 1. Each row has a keyed hash of
@@ -12,8 +12,6 @@ key cannot forge that section.
 
 The trail stores keyed hashes of field values, never the values. They show which fields a message changed, and whether a
 value is the same as before. The earlier value's hash is in the record's previous entry.
-
-A name such as "audit.insert" refers to an SQL statement in ``store/sql/audit.sql``.
 """
 
 from __future__ import annotations
@@ -30,10 +28,13 @@ from store.contract import Row, Transaction, Value, format_db_timestamp
 from store.paging import SortColumn, paged
 
 _PAGE = 2000
+_LISTED_BREAKS_MAX = 100
+"""For each chain. With a wrong key, every row of the history would be listed."""
 _CHAINS = range(16)
 """Each database has 16 chains (migration 0009)."""
 _HEAD_HEX = 16
 """The digits of a hash in a short head. 64 bits are enough, because nobody can compute hashes without the key."""
+_VALUE_HASH_BYTES = 8
 _KEY_BEGINS: Final = "audit key begins"
 _HASHED_FIELDS = ("acted_at", "actor", "on_behalf", "act", "outcome", "message_id", "record", "changes")
 
@@ -125,7 +126,18 @@ def keyed_hash(value: Value, key: bytes) -> str | None:
     if value is None:
         return None
     plain = value if isinstance(value, bytes) else str(value).encode()
-    return hashlib.blake2b(plain, key=key, digest_size=8).hexdigest()
+    return hashlib.blake2b(plain, key=key, digest_size=_VALUE_HASH_BYTES).hexdigest()
+
+
+def count_bulk_rows(hashes: Mapping[str, str | None]) -> int | None:
+    """Return the number of rows that a change added in bulk, or None if the change has the hashes of one statement.
+
+    A statement can have a parameter with the same name as ``ADDED``. Its hash is longer than any number of rows.
+    """
+    value = hashes.get(ADDED)
+    if value is None or len(value) == 2 * _VALUE_HASH_BYTES:
+        return None
+    return int(value)
 
 
 async def append(tx: Transaction, entries: Sequence[AuditEntry], *, now: datetime, keys: AuditKeys) -> None:
@@ -273,7 +285,7 @@ async def verify(tx: Transaction, *, keys: AuditKeys, expected: Sequence[ChainHe
     """
     result = Verified()
     stored_heads = {row["chain"]: row for row in await tx.rows("audit.heads")}
-    chains_with_rows = {row["chain"] for row in await tx.rows("audit.chains")}
+    chains_with_rows = await _list_chains_with_rows(tx)
     for number in sorted({*_CHAINS, *stored_heads, *chains_with_rows, *(head.chain for head in expected)}):
         expected_hashes = {head.place: head.hash for head in expected if head.chain == number}
         verifier = _ChainVerifier(number, keys, expected_hashes, result.breaks)
@@ -286,6 +298,21 @@ async def verify(tx: Transaction, *, keys: AuditKeys, expected: Sequence[ChainHe
             yield result
         verifier.end(stored_heads.get(number))
     yield result
+
+
+async def verify_to_end(tx: Transaction, *, keys: AuditKeys, expected: Sequence[ChainHead] = ()) -> Verified:
+    """Return the final result of ``verify``."""
+    result = Verified()
+    async for result_so_far in verify(tx, keys=keys, expected=expected):
+        result = result_so_far
+    return result
+
+
+async def _list_chains_with_rows(tx: Transaction) -> list[int]:
+    chains: list[int] = []
+    while row := await tx.row("audit.next_chain", after=chains[-1] if chains else -(2**63)):
+        chains.append(row["chain"])
+    return chains
 
 
 @dataclass(slots=True)
@@ -303,6 +330,7 @@ class _ChainVerifier:
     """The hash of that row."""
     key_ids: list[str] = field(default_factory=lambda: [""])
     """The IDs of the keys so far."""
+    break_count: int = 0
 
     def check(self, row: Row) -> None:
         """Compare the next row with the row before it, with its key and with the expected head."""
@@ -320,6 +348,12 @@ class _ChainVerifier:
 
     def end(self, head: Row | None) -> None:
         """Compare the last row with the head of the chain and with the key in use."""
+        unlisted_count = self.break_count - _LISTED_BREAKS_MAX
+        self.break_count = 0  # The problems at the end are always listed.
+        if unlisted_count > 0:
+            self._report_break(
+                self.place, f"further problems up to this entry are not listed ({unlisted_count:,} in total)"
+            )
         if head is None:
             self._report_break(self.place, "the head of the chain is missing from the database")
         elif (head["place"], head["hash"]) != (self.place, self.last):
@@ -348,7 +382,9 @@ class _ChainVerifier:
         return _chain_hash(self.last, self.number, row["place"], [row[name] for name in _HASHED_FIELDS], hasher)
 
     def _report_break(self, place: int, explanation: str) -> None:
-        self.breaks.append(ChainBreak(self.number, place, explanation))
+        self.break_count += 1
+        if self.break_count <= _LISTED_BREAKS_MAX:
+            self.breaks.append(ChainBreak(self.number, place, explanation))
 
 
 async def list_for_record(

@@ -4,10 +4,6 @@ An entry names all SQL statements that its message or scheduled job ran, with a 
 statement added a row, this module computes the same hashes from the table. Together they form the row's signature. Only
 columns that no statement ever updates are compared. SQLite's own parser finds these columns, so new tables need no code
 here.
-
-Every table has the generated statements ``count.TABLE`` and ``every.TABLE``.
-
-Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations
@@ -25,12 +21,16 @@ from typing import NamedTuple
 from pydantic_core import from_json
 
 from store.contract import Row, Transaction
-from store.operations.audit import ADDED, AuditKeys, KeyStart, key_starts, keyed_hash
-from store.paging import SortColumn, paged
+from store.operations.audit import AuditKeys, KeyStart, count_bulk_rows, key_starts, keyed_hash
+from store.operations.cross_check import CrossCheck, open_cross_check
+from store.paging import SortColumn, iter_table, paged
 from store.statements import INSERT, Statement, migrations, split_script, statements
 
-_PAGE = 2000
+_PAGE = 500
+"""A row can be large, such as a stored report."""
 _UPSERT = re.compile(r"ON CONFLICT \(([^)]*)\).* DO UPDATE", re.IGNORECASE | re.DOTALL)
+_FAILURES_TABLE = "troubles"
+"""Messages can add rows to this table, but it is not checked, because a recovery does not restore it."""
 _OUTBOX_TABLE = "outbox"
 """The only table with deletions that is checked. Rows with a key are never deleted (rule 62), and only their keys are noted."""
 
@@ -70,12 +70,21 @@ class UnknownWrite(NamedTuple):
     """How often the audit trail names it."""
 
 
+class _Shape(NamedTuple):
+    """A table, and the columns of which a signature consists."""
+
+    table: str
+    columns: tuple[str, ...]
+
+
 @dataclass(slots=True)
 class _ExpectedRows:
     """The rows that were added, as the audit trail says."""
 
-    rows: dict[tuple[str, tuple[str, ...]], dict[int, int]] = field(default_factory=lambda: defaultdict(dict))
-    """For each table and its columns: the signature of each row, with the number of its entry."""
+    signatures: CrossCheck
+    """The signature of each row, with the label of its shape and the number of its entry."""
+    labels: dict[_Shape, int] = field(default_factory=dict)
+    """The shapes of these rows, numbered from 0."""
     numbers: Counter[str] = field(default_factory=Counter)
     """For each table: the number of rows that were added in bulk."""
     unknown: Counter[str] = field(default_factory=Counter)
@@ -83,47 +92,62 @@ class _ExpectedRows:
 
 
 async def find_missing_rows(tx: Transaction, keys: AuditKeys) -> AsyncIterator[Missing | UnknownWrite]:
-    """Yield the statements whose rows cannot be checked, and the missing rows of each table."""
-    # ``keys.lost`` has the IDs of the audit keys that the site no longer has, and ``keys.by_id`` has all other keys.
-    expected = await _read_expected_rows(tx, keys.lost)
-    for name, count in expected.unknown.items():
-        yield UnknownWrite(name, count)
-    for table, count in expected.numbers.items():
-        (actual,) = await tx.rows(f"count.{table}")
-        if actual["number"] < count:
-            yield Missing(table, number=count - actual["number"], entry=None)
-    for (table, columns), signatures in expected.rows.items():
-        # Cross off each row that exists. It may have been hashed with any of the audit keys.
-        for key in keys.by_id.values():
-            if not signatures:
-                break
-            async for page in _read_table(tx, table):
+    """Yield the statements whose rows cannot be checked, and the missing rows, which come in no particular order."""
+    with open_cross_check(tx) as signatures:
+        expected = _ExpectedRows(signatures)
+        await _read_expected_rows(tx, expected, keys.lost)
+        for name, count in expected.unknown.items():
+            yield UnknownWrite(name, count)
+        # A row may have been hashed with any of the audit keys.
+        first_key, *older_keys = keys.by_id.values()
+        row_counts = await _confirm_rows(tx, expected, first_key, also_counting=expected.numbers)
+        for table, count in expected.numbers.items():
+            if row_counts[table] < count:
+                yield Missing(table, number=count - row_counts[table], entry=None)
+        for key in older_keys:
+            if not await signatures.drop_confirmed():
+                return
+            await _confirm_rows(tx, expected, key)
+        shapes = list(expected.labels)
+        async for label, entry_number in signatures.iter_unconfirmed():
+            yield Missing(shapes[label].table, number=1, entry=await tx.row("audit.entry", no=entry_number))
+
+
+async def _confirm_rows(
+    tx: Transaction, expected: _ExpectedRows, key: bytes, also_counting: Iterable[str] = ()
+) -> Counter[str]:
+    """Confirm the signatures that the stored rows have under one audit key. Return the number of rows in each table."""
+    row_counts = Counter[str]()
+    for table in {shape.table for shape in expected.labels}.union(also_counting):
+        labels = {shape.columns: label for shape, label in expected.labels.items() if shape.table == table}
+        async for page in iter_table(tx, table, page=_PAGE):
+            row_counts[table] += len(page)
+            for columns, label in labels.items():
                 for row in page:
-                    signature = _signature(keyed_hash(row[column], key) for column in columns)
-                    signatures.pop(signature, None)
-        for entry_number in signatures.values():
-            yield Missing(table, number=1, entry=await tx.row("audit.entry", no=entry_number))
+                    hashes = [keyed_hash(row[column], key) for column in columns]
+                    expected.signatures.confirm((label, *hashes))
+    return row_counts
 
 
-async def _read_expected_rows(tx: Transaction, lost_keys: Collection[str]) -> _ExpectedRows:
-    expected = _ExpectedRows()
+async def _read_expected_rows(tx: Transaction, expected: _ExpectedRows, lost_keys: Collection[str]) -> None:
     own_statements = statements("sqlite")
     # These are the entries at which each audit key came into use, oldest first.
     starts = await key_starts(tx) if lost_keys else []
     async for page in paged(tx, "audit.changes", page=_PAGE, after={"after": SortColumn("no", starts_after=0)}):
         for entry in page:
             is_key_lost = bool(lost_keys) and _find_key_id(starts, entry["no"]) in lost_keys
-            for statement, hashes in from_json(entry["changes"]):
+            for statement, hashes in from_json(entry["changes"] or "[]", cache_strings="keys"):
                 if statement not in own_statements:
                     expected.unknown[statement] += 1
                 insert = list_permanent_inserts().get(statement)
                 if insert is None:
                     continue
-                if ADDED in hashes and not insert.is_upsert:  # A bulk insert records only its number of rows.
-                    expected.numbers[insert.table] += int(hashes[ADDED])
-                if not is_key_lost:
+                bulk_rows = count_bulk_rows(hashes)
+                if bulk_rows is not None:
+                    if not insert.is_upsert:
+                        expected.numbers[insert.table] += bulk_rows
+                elif not is_key_lost:
                     _expect_row(expected, insert, hashes, entry["no"])
-    return expected
 
 
 def _find_key_id(starts: Sequence[KeyStart], entry_number: int) -> str:
@@ -140,21 +164,9 @@ def _expect_row(expected: _ExpectedRows, insert: Insert, hashes: Mapping[str, st
         column: hashes[parameter] for column, parameter in insert.columns.items() if parameter in hashes
     }
     if hashes_by_column:
-        signature = _signature(hashes_by_column.values())
-        expected.rows[insert.table, tuple(hashes_by_column)][signature] = entry_number
-
-
-def _signature(hashes: Iterable[str | None]) -> int:
-    return hash(tuple(hashes))
-
-
-async def _read_table(tx: Transaction, table: str) -> AsyncIterator[Sequence[Row]]:
-    name = f"every.{table}"
-    if statements("sqlite")[name].parameters:
-        async for page in paged(tx, name, page=_PAGE, after={"after": SortColumn("no", starts_after=0)}):
-            yield page
-    else:
-        yield await tx.rows(name)
+        shape = _Shape(insert.table, tuple(hashes_by_column))
+        label = expected.labels.setdefault(shape, len(expected.labels))
+        expected.signatures.expect((label, *hashes_by_column.values()), label=label, number=entry_number)
 
 
 @cache
@@ -170,6 +182,8 @@ def list_permanent_inserts() -> Mapping[str, Insert]:
             continue
         table, column_list, value_list = match.groups()
         if table in tables_with_deletes and table != _OUTBOX_TABLE:
+            continue
+        if table == _FAILURES_TABLE:
             continue
         parameters = _map_columns_to_parameters(statement, column_list, value_list)
         stable_columns = parameters.keys() - updated_columns[table]

@@ -1,32 +1,28 @@
-"""Show operators the state of the database, and check that no message is lost.
-
-Every received message has a row in the inbox. One that waits for a retry or a prerequisite is also deferred, and one
-that has failed permanently also has a dead letter. The backlog holds messages that are not processed yet, and the
-outbox holds outgoing emails, events and replies. A sweep is a scheduled job.
-
-A name such as "clocks.believed_runs" refers to an SQL statement in ``store/sql/clocks.sql``.
-"""
+"""Show operators the state of the database, and check that no message is lost."""
 
 from __future__ import annotations
 
-from collections import defaultdict
+from bisect import insort
+from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
-from datetime import datetime, timedelta
+from datetime import UTC, datetime, timedelta
 from types import MappingProxyType
 from typing import NamedTuple
 
 from store.contract import Row, Transaction, format_db_timestamp, parse_timestamp
 from store.fields import build_from_row
-from store.operations import effects, failures, flow, integrity_checks, retention, unprocessed
+from store.operations import effects, failures, flow, integrity_checks, message_checks, retention, unprocessed
 from store.operations.audit import AuditKeys
 from store.operations.clocks import CLOCK_SKEW_MAX, is_from_future
 from store.operations.failures import Failure
 from store.operations.flow import Process, SlotCount
 from store.operations.integrity_checks import IntegrityResult
+from store.operations.message_checks import Offender, Offenders
 from store.operations.unprocessed import SenderBacklog
+from store.paging import iter_page_totals
 
-STATES = ("done", "refused", "waiting", "dead", "discarded")
+STATES = message_checks.STATES
 
 
 COUNTED_MAX = 1000
@@ -35,6 +31,7 @@ RETRIED = frozenset({"conflict", "handler_failed"})
 """Codes of messages that failed and are tried again."""
 RECENT = timedelta(minutes=10)
 DAY = timedelta(days=1)
+_END_OF_TIME = datetime.max.replace(tzinfo=UTC)
 
 
 @dataclass(frozen=True, slots=True)
@@ -154,6 +151,7 @@ class Reconciliation:
     deferred: int
     open_dead_letters: int
     offences: tuple[Violation, ...]
+    """The inconsistencies that were found."""
     retired: int = 0
     """Old messages that were deleted from the inbox."""
     backlog: int = 0
@@ -267,11 +265,21 @@ async def count_messages(tx: Transaction) -> MessageTotals:
     """Return how many messages are where. Unlike ``status``, this reads the whole inbox."""
     waiting = (await tx.rows("overview.deferred"))[0]
     return MessageTotals(
-        inbox={row["state"]: _read_count(row) for row in await tx.rows("inbox.counts")},
-        dead_letters={row["state"]: _read_count(row) for row in await tx.rows("dead_letters.counts")},
+        inbox=await _count_by_state(tx, "overview.inbox_counts"),
+        dead_letters=await _count_by_state(tx, "overview.dead_letter_counts"),
         deferred=_read_count(waiting),
         next_due_at=parse_timestamp(waiting["next_due_at"]) if waiting["next_due_at"] else None,
     )
+
+
+async def _count_by_state(tx: Transaction, statement: str) -> dict[str, Count]:
+    counts = Counter[str]()
+    oldest_times: dict[str, str] = {}
+    async for total in iter_page_totals(tx, statement):
+        state = total["state"]
+        counts[state] += total["number"]
+        oldest_times[state] = min(total["oldest_at"], oldest_times.get(state, total["oldest_at"]))
+    return {state: Count(counts[state], parse_timestamp(oldest_times[state])) for state in sorted(counts)}
 
 
 def _read_count(row: Row) -> Count:
@@ -299,12 +307,16 @@ async def has_operator_actions(tx: Transaction, object_: str) -> bool:
     return bool(await tx.rows("overview.acts", object=object_))
 
 
-async def count_unsent_emails(tx: Transaction, *, refused_since: datetime) -> Sequence[OutboxCount]:
-    """Return the number of emails that wait for an operator, and of those refused since the given time."""
-    return [
-        build_from_row(OutboxCount, row, channel="mail", count=row["number"])
-        for row in await tx.rows("overview.mails_not_left", refused_since=format_db_timestamp(refused_since))
-    ]
+async def count_unsent_emails(
+    tx: Transaction, *, refused_since: datetime, refused_until: datetime = _END_OF_TIME
+) -> Sequence[OutboxCount]:
+    """Return the number of emails that wait for an operator, and of those refused in the given period."""
+    rows = await tx.rows(
+        "overview.mails_not_left",
+        refused_since=format_db_timestamp(refused_since),
+        refused_until=format_db_timestamp(refused_until),
+    )
+    return [build_from_row(OutboxCount, row, channel="mail", count=row["number"]) for row in rows]
 
 
 async def reconcile(tx: Transaction, keys: AuditKeys | None = None, *, places_max: int = 50) -> Reconciliation:
@@ -315,24 +327,18 @@ async def reconcile(tx: Transaction, keys: AuditKeys | None = None, *, places_ma
         keys: The keys of the audit trail. None if the site has set none.
         places_max: How many places of each violation are named.
     """
-    (deferred,) = await tx.rows("deferred.count")
-    inbox = {row["state"]: int(row["number"]) for row in await tx.rows("inbox.counts")}
-    dead_letters = {row["state"]: int(row["number"]) for row in await tx.rows("dead_letters.counts")}
+    findings = await message_checks.check_messages(tx, examples_max=places_max)
     deleted_by_state = await retention.count_deleted(tx)  # The messages that were deleted because of their age.
-    # The first query finds messages whose state contradicts their other rows, and the second compares the inbox with the
-    # audit trail.
-    misplaced_rows = await tx.rows("overview.offending", most=places_max)
-    differing_rows = await tx.rows("overview.unlike_trail", most=places_max)
     # Without configured keys, ``AuditKeys()`` has the empty key with which every audit trail begins.
     violations = (
-        *_list_misplaced(misplaced_rows),
-        *_list_trail_differences(differing_rows, deleted_by_state.get("refused", 0)),
+        *_list_misplaced(findings.misplaced),
+        *_list_trail_differences(findings.unlike_trail, deleted_by_state.get("refused", 0)),
         *await _check_audited_rows(tx, keys or AuditKeys(), places_max),
     )
     return Reconciliation(
-        inbox=inbox,
-        deferred=int(deferred["number"]),
-        open_dead_letters=dead_letters.get("open", 0),
+        inbox=dict(sorted(findings.inbox.items())),
+        deferred=findings.deferred_count,
+        open_dead_letters=findings.open_dead_letter_count,
         offences=violations,
         retired=sum(deleted_by_state.values()),
         backlog=sum(backlog.count for backlog in await unprocessed.summarize_by_sender(tx)),
@@ -341,45 +347,48 @@ async def reconcile(tx: Transaction, keys: AuditKeys | None = None, *, places_ma
 
 async def _check_audited_rows(tx: Transaction, keys: AuditKeys, examples_max: int) -> list[Violation]:
     """Check that every row that the audit trail shows as inserted still exists unchanged."""
-    problems = [problem async for problem in effects.find_missing_rows(tx, keys)]
-    unknown_writes = [problem for problem in problems if isinstance(problem, effects.UnknownWrite)]
-    missing_rows = [problem for problem in problems if isinstance(problem, effects.Missing)]
+    unknown_writes = []
+    missing_rows: list[effects.Missing] = []
+    missing_count = 0
+    async for problem in effects.find_missing_rows(tx, keys):
+        if isinstance(problem, effects.UnknownWrite):
+            unknown_writes.append(problem)
+        else:
+            missing_count += problem.number
+            insort(missing_rows, problem, key=_rank_missing_row)
+            del missing_rows[examples_max:]
     violations = []
     if unknown_writes:
         examples = tuple(f"statement {write.name} ({write.number} in total)" for write in unknown_writes[:examples_max])
         violations.append(
             Violation("write_unknown", _VIOLATIONS["write_unknown"].problem, len(unknown_writes), examples)
         )
-    if missing_rows:
-        examples = tuple(f"table {missing}" for missing in missing_rows[:examples_max])
-        count = sum(missing.number for missing in missing_rows)
-        violations.append(Violation("row_missing", _VIOLATIONS["row_missing"].problem, count, examples))
+    if missing_count:
+        examples = tuple(f"table {missing}" for missing in missing_rows)
+        violations.append(Violation("row_missing", _VIOLATIONS["row_missing"].problem, missing_count, examples))
     return violations
 
 
-def _group_by_rule(rows: Sequence[Row]) -> Mapping[str, Sequence[Row]]:
-    """Group offending rows by rule. The column ``number`` of each row is the total count for its rule."""
-    rows_by_rule = defaultdict(list)
-    for row in rows:
-        rows_by_rule[row["rule"]].append(row)
-    return rows_by_rule
+def _rank_missing_row(missing: effects.Missing) -> tuple[int, str]:
+    """Put the totals of tables first, and then the single rows from the oldest to the newest."""
+    return (missing.entry["no"] if missing.entry else 0), missing.table
 
 
-def _list_misplaced(rows: Sequence[Row]) -> Iterator[Violation]:
-    for rule, rule_rows in _group_by_rule(rows).items():
-        places = tuple(_describe_offender(rule, row) for row in rule_rows)
-        yield Violation(rule, _VIOLATIONS[rule].problem, rule_rows[0]["number"], places)
+def _list_misplaced(offenders_by_rule: Mapping[str, Offenders]) -> Iterator[Violation]:
+    for rule, offenders in sorted(offenders_by_rule.items()):
+        places = tuple(_describe_offender(rule, offender) for offender in offenders.examples)
+        yield Violation(rule, _VIOLATIONS[rule].problem, offenders.count, places)
 
 
-def _list_trail_differences(rows: Sequence[Row], refused_retired: int) -> Iterator[Violation]:
+def _list_trail_differences(offenders_by_rule: Mapping[str, Offenders], refused_retired: int) -> Iterator[Violation]:
     """Yield the differences from the audit trail. Refused messages that were deleted because of their age do not count."""
-    for rule, rule_rows in _group_by_rule(rows).items():
-        number = rule_rows[0]["number"] - (refused_retired if rule == "only_in_trail_refused" else 0)
+    for rule, offenders in sorted(offenders_by_rule.items()):
+        number = offenders.count - (refused_retired if rule == "only_in_trail_refused" else 0)
         if number > 0:
-            places = tuple(f"message {row['message_id']}" for row in rule_rows[:number])
+            places = tuple(f"message {offender.message_id}" for offender in offenders.examples[:number])
             yield Violation(rule, _VIOLATIONS[rule].problem, number, places)
 
 
-def _describe_offender(rule: str, row: Row) -> str:
-    id_suffix = f" ({row['message_id']})" if row["message_id"] else ""
-    return f"{_VIOLATIONS[rule].subject} {row['subject']}{id_suffix}"
+def _describe_offender(rule: str, offender: Offender) -> str:
+    id_suffix = f" ({offender.message_id})" if offender.message_id else ""
+    return f"{_VIOLATIONS[rule].subject} {offender.number}{id_suffix}"

@@ -34,9 +34,9 @@ SELECT chain, place, hash, key_id FROM audit_heads ORDER BY chain FOR UPDATE
 -- The row with which a key begins.
 SELECT no FROM audit WHERE record = :record AND record <> '' AND act = :act AND outcome = 'done' LIMIT 1
 
--- name: chains
--- All chains with rows.
-SELECT DISTINCT chain FROM audit ORDER BY chain
+-- name: next_chain
+-- One step through the index for each chain with rows.
+SELECT chain FROM audit WHERE chain > :after ORDER BY chain LIMIT 1
 
 -- name: page
 -- The rows of one chain in their order, page by page.
@@ -45,7 +45,7 @@ WHERE chain = :chain AND place > :after ORDER BY place LIMIT :most
 
 -- name: changes
 -- What all messages and sweeps changed, page by page.
-SELECT no, changes FROM audit WHERE changes <> '' AND no > :after ORDER BY no LIMIT :most
+SELECT no, changes FROM audit WHERE no > :after ORDER BY no LIMIT :most
 
 -- name: entry
 SELECT no, acted_at, actor, act, message_id, record FROM audit WHERE no = :no

@@ -54,7 +54,7 @@ ON CONFLICT (sender, message_id) DO UPDATE SET count = excluded.count WHERE atte
 DELETE FROM attempts WHERE sender = :sender AND message_id = :message_id
 
 -- name: counts
--- How many messages are in each state, and the time of the oldest.
+-- How many messages are in each state, and the time of the oldest. It reads the whole table, so only tests use it.
 SELECT state, count(*) AS number, min(received_at) AS oldest_at FROM inbox GROUP BY state ORDER BY state
 
 -- name: last_before_upgrade

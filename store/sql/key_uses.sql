@@ -1,14 +1,13 @@
 -- name: reports
--- How many stored reports each key encrypts. An erased report has no key.
-SELECT key_id, count(*) AS number FROM history_copies WHERE key_id <> '' GROUP BY key_id
+-- How many stored reports of one page each key encrypts. An erased report has no key.
+SELECT key_id, count(*) AS number, max(no) AS last_no
+FROM (SELECT no, key_id FROM history_copies WHERE no > :after ORDER BY no LIMIT :most) AS page GROUP BY key_id
 
 -- name: oldest_reports
 SELECT request_id, made_at, key_id, content, sha256 FROM history_copies WHERE key_id = :key_id ORDER BY made_at LIMIT :most
 
 -- name: every_report
--- All stored reports but the old ones that were erased, page by page.
-SELECT no, request_id, made_at, key_id, content, sha256 FROM history_copies
-WHERE no > :after AND (key_id <> '' OR made_at >= :kept_since) ORDER BY no LIMIT :most
+SELECT no, request_id, made_at, key_id, content, sha256 FROM history_copies WHERE no > :after ORDER BY no LIMIT :most
 
 -- name: dead_letters
 -- The open dead letters without their bodies, page by page.

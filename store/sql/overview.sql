@@ -8,17 +8,17 @@ SELECT to_regclass('operator_acts')::text AS name WHERE to_regclass('operator_ac
 -- name: outbox
 -- How many outgoing messages were not sent, and since when the oldest waits. After a try that failed it waits since its beginning.
 -- Counting stops at :most, because each part of the query then reads only the beginning of an index. Nobody waits for an answer
--- that was refused.
+-- that was refused, or for an undeliverable email. Emails that wait for the daily quota have an alert of their own.
 SELECT channel, state, count(*) AS number, min(waits_since) AS oldest_at FROM (
     SELECT * FROM (SELECT channel, state, CASE WHEN reply IS NULL THEN due_at ELSE created_at END AS waits_since FROM outbox
-        WHERE channel = 'mail' AND state = 'due' ORDER BY due_at LIMIT :most) AS mails
+        WHERE channel = 'mail' AND state = 'due' AND coalesce(reply, '') <> 'delayed: daily quota' ORDER BY due_at LIMIT :most) AS mails
     UNION ALL SELECT * FROM (SELECT channel, state, CASE WHEN reply IS NULL THEN due_at ELSE created_at END AS waits_since FROM outbox
         WHERE channel = 'event' AND state = 'due' ORDER BY due_at LIMIT :most) AS events
     UNION ALL SELECT * FROM (SELECT channel, state, CASE WHEN reply IS NULL THEN due_at ELSE created_at END AS waits_since FROM outbox
         WHERE channel = 'answer' AND state = 'due' ORDER BY due_at LIMIT :most) AS answers
     UNION ALL SELECT * FROM (SELECT channel, state, due_at FROM outbox WHERE state IN ('claimed', 'handed_over') LIMIT :most) AS leased
     UNION ALL SELECT * FROM (SELECT channel, state, due_at FROM outbox WHERE state IN ('refused', 'unknown', 'held')
-        AND NOT (state = 'refused' AND channel = 'answer') LIMIT :most) AS undecided
+        AND coalesce(reply, '') NOT LIKE 'undeliverable: %' AND NOT (state = 'refused' AND channel = 'answer') LIMIT :most) AS undecided
 ) AS not_sent GROUP BY channel, state ORDER BY oldest_at, channel, state
 
 -- name: deferred
@@ -27,9 +27,18 @@ SELECT count(*) AS number, min(deferred_at) AS oldest_at, min(CASE WHEN d.in_lin
     SELECT 1 FROM deferred AS e WHERE e.waits_for = d.waits_for AND e.seq < d.seq AND e.in_line = 1) THEN due_at END) AS next_due_at
 FROM deferred AS d
 
+-- name: inbox_counts
+-- How many messages of one page are in each state, and the time of the oldest.
+SELECT state, count(*) AS number, min(received_at) AS oldest_at, max(seq) AS last_no
+FROM (SELECT seq, state, received_at FROM inbox WHERE seq > :after ORDER BY seq LIMIT :most) AS page GROUP BY state
+
+-- name: dead_letter_counts
+SELECT state, count(*) AS number, min(died_at) AS oldest_at, max(no) AS last_no
+FROM (SELECT no, state, died_at FROM dead_letters WHERE no > :after ORDER BY no LIMIT :most) AS page GROUP BY state
+
 -- name: last_reply
 -- The last reply of the mail server to an email that it did not accept yet.
-SELECT reply FROM outbox WHERE channel = 'mail' AND state = 'due' AND reply IS NOT NULL ORDER BY due_at DESC LIMIT 1
+SELECT reply FROM outbox WHERE channel = 'mail' AND state = 'due' AND reply NOT LIKE 'delayed:%' ORDER BY due_at DESC LIMIT 1
 
 -- name: messages
 -- All messages with this id, from any sender: one step through the index for each sender. This includes messages that reused the
@@ -95,82 +104,9 @@ SELECT act, operator, why, acted_at FROM operator_acts WHERE object = :object OR
 -- What operators did, the newest first.
 SELECT no, act, object, operator, why, acted_at FROM operator_acts ORDER BY no DESC LIMIT :most
 
--- name: offending
--- Messages that are lost or in two places. Each rule returns a limited number of rows, with the true number.
-SELECT rule, subject, message_id, number FROM (
-    SELECT rule, subject, message_id, count(*) OVER (PARTITION BY rule) AS number,
-        row_number() OVER (PARTITION BY rule ORDER BY subject) AS place
-    FROM (
-        SELECT 'state_unknown' AS rule, i.seq AS subject, i.message_id AS message_id FROM inbox i
-        WHERE i.state NOT IN ('done', 'refused', 'waiting', 'dead', 'discarded')
-        UNION ALL
-        SELECT 'waiting_not_deferred', i.seq, i.message_id FROM inbox i
-        WHERE i.state = 'waiting' AND NOT EXISTS (SELECT 1 FROM deferred d WHERE d.seq = i.seq)
-        UNION ALL
-        SELECT 'deferred_not_waiting', d.seq, d.message_id FROM deferred d JOIN inbox i ON i.seq = d.seq
-        WHERE i.state <> 'waiting'
-        UNION ALL
-        SELECT 'deferred_orphan', d.seq, d.message_id FROM deferred d
-        WHERE NOT EXISTS (SELECT 1 FROM inbox i WHERE i.seq = d.seq)
-        UNION ALL
-        SELECT 'dead_without_letter', i.seq, i.message_id FROM inbox i
-        WHERE i.state = 'dead'
-            AND NOT EXISTS (SELECT 1 FROM dead_letters l WHERE l.seq = i.seq AND l.state = 'open')
-        UNION ALL
-        SELECT 'letter_not_dead', l.no, l.message_id FROM dead_letters l JOIN inbox i ON i.seq = l.seq
-        WHERE l.state = 'open' AND i.state <> 'dead'
-        UNION ALL
-        SELECT 'letter_twice', l.no, l.message_id FROM dead_letters l
-        WHERE l.state = 'open'
-            AND EXISTS (SELECT 1 FROM dead_letters o WHERE o.seq = l.seq AND o.state = 'open' AND o.no < l.no)
-        UNION ALL
-        SELECT 'letter_orphan', l.no, l.message_id FROM dead_letters l
-        WHERE NOT EXISTS (SELECT 1 FROM inbox i WHERE i.seq = l.seq)
-        UNION ALL
-        SELECT 'discarded_without_letter', i.seq, i.message_id FROM inbox i
-        WHERE i.state = 'discarded'
-            AND NOT EXISTS (SELECT 1 FROM dead_letters l WHERE l.seq = i.seq AND l.state = 'discarded')
-        UNION ALL
-        SELECT 'outbox_orphan', o.no, '' FROM outbox o
-        WHERE o.seq IS NOT NULL AND NOT EXISTS (SELECT 1 FROM inbox i WHERE i.seq = o.seq)
-            AND NOT EXISTS (SELECT 1 FROM origins k WHERE k.seq = o.seq)
-        UNION ALL
-        SELECT 'backlog_without_body', b.no, b.message_id FROM backlog b
-        WHERE NOT EXISTS (SELECT 1 FROM backlog_bodies o WHERE o.no = b.no)
-    ) AS broken
-) AS ranked WHERE place <= :most ORDER BY rule, subject
-
--- name: unlike_trail
--- Messages that are only in the store or only in the audit trail, or whose outcome is not in the trail. Each rule returns its
--- newest rows, with the true number. Both tables are read once and sorted, because an index would slow down every message.
--- Refused messages are deleted after some time, so they have a rule of their own.
-SELECT rule, message_id, number FROM (
-    SELECT rule, message_id, count(*) OVER (PARTITION BY rule) AS number,
-        row_number() OVER (PARTITION BY rule ORDER BY no DESC, message_id) AS place
-    FROM (
-        SELECT message_id, max(no) AS no, CASE WHEN max(is_stored) = 1 THEN 'not_in_trail' WHEN max(told_refused) = 1 THEN
-            'only_in_trail_refused' ELSE 'only_in_trail' END AS rule
-        FROM (
-            SELECT sender, message_id, 0 AS no, 1 AS is_stored, CASE WHEN state = 'done' THEN 1 ELSE 0 END AS done,
-                CASE WHEN state = 'refused' THEN 1 ELSE 0 END AS refused,
-                CASE WHEN state IN ('dead', 'discarded') THEN 1 ELSE 0 END AS dead,
-                0 AS told_done, 0 AS told_refused, 0 AS told_dead
-            FROM inbox
-            UNION ALL
-            SELECT sender, message_id, 0, 1, 1, 0, 0, 0, 0, 0 FROM origins
-            UNION ALL
-            SELECT actor, message_id, no, 0, 0, 0, 0, CASE WHEN outcome = 'done' THEN 1 ELSE 0 END,
-                CASE WHEN outcome LIKE 'refused %' THEN 1 ELSE 0 END, CASE WHEN outcome LIKE 'dead %' THEN 1 ELSE 0 END
-            FROM audit WHERE message_id <> ''
-        ) AS messages
-        GROUP BY sender, message_id
-        HAVING max(is_stored) = 0 OR max(done) > max(told_done) OR max(refused) > max(told_refused) OR max(dead) > max(told_dead)
-    ) AS unlike
-) AS ranked WHERE place <= :most ORDER BY rule, place
-
 -- name: mails_not_left
--- Emails that wait for an operator, and those that a mail server refused since a moment.
+-- Emails that wait for an operator, and those that a mail server refused in a period.
 SELECT state, count(*) AS number, min(created_at) AS oldest_at, max(coalesce(settled_at, created_at)) AS newest_at FROM outbox
-WHERE state IN ('refused', 'unknown', 'held') AND channel = 'mail'
-    AND (state = 'held' OR (state = 'refused' AND settled_at >= :refused_since))
+WHERE state IN ('refused', 'unknown', 'held') AND coalesce(reply, '') NOT LIKE 'undeliverable: %' AND channel = 'mail'
+    AND (state = 'held' OR (state = 'refused' AND settled_at >= :refused_since AND settled_at < :refused_until))
 GROUP BY state ORDER BY state

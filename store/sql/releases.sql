@@ -18,11 +18,12 @@ FROM json_each(:keys) AS k CROSS JOIN history_releases AS r LEFT JOIN accounts A
 WHERE r.patient_id >= k.value AND r.patient_id < k.value || 'g' ORDER BY r.released_at DESC, r.seq DESC LIMIT :most
 
 -- name: of_keys postgres
+-- With a plain join, the planner expects each key to match a ninth of the table, and scans it.
 SELECT r.patient_id, r.released_at, r.role, coalesce(a.first_name || ' ' || a.last_name, r.account_id) AS name,
     coalesce(s.first_name || ' ' || s.last_name, r.on_behalf_of) AS on_behalf_of,
     (SELECT count(*) FROM cases AS c
         WHERE c.account_id = r.account_id AND c.case_number = r.case_number AND c.closed_on IS NULL) AS open_cases
 FROM jsonb_array_elements_text(CAST(:keys AS jsonb)) AS k(value)
-JOIN history_releases AS r ON r.patient_id >= k.value AND r.patient_id < k.value || 'g'
+CROSS JOIN LATERAL (SELECT * FROM history_releases WHERE patient_id >= k.value AND patient_id < k.value || 'g' OFFSET 0) AS r
 LEFT JOIN accounts AS a ON a.account_id = r.account_id LEFT JOIN accounts AS s ON s.account_id = r.on_behalf_of
 ORDER BY r.released_at DESC, r.seq DESC LIMIT :most

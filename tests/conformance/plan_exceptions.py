@@ -14,7 +14,8 @@ NARROW = {
 
 SMALL_TABLES = {
     "a fixed number of rows, or one for each process, part or release": "alarms audit_heads drug_changes earlier_messages "
-    "interval_runs journal_coverage journal_head migrations oldest_release paused processes projection_late troubles",
+    "interval_runs journal_comparison journal_coverage journal_head migrations oldest_release paused processes "
+    "projection_late troubles",
     "a few rows a day, month or year": "agency_lists inbox_tally record_months recovery_findings sweep_runs terms",
     "one row for each sender or queue": "backlog_turns queue_marks",
     "at most 50,000 rows a queue, and mostly none": "backlog",
@@ -24,12 +25,14 @@ SMALL_TABLES = {
 
 OPEN_WORK = {
     "rows leave the index when they are sent, decided or closed": "conduct_cases_unclosed dead_letters_causes "
-    "history_requests_waiting outbox_due outbox_due_by_name outbox_leased outbox_wanting registrations_waiting "
-    "ticket_targets_running ticket_targets_speaking tickets_open open_errors_unregistered open_errors_unreported",
+    "history_requests_waiting outbox_due outbox_due_by_name outbox_leased outbox_undecided outbox_wanting "
+    "registrations_waiting ticket_targets_running ticket_targets_speaking tickets_open "
+    "credentials_awaiting_list open_errors_unregistered open_errors_unreported",
 }
 """Partial indexes that may be read whole."""
 
 BOUNDED = {
+    "the IDs that have become too old since the last round of checks": "comparison.forget:journal_record_ids",
     "only staff roles are asked for": "addresses.of_role:accounts",
     "the ids that begin with one patient's key": "releases.of_keys:history_releases sharing.merged:patient_aliases "
     "searches.offers_of:history_offers searches.releases_of:history_releases "
@@ -45,7 +48,8 @@ BOUNDED = {
     "overview.messages_about:deferred submissions.count_uncorrected:open_errors dispensers.reporting:dispensers",
     "the bounces of one day, and the addresses that are stopped now": "bounces.recipients:bounce_history "
     "bounces.of_site:bounce_history bounces.acquit:bounced_addresses bounces.stopped:bounced_addresses "
-    "bounces.stopped_with_accounts:bounced_addresses",
+    "bounces.stopped_with_accounts:bounced_addresses bounces.retry_emails:bounce_history",
+    "the emails of a day or two": "bounces.retry_emails:outbox outbox.count_sent:outbox mail_queue.usage:outbox",
     "the cases that were closed since the last daily email": "conduct.closed_between:conduct_cases",
     "one page in the order of the index, which begins at the name of the last row": "lists_dispensers.all:dispensers",
     "the cards that are valid today, for an administrator's page": "cards.unlisted:cards cards.end_unlisted:cards",
@@ -53,29 +57,65 @@ BOUNDED = {
     "lists_dispensers.errors:open_errors lists_dispensers.errors_of_all:open_errors",
     "no index finds the middle of a name": "lists_accounts.found:accounts lists_registrations.found:registrations "
     "lists_dispensers.found:dispensers",
+    "at most one row for each supervisor": "roster_reminders.count_tasks:roster_reminders "
+    "roster_reminders.others:roster_reminders roster_reminders.tasks:roster_reminders",
+    "one page, which passes over the accounts that are in use": "lists_accounts.unused:accounts",
+    "the emails of the last hour": "outbox.sent_lately:outbox",
+    "one page, which passes over few rows or only over open ones": "accounts.passwords_expiring:accounts "
+    "alerts.posted:patient_alerts credentials.lapsed_unnoticed:credentials credentials.lapsing_on:credentials "
+    "exports.delegates:delegate_links exports.queries:patient_queries exports.reviews:reviews "
+    "history.looks:history_requests logins.forget_before:login_failures proposals.mixes:patient_proposals "
+    "registrations.waiting_on_applicants:registrations standing.over:suspensions "
+    "standing.eligibility_to_look_at:eligibility_reports",
+    "a job's page of the state's accounts, licenses or pharmacies, of which there are tens of thousands": ""
+    "credentials.suspended_since:suspensions "
+    "credentials.unregistered:credentials delegates.rosters_unconfirmed:delegate_links "
+    "dispensers.behind:dispensers exports.accounts:accounts factors.with_key:second_factors figures.recipients:accounts "
+    "measures.accounts:accounts reviews.prescribers:accounts reviews.prescribers:held_credentials "
+    "agencies.dropped:agency_persons credentials.unregistered:held_credentials delegates.rosters_unconfirmed:accounts",
+    "at most one row for each account": "factors.per_key:second_factors invitations.count_in_line:invitations "
+    "invitations.count_on:invitations invitations.forget_waiting:invitations invitations.in_line:invitations "
+    "invitations.line_up:accounts invitations.waiting:accounts invitations.waiting:invitations "
+    "numbers.repeated:accounts numbers.repeated:held_credentials bounces.stopped_with_accounts:accounts",
+    "a range of messages or rows, whose size the job limits": "clues.records:dispensations "
+    "proposals.shared_prescriptions:dispensations rekeying.records:dispensation_versions rekeying.records:dispensations "
+    "retention.empty_mails:outbox retention.forget_events:outbox retention.forget_messages:inbox "
+    "snapshots.imported:dispensations snapshots.older:dispensations stream.changed:dispensation_versions "
+    "stream.changed:dispensations stream.reviews:reviews stream.without_effect:inbox unread.inner_rows:unread_persons",
+    "a range of one month's patients, whose size the job limits": "measures.records:patient_records "
+    "treatments.drop_page:patient_records",
+    "what the projection has not reached or has just passed": "measures.unread:dispensations stream.late:inbox "
+    "unread.forget_read:unread_persons",
+    "the period of a daily email or an alert": "alerts.noticed:clinical_alerts dead_letters.unauthorised:dead_letters "
+    "follow_ups.done:follow_ups history.page_between:history_requests reviews.refusals:refused_queries "
+    "standing.reported_changes:account_history submissions.told_nobody:submissions "
+    "submissions.uncorrected:open_errors treatments.missed_counts:missed_reviews",
+    "a job reads what waits or is open now": "bounces.marked_among:bounced_addresses bounces.marked_count:bounced_addresses "
+    "deferred.lease:deferred deferred.overdue:deferred deferred.postpone:deferred proposals.counts:patient_proposals",
+    "the few entries with which an audit key begins": "key_uses.audit:audit",
+    "the period that an operator asks for": "audit.of_actor:audit drugs.dispensed:dispensations",
+    "an operator's filtered listing, which stops when its page is full": "alerts.listed:patient_alerts "
+    "dead_letters.listed:dead_letters outbox.listed:outbox submissions.listed:submissions",
+    "only a legacy function runs it": "history.between:history_requests treatments.drop_month:patient_records "
+    "treatments.drop_unfounded:missed_reviews treatments.next_untreated:patient_records",
+    "one page of a table, in the order of its key": "message_checks.dead_letters:dead_letters",
+    "one page of the open dead letters, which passes over the resolved ones": "key_uses.dead_letters:dead_letters",
 }
-"""Reads behind requests, as `statement:table`, whose plan does not show their bound."""
+"""Reads of an index, as `statement:table`, whose plan does not show their bound. Jobs have the same time limit as requests."""
 
-JOBS = {
-    "export, proof, recovery, key rotation and checks of the whole store": "every.* count.* exports.* key_uses.* audit.chains "
-    "audit.changes dead_letters.counts deferred.count factors.per_key factors.with_key inbox.counts outbox.hold_mails "
-    "overview.offending overview.unlike_trail treatments.counts",
-    "an operator's command that filters a listing": "alerts.listed audit.of_actor dead_letters.listed drugs.dispensed "
-    "outbox.listed submissions.listed",
-    "a quarter's figures": "measures.accounts measures.records measures.unread",
-    "an operator's repair": "clocks.forget_sections",
-    "an operator's import": "invitations.count_in_line snapshots.imported snapshots.older",
-    "the relay": "clocks.waiting_ahead deferred.lease deferred.overdue deferred.postpone",
-    "the projection": "clues.records proposals.shared_prescriptions rekeying.records stream.changed stream.late stream.reviews "
-    "stream.without_effect treatments.drop_month treatments.drop_page treatments.drop_unfounded treatments.next_untreated "
-    "unread.forget_read unread.inner_rows",
-    "sweeps": "accounts.passwords_expiring alerts.noticed credentials.lapsed_unnoticed credentials.lapsing_on "
-    "credentials.unregistered dead_letters.unauthorised delegates.rosters_unconfirmed dispensers.behind invitations.count_on "
-    "figures.recipients invitations.forget_waiting invitations.in_line invitations.line_up invitations.waiting standing.over "
-    "registrations.waiting_on_applicants retention.* reviews.prescribers submissions.uncorrected treatments.due",
-    "the administrators' digest": "agencies.dropped alerts.posted bounces.marked_count credentials.suspended_since "
-    "history.between history.looks history.page_between numbers.repeated proposals.counts proposals.mixes reviews.refusals "
-    "standing.eligibility_to_look_at standing.reported_changes submissions.told_nobody treatments.missed_counts "
-    "follow_ups.done",
+WHOLE_TABLES = {
+    "the messages that wait now": "clocks.waiting_ahead:deferred deferred.causes:deferred "
+    "inbox.claim:deferred overview.deferred:deferred overview.messages_about:deferred",
+    "one row for each account or pharmacy": "dispensers.reporting:dispensers "
+    "numbers.repeated:further_dea_numbers numbers.repeated:registrations lists_dispensers.errors:dispenser_numbers",
+    "one row for each pharmacy, and five weeks of its days": "reported_days.below_share:dispensers",
+    "one row for each patient and prescriber; SQLite has no index, because it would slow down every file": ""
+    "treatments.due:treatments",
+    "an operator runs it once, after a restore, a wrong clock or a rebuild": "clocks.forget_sections:digest_sections "
+    "outbox.hold_mails:outbox treatments.counts:clinical_alerts treatments.counts:missed_reviews "
+    "treatments.counts:patient_records treatments.counts:treatments",
+    "only a legacy function runs it": "treatments.drop_unfounded:treatments",
+    "a daily job counts the state's supervisors": "roster_reminders.count_rosters:delegate_links",
+    "only tests run it": "inbox.counts:inbox",
 }
-"""Statements that no user's request runs."""
+"""Reads, as `statement:table`, that may use no index at all. No routine work may read the history in this way."""

@@ -1,4 +1,4 @@
-"""No request scans a growing table: every statement is planned on both engines.
+"""No request or job scans a growing table: every statement is planned on both engines, with their normal settings.
 
 A read is fine if it finds one row, the rows of one owner, or one page. Anything else is a scan: also a walk over an index, or a
 range of everybody's rows, such as a month. `plan_exceptions.py` says what an owner is, and which scans are accepted.
@@ -9,7 +9,6 @@ from __future__ import annotations
 import json
 import sqlite3
 from contextlib import closing
-from fnmatch import fnmatchcase
 
 import asyncpg
 import pytest
@@ -20,11 +19,16 @@ from tests.conformance import plan_exceptions
 from tests.helpers.databases import create_tables
 from tests.helpers.plans import PostgresPlanner, SqlitePlanner
 
-NARROW, SMALL_TABLES, OPEN_WORK, BOUNDED, JOBS = (
+NARROW, SMALL_TABLES, OPEN_WORK, BOUNDED, WHOLE_TABLES = (
     {entry for entries in getattr(plan_exceptions, name).values() for entry in entries.split()}
-    for name in ("NARROW", "SMALL_TABLES", "OPEN_WORK", "BOUNDED", "JOBS")
+    for name in ("NARROW", "SMALL_TABLES", "OPEN_WORK", "BOUNDED", "WHOLE_TABLES")
 )
-ADVICE = "Let an index serve these reads, or give the reason in tests/conformance/plan_exceptions.py:"
+ADVICE = """These reads may get slower as the database grows. For each one, do the first of these that applies:
+- Add an index, or read pages in the order of an index.
+- If PostgreSQL ignores an index in a join, write CROSS JOIN LATERAL (SELECT … OFFSET 0), as fills.of_keys does.
+- If the table never grows, add it to SMALL_TABLES in tests/conformance/plan_exceptions.py.
+- If something else limits the rows, add `statement:table` to that file under the limit: to BOUNDED if the read uses
+  an index, and to WHOLE_TABLES if it says "by no index"."""
 
 SCANS = {
     "no index": "SELECT no FROM history_requests WHERE reason = :reason",
@@ -40,6 +44,15 @@ SCANS = {
     "the inside of a join": "SELECT h.no FROM accounts a JOIN history_requests h ON h.reason = a.email WHERE a.no = :no",
     "a subquery": "SELECT (SELECT count(*) FROM tickets AS t WHERE t.subject = email) FROM accounts WHERE no = :no",
 }
+POSTGRES_SCANS = {
+    "releases.of_keys": "SELECT a.first_name, (SELECT count(*) FROM cases AS c WHERE c.account_id = r.account_id) "
+    "FROM jsonb_array_elements_text(CAST(:keys AS jsonb)) AS k(value) "
+    "JOIN history_releases AS r ON r.patient_id >= k.value AND r.patient_id < k.value || 'g' "
+    "LEFT JOIN accounts AS a ON a.account_id = r.account_id LEFT JOIN accounts AS s ON s.account_id = r.on_behalf_of "
+    "ORDER BY r.released_at DESC, s.last_name LIMIT :most",
+    "lists_dispensers.has_sent": "SELECT no FROM submissions WHERE sender = :sender LIMIT 1",
+}
+"""An index could serve these forms of two statements, but the planner prefers a scan. Their exceptions must not hide that."""
 
 
 def excuses(name, read):
@@ -48,8 +61,7 @@ def excuses(name, read):
         {*read.fixed, *(f"{read.table}.{column}" for column in read.fixed)} & NARROW
         or {read.table} & SMALL_TABLES
         or {read.index} & OPEN_WORK
-        or {f"{name}:{read.table}"} & BOUNDED
-        or {pattern for pattern in JOBS if fnmatchcase(name, pattern)}
+        or {f"{name}:{read.table}"} & (WHOLE_TABLES | BOUNDED if read.index else WHOLE_TABLES)
     )
 
 
@@ -66,11 +78,17 @@ async def judge(planner, some):
     return scans, used
 
 
+def list_statements(engine):
+    """Return all statements except the generated ones with which tests read or count a whole table."""
+    return [one for name, one in statements(engine).items() if not name.startswith(("every.", "count."))]
+
+
 async def check(planner, engine):
     """Fail on a scan, and on a known scan that is not noticed. Return the entries that were needed."""
-    missed = [name for name, sql in SCANS.items() if not (await judge(planner, [_statement(name, sql, engine)]))[0]]
+    known = SCANS | POSTGRES_SCANS if engine == "postgres" else SCANS
+    missed = [name for name, sql in known.items() if not (await judge(planner, [_statement(name, sql, engine)]))[0]]
     assert missed == []
-    scans, used = await judge(planner, statements(engine).values())
+    scans, used = await judge(planner, list_statements(engine))
     assert not scans, "\n".join([ADVICE, *scans])
     return used
 
@@ -88,11 +106,11 @@ async def test_sqlite_scans_no_growing_table(sqlite):
 async def test_postgres_scans_no_growing_table_and_no_exception_is_stale(sqlite, fresh_postgres_url):
     connection = await asyncpg.connect(fresh_postgres_url, statement_cache_size=0)
     try:
-        used = await check(await PostgresPlanner.on(connection, NARROW), "postgres")
+        used = await check(await PostgresPlanner.on(connection, NARROW, SMALL_TABLES), "postgres")
     finally:
         await connection.close()
-    _, used_by_sqlite = await judge(sqlite, statements("sqlite").values())
-    stale = (SMALL_TABLES | OPEN_WORK | BOUNDED | JOBS) - used - used_by_sqlite
+    _, used_by_sqlite = await judge(sqlite, list_statements("sqlite"))
+    stale = (SMALL_TABLES | OPEN_WORK | BOUNDED | WHOLE_TABLES) - used - used_by_sqlite
     assert not stale, f"Remove from tests/conformance/plan_exceptions.py: {' '.join(sorted(stale))}"
 
 
@@ -116,7 +134,7 @@ def count_rows_read(step):
 
 @pytest.mark.parametrize("plan_mode", ["force_custom_plan", "force_generic_plan"])
 async def test_postgres_reads_only_the_span_in_a_step_of_a_background_job(fresh_postgres_url, plan_mode):
-    """The tests above forbid table scans, so they show only that an index can serve. Here the planner is free to choose."""
+    """A plan does not show how much of a range is read, so this test runs the statements and counts."""
     one_message = Span(Position(100), Position(101))  # These are 100 of the 20,000 records.
     span_statements = [
         statement for statement in statements("postgres").values() if "to_born_on" in statement.parameters

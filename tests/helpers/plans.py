@@ -30,16 +30,15 @@ _POSTGRES_CONSTRAINTS = """
     SELECT format('ALTER TABLE %s DROP CONSTRAINT %I', conrelid::regclass, conname)
     FROM pg_constraint WHERE contype IN ('c', 'f') AND connamespace = current_schema()::regnamespace
 """
-_ROWS = 100
+_ROWS = 5_000
+"""The rows that are stored in each growing table. ANALYZE reads all of them, so the plans are the same in every run."""
+_SMALL_TABLE_ROWS = 100
 _POSTGRES_GROWN = """
-    UPDATE pg_class SET reltuples = reltuples * 10000 WHERE relnamespace = current_schema()::regnamespace AND reltuples > 0
+    UPDATE pg_class SET reltuples = reltuples * 200 WHERE relnamespace = current_schema()::regnamespace AND reltuples > 0
 """
-"""The planner then takes each table for a million rows."""
-_POSTGRES_SETTINGS = """
-    SET plan_cache_mode = force_generic_plan; SET jit = off;
-    SET enable_seqscan = off; SET enable_hashjoin = off; SET enable_mergejoin = off; SET enable_material = off;
-"""
-"""With these settings the planner takes an index wherever one can serve, although the tables have few pages."""
+"""The planner then takes each growing table for a million rows. It would rightly scan a small one to find a hundred rows."""
+_FEW_VALUES = {"submissions.sender"}
+"""Columns that select one owner's rows, although a few owners have nearly all of them."""
 
 
 @dataclass(frozen=True)
@@ -166,16 +165,20 @@ class PostgresPlanner:
         self.tables = {table for table, *_ in self._indexes.values()}
 
     @classmethod
-    async def on(cls, connection, narrow):
-        """Fill a scratch database with meaningless rows. In an empty one, walking a partial index would cost nothing."""
+    async def on(cls, connection, narrow, small_tables):
+        """Fill a scratch database with meaningless rows. No setting that enables or prices a kind of plan is changed."""
         script = [sql for (sql,) in await connection.fetch(_POSTGRES_CONSTRAINTS)]
         for table, group in groupby(await connection.fetch(_POSTGRES_COLUMNS), itemgetter("table_name")):
-            values = {f'"{column["column_name"]}"': _value_of(column, narrow) for column in group}
+            values = {f'"{column["column_name"]}"': _value_of(column, narrow - _FEW_VALUES) for column in group}
+            row_count = _SMALL_TABLE_ROWS if table in small_tables else _ROWS
+            # The server considers a parallel scan only for a large file. With `parallel_workers`, it does for this one.
             script.append(
+                f"TRUNCATE {table}; ALTER TABLE {table} SET UNLOGGED, SET (autovacuum_enabled = off, parallel_workers = 2); "
                 f"INSERT INTO {table} ({', '.join(values)}) SELECT {', '.join(values.values())} "
-                f"FROM generate_series(1, {_ROWS}) AS n ON CONFLICT DO NOTHING; ANALYZE {table}"
+                f"FROM generate_series(1, {row_count}) AS n ON CONFLICT DO NOTHING"
             )
-        await connection.execute(";".join([*script, _POSTGRES_GROWN, _POSTGRES_SETTINGS]))
+        await connection.execute(";".join([*script, "ANALYZE", _POSTGRES_GROWN]))
+        await connection.execute("SET plan_cache_mode = force_generic_plan; SET jit = off")
         return cls(connection, await connection.fetch(_POSTGRES_INDEXES))
 
     async def reads(self, statement):
@@ -205,6 +208,7 @@ class PostgresPlanner:
             "Unique",
             "Incremental Sort",
             "Append",
+            "Gather Merge",
         )
         for child in node.get("Plans", ()):
             is_source = child["Parent Relationship"] in ("Outer", "Subquery", "Member")
@@ -214,18 +218,25 @@ class PostgresPlanner:
 def _value_of(column, narrow):
     """Return SQL for a column's value in row `n`.
 
-    Each row has another. But a value that a partial index asks for is rare, and a column that begins an index without being
-    narrow, such as a month, has only five.
+    Each row has another. But few rows meet the condition of a partial index, and a column that begins an index without being
+    narrow, such as a month, has only five values.
     """
     name, conditions, type_ = column["column_name"], column["conditions"] or "", column["data_type"]
-    asked = " ".join(re.findall(rf"\b{name} (?:=|<>) [^)]*", conditions))
-    if rare := dict.fromkeys(re.findall(r"'[^']+'", asked)):
-        return f"coalesce((ARRAY[{', '.join(rare)}])[n], 'other')"
+    included = re.findall(r"'[^']+'", " ".join(re.findall(rf"\b{name} = [^)]*", conditions)))
+    excluded = re.search(rf"\b{name} <> ('[^']*')", conditions)
+    # If one index includes the value that another excludes, it is the common one, unless it stands for open work.
+    is_common = excluded and excluded[1] in included and excluded[1] != "'open'"
+    if included and not is_common:
+        return f"coalesce((ARRAY[{', '.join(dict.fromkeys(included))}])[n % 100], 'other')"
     value = "n"
     if column["is_leading"] and not {name, f"{column['table_name']}.{name}"} & narrow:
         value = "repeat('1', n % 5)" if type_ == "text" else "n % 5"
-    if column["is_nullable"] and re.search(rf"\b{name} IS\b", conditions):
-        value = f"CASE WHEN n % 2 = 0 THEN {value} END"
+    if excluded:
+        value = f"CASE WHEN n % 19 = 0 THEN CAST({value} AS text) ELSE {excluded[1]} END"
+    if column["is_nullable"] and re.search(rf"\b{name} IS NULL", conditions):
+        value = f"CASE WHEN n % 19 > 0 THEN {value} END"
+    elif column["is_nullable"] and re.search(rf"\b{name} IS NOT NULL", conditions):
+        value = f"CASE WHEN n % 19 = 0 THEN {value} END"
     return f"CAST(CAST({value} AS text) AS {type_})"
 
 

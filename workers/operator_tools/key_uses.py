@@ -1,4 +1,4 @@
-"""Find which stored data needs each of the site's keys, and which keys are missing or wrong (rules 38, 60, 112 in docs/rules.md).
+"""Find which stored data needs each of the site's keys, and which keys are missing or wrong (rules 38, 60, 112).
 
 There are three kinds of keys, each in its own setting:
 
@@ -6,16 +6,13 @@ There are three kinds of keys, each in its own setting:
   "box" of the form ``KEY_ID.CIPHERTEXT``.
 - Report keys encrypt the stored copies of patient reports. A report key can also be derived from a sealing key.
 - Audit keys authenticate the entries of the audit trail. The first one has its own setting and an empty ID.
-
-``key_uses``, ``report_keys``, ``factors`` and ``audit`` are the database's queries for this data. A ``Vault`` holds the private
-sealing keys, and to open something is to decrypt it.
 """
 
 from __future__ import annotations
 
 import json
 from collections import Counter, defaultdict
-from collections.abc import AsyncIterator, Callable, Iterable, Mapping, Sequence
+from collections.abc import AsyncIterator, Callable, Iterable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
@@ -29,7 +26,7 @@ from handlers.secrets import Vault
 from messages.errors import Misconfigured
 from messages.message import is_sealed, kinds, sealed_fields
 from store.accounts import factors
-from store.contract import Store, Transaction
+from store.contract import Transaction
 from store.history import report_keys
 from store.operations import audit, key_uses
 from workers.settings import Settings
@@ -129,7 +126,22 @@ def list_configured_keys(settings: Settings) -> list[KeyUse]:
 
 async def load_key_uses(tx: Transaction, settings: Settings) -> list[KeyUse]:
     """Return the keys that are set, followed by those that are needed but missing. Each is tried on a few stored items."""
-    counts_by_key = await _count_items_by_key(tx, settings)
+    return await _load_key_uses(tx, settings, await report_keys.reports(tx))
+
+
+async def _load_for_faults(tx: Transaction, settings: Settings) -> list[KeyUse]:
+    """Return the keys with their faults. Counting reads all reports, so it is done only for a fault that gives the count."""
+    report_key_ids = sorted(
+        key_id for use, key_id in await key_uses.ids_in_use(tx) if use == "key_uses.next_of_reports"
+    )
+    key_list = await _load_key_uses(tx, settings, dict.fromkeys(report_key_ids, 1))
+    if any(use.fault and not use.is_set and REPORTS in (use.needed_by or ()) for use in key_list):
+        return await load_key_uses(tx, settings)
+    return key_list
+
+
+async def _load_key_uses(tx: Transaction, settings: Settings, report_counts: Mapping[str, int]) -> list[KeyUse]:
+    counts_by_key = await _count_items_by_key(tx, settings, report_counts)
     key_list = []
     for use in list_configured_keys(settings):
         counts = counts_by_key.pop((use.setting, use.key_id), None)
@@ -139,10 +151,12 @@ async def load_key_uses(tx: Transaction, settings: Settings) -> list[KeyUse]:
     return [await _test_key(tx, use, settings) for use in key_list]
 
 
-async def _count_items_by_key(tx: Transaction, settings: Settings) -> dict[tuple[str, str], Counter[str]]:
+async def _count_items_by_key(
+    tx: Transaction, settings: Settings, report_counts: Mapping[str, int]
+) -> dict[tuple[str, str], Counter[str]]:
     """Return for each setting and key ID how many items of each kind of data need that key."""
     counts = defaultdict[tuple[str, str], Counter[str]](Counter)
-    for key_id, count in (await report_keys.reports(tx)).items():
+    for key_id, count in report_counts.items():
         counts[_identify_report_key(key_id, settings)][REPORTS] += count
     async for data_kind, key_id in _iter_sealing_key_uses(tx, Vault(settings.private_keys())):
         counts[SEALING_SETTING, key_id][data_kind] += 1
@@ -264,25 +278,14 @@ def _read_field_key_ids(document: object, field_names: Iterable[str]) -> set[str
     return {box.partition(".")[0] for box in boxes if isinstance(box, str) and is_sealed(box)}
 
 
-def describe_missing_keys(keys: Sequence[KeyUse]) -> list[str]:
-    """Return a sentence for each key that is needed, but not set."""
-    return [use.fault for use in keys if not use.is_set and use.fault]
-
-
 async def describe_unusable_keys(tx: Transaction, settings: Settings) -> list[str]:
     """Return a sentence for each key that is needed, but is not set or has another value."""
-    return [use.fault for use in await load_key_uses(tx, settings) if use.fault]
-
-
-async def warn_of_missing_keys(store: Store, settings: Settings) -> None:
-    """Log each unusable key, for programs of earlier releases. Processes run a ``KeyCheck``."""
-    for sentence in await store.read(lambda tx: describe_unusable_keys(tx, settings)):
-        log.error("key_missing", reason=sentence)
+    return [use.fault for use in await _load_for_faults(tx, settings) if use.fault]
 
 
 async def verify_encrypted_data(tx: Transaction, settings: Settings, now: datetime) -> list[str]:
     """Decrypt every stored report and MFA seed, and return a sentence for each problem with them or with the keys."""
-    key_list = await load_key_uses(tx, settings)
+    key_list = await _load_for_faults(tx, settings)
     usable_keys = {(use.setting, use.key_id) for use in key_list if not (use.fault or use.is_lost)}
     unreadable_reports, erased_count = await _check_reports(tx, settings, usable_keys, now)
     unreadable_factors = await _check_factors(tx, settings, usable_keys)

@@ -1,12 +1,6 @@
 """`pmp prove` and `pmp backup`: check the integrity of the database, and copy it.
 
-Reconciliation checks that every received message is in exactly one place. The audit trail consists of hash chains, whose last
-entries are their heads. The journal is an optional RabbitMQ stream of database changes, from which a restored backup is brought
-up to date. Its coverage record says whether the last backup and the journal together have every change.
-
-In a ``Reconciliation``, ``taken`` is the number of messages ever received, and ``offences`` are the inconsistencies.
-
-In an option's ``Parameter``, ``negative=""`` keeps cyclopts from adding a negated form such as ``--no-NAME``.
+Reconciliation checks that every received message is in exactly one place.
 """
 
 from __future__ import annotations
@@ -28,7 +22,7 @@ from store.operations import audit, integrity_checks, overview
 from store.operations.audit import ChainHead, Verified
 from store.operations.integrity_checks import IntegrityResult
 from store.operations.overview import Reconciliation
-from store.recovery import coverage
+from store.recovery import comparison, coverage
 from workers.broker.queue_depths import Depth
 from workers.cli.app import (
     EXIT_FAILURE,
@@ -74,6 +68,8 @@ class _CheckResults:
     key_problems: Sequence[str]
     journal_gap: str | None
     """A description of the changes that the journal has lost, if any."""
+    lost_commits: str | None
+    """A description of the changes that the database has lost, if any."""
     problem_count: int
 
 
@@ -82,8 +78,8 @@ async def prove(*, json: AsJson = False) -> int:
 
     This includes `pmp reconcile` and `pmp audit verify`. It also checks that no audit entries seen by the previous
     check have been removed, that no required key is missing or incorrect, that every stored report and MFA secret can
-    be decrypted, and that the journal is complete. The result is saved and shown by `pmp status`. The scheduler runs
-    this check every night.
+    be decrypted, that the journal is complete, and that the database has every commit in the journal. The result is
+    saved and shown by `pmp status`. The scheduler runs this check every night.
 
     Exit code 1: a problem was found.
     """
@@ -104,9 +100,12 @@ async def prove(*, json: AsJson = False) -> int:
         check_result = IntegrityResult(ended_at=now(), faults=problem_count, heads=heads)
         await store.write(lambda tx: integrity_checks.record(tx, check_result))
         journal_gap, journal_error = await _find_journal_gap(settings, store, is_broker_available=bool(queues))
-    if journal_gap:  # The stored result leaves this out, because a gap has its own alert, which the next backup clears.
-        problem_count += 1
-    results = _CheckResults(reconciliation, queues, stuck_count, trail, key_problems, journal_gap, problem_count)
+        lost_commits = await _describe_lost_commits(settings, store)
+    # The stored result leaves these out, because each has its own alert, which ends with its remedy.
+    problem_count += bool(journal_gap) + bool(lost_commits)
+    results = _CheckResults(
+        reconciliation, queues, stuck_count, trail, key_problems, journal_gap, lost_commits, problem_count
+    )
     if json:
         print_json(_build_json(results, settings))
     else:
@@ -121,8 +120,8 @@ async def _verify_trail(tx: Transaction, settings: Settings) -> tuple[Verified, 
     """Verify the audit trail, including the heads that the last check saw. Return the result and the current heads."""
     last_check = await integrity_checks.last(tx)
     expected_heads = last_check.heads if last_check else ()
-    running_totals = [total async for total in audit.verify(tx, keys=settings.keys_of_audit(), expected=expected_heads)]
-    return running_totals[-1], await audit.heads(tx)
+    trail = await audit.verify_to_end(tx, keys=settings.keys_of_audit(), expected=expected_heads)
+    return trail, await audit.heads(tx)
 
 
 async def _read_settled_queues(settings: Settings) -> tuple[Sequence[Depth], PmpError | None]:
@@ -156,12 +155,15 @@ def _build_json(results: _CheckResults, settings: Settings) -> dict[str, object]
         "audit_breaks": results.trail.breaks,
         "key_faults": results.key_problems,
         "journal_gap": results.journal_gap,
+        "lost_commits": results.lost_commits,
         "lost_keys": settings.lost_keys,
     }
 
 
 def _print_results(results: _CheckResults, settings: Settings, *, is_journal_checked: bool) -> None:
-    is_reconciled = results.reconciliation.is_clean and not results.stuck_count
+    is_reconciled = results.reconciliation.is_clean and not results.stuck_count and not results.lost_commits
+    if results.lost_commits:
+        print_wrapped(f"FAILED: {results.lost_commits}")
     print_reconciliation(results.reconciliation, results.queues, is_clean=is_reconciled)
     _show_trail(results.trail)
     for problem in results.key_problems:
@@ -187,7 +189,6 @@ async def _find_journal_gap(
     error = None
     is_deleted = False
     try:
-        # ``check_journal`` returns False if the journal has been deleted.
         is_deleted = is_broker_available and not await check_journal(
             store, require_broker_url(settings), settings.private_keys()
         )
@@ -201,6 +202,15 @@ async def _find_journal_gap(
     if risk and risk.name == "journal_incomplete":
         return f"{risk.text}. {risk.detail}", error
     return None, error
+
+
+async def _describe_lost_commits(settings: Settings, store: Store) -> str | None:
+    """Return what the checks of the journal have found missing from the database."""
+    first_lost = (await store.read(comparison.read)).first_lost
+    if first_lost is None:
+        return None
+    risk = recoverability.describe_lost_commits(first_lost, settings.programme.zone)
+    return f"{risk.text}. {risk.detail}"
 
 
 def _show_trail(trail: Verified) -> None:
@@ -279,5 +289,6 @@ async def _copy_database(settings: Settings, file: Path) -> None:
         except PmpError as error:  # the copy of a full or damaged database is worth the most
             print_notice(f"warning: The backup is complete, but it could not be recorded in the database. {error}")
     size = (await asyncio.to_thread(file.stat)).st_size
-    print_line(f"Copied to {file} ({size / 1e6:,.1f} MB). It contains patient data. Keep it encrypted.")
+    path = await asyncio.to_thread(file.absolute)  # The installed command does not run in the operator's folder.
+    print_line(f"Copied to {path} ({size / 1e6:,.1f} MB). It contains patient data. Keep it encrypted.")
     print_line(_DOCUMENTS_ADVICE)

@@ -5,9 +5,12 @@ from __future__ import annotations
 import pytest
 
 from messages.envelope import ASAP, Envelope
-from store.operations import overview
-from store.operations.audit import AuditKeys
+from store.contract import Transaction
+from store.dispensing import contact_changes
+from store.operations import audit, failures, overview
+from store.operations.audit import AuditEntry, AuditKeys
 from store.operations.overview import Reconciliation
+from store.operations.recording import Recording
 from tests.conformance.change import change
 from tests.helpers import records
 from tests.helpers.pharmacy_files import dispensing, file
@@ -71,3 +74,37 @@ async def test_rule_60_rows_are_found_under_older_keys(bench: Bench) -> None:
     await fill(bench)
     keys = AuditKeys({"2027": b"a new key", "": b""})
     assert (await bench.store.read(lambda tx: overview.reconcile(tx, keys))).offences == ()
+
+
+@pytest.mark.parametrize("is_bulk", [False, True])
+async def test_a_parameter_named_added_is_not_the_marker_of_a_bulk_insert(bench: Bench, is_bulk: bool) -> None:
+    """A change of a pharmacy's contacts has such a parameter. Its row is checked like any other."""
+
+    async def change_contacts(tx: Transaction) -> None:
+        recording = Recording(tx, AuditKeys().first)
+        if is_bulk:
+            await recording.insert_all("contact_changes.insert", [("AB1234563", "[]", "[]", "portal", "2026-11-24")])
+        else:
+            new_contact = contact_changes.ContactChange(("robin@example.org",), (), "portal", bench.clock())
+            await contact_changes.insert_change(recording, "AB1234563", new_contact)
+        entry = AuditEntry("portal", "dispenser.changed", "done", changes=recording.changes)
+        await audit.append(tx, [entry], now=bench.clock(), keys=AuditKeys())
+
+    await bench.store.write(change_contacts)
+    assert (await reconciled(bench)).offences == ()
+    await change(str(bench.counted.path), "DELETE FROM contact_changes")
+    assert [(one.rule, one.count) for one in (await reconciled(bench)).offences] == [("row_missing", 1)]
+
+
+async def test_rows_that_a_recovery_does_not_restore_are_not_missed(bench: Bench) -> None:
+    """An SFTP server reports its failures by message, so the audit trail names a row that the journal leaves out."""
+
+    async def report_failure(tx: Transaction) -> None:
+        recording = Recording(tx, AuditKeys().first)
+        await failures.record(recording, "uploads_wait sftp-1", "2 SFTP uploads not forwarded", bench.clock())
+        entry = AuditEntry("sftp", "dispensation.uploads_delayed", "done", changes=recording.changes)
+        await audit.append(tx, [entry], now=bench.clock(), keys=AuditKeys())
+
+    await bench.store.write(report_failure)
+    await change(str(bench.counted.path), "DELETE FROM troubles")
+    assert (await reconciled(bench)).offences == ()

@@ -95,7 +95,7 @@ async def test_both_time_limits_of_a_statement_mean_too_slow(bench_with, monkeyp
 @pytest.mark.parametrize("error", [FileNotFoundError, TimeoutError, ConnectionResetError])
 async def test_a_system_error_of_a_handler_is_no_outage(bench_with, error):
     async def handler(tx):
-        await tx.row("deferred.count")
+        await tx.row("count.deferred")
         raise error
 
     store = (await bench_with()).store
