@@ -1,15 +1,13 @@
-"""Explain why the last backup and the journal would not be enough to recover everything.
-
-The journal is a RabbitMQ stream with a change record for each commit. A recovery restores the last backup and then
-applies the change records that follow it. ``Coverage`` is what the database knows about both.
-"""
+"""Explain why the last backup and the journal would not be enough to recover everything, or why a recovery is due."""
 
 from __future__ import annotations
 
-from datetime import datetime, timedelta
+from datetime import datetime, timedelta, tzinfo
 from typing import Final, NamedTuple
 
 from handlers.program.dates import format_age
+from messages.values.date_display import format_datetime
+from store.recovery.comparison import LostCommit
 from store.recovery.coverage import Coverage
 
 _JOURNAL_RETENTION = timedelta(days=7)
@@ -34,12 +32,22 @@ DELETED: Final = Risk(
 )
 
 
+def describe_lost_commits(first_lost: LostCommit, zone: tzinfo) -> Risk:
+    """Return the alert for a database that lacks commits that the journal has."""
+    since = format_datetime(first_lost.committed_at, zone, seconds=True)
+    return Risk(
+        "commits_lost",
+        "The database has lost commits",
+        f"The journal has changes that the database lacks, the first from {since}. Accepted messages may be missing, "
+        "and revoked accounts may work again. Make sure that only one database server accepts writes, stop all "
+        "processes, and run `pmp recover`.",
+    )
+
+
 def find_worst_risk(coverage: Coverage, now: datetime) -> Risk | None:
     """Return the worst risk. One is enough, because each ends with a new backup."""
     if coverage.is_given_up:  # The operator has chosen to run without a journal.
         return None
-    # ``head.format`` is the schema version for which changes are captured, or 0 if they are not.
-    # ``has_gap`` means that the journal has lost a change record that the last backup lacks.
     is_capturing_changes = bool(coverage.head.format)
     if coverage.has_gap and not is_capturing_changes:
         return DELETED

@@ -15,7 +15,7 @@ import json
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from itertools import groupby
-from typing import Final, cast
+from typing import Any, Final, cast
 
 from store.contract import EngineTransaction, Row, Transaction, Value
 from store.statements import statements
@@ -26,6 +26,8 @@ NOT_CAPTURED: Final = frozenset(
         "journal_notes",
         "journal_head",
         "journal_coverage",
+        "journal_record_ids",
+        "journal_comparison",
         "store_identity",
         "attempts",
         "flow",
@@ -135,6 +137,21 @@ async def apply(tx: Transaction, tables_by_name: Mapping[str, Table], lines: Ite
             await _delete_rows(engine, table, images)
         else:
             await _upsert_rows(engine, table, images)
+
+
+def parse_table_name(line: str) -> str:
+    """Return the table that a captured line changes."""
+    return line.split(" ", 2)[1][1:]
+
+
+def parse_written_row(table: Table, line: str) -> dict[str, Any] | None:
+    """Return the row that a captured line inserts or updates in this table, or None if it does something else."""
+    _number, signed_name, image = line.split(" ", 2)
+    if signed_name != f"+{table.name}":
+        return None
+    row = json.loads(image)
+    # A row from before an upgrade lacks the newest columns.
+    return row if isinstance(row, dict) else dict(zip(table.types, row, strict=False))
 
 
 async def _delete_rows(engine: EngineTransaction, table: Table, images: Sequence[str]) -> None:

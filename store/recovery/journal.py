@@ -1,9 +1,6 @@
 """Store the change records that await publishing to the journal, the newest record's ID, and the findings of recoveries.
 
-The journal is a RabbitMQ stream from which a restored backup is brought up to date. A change record (a note) holds the
-rows that were changed since the previous record. A box is an encrypted record.
-
-A name such as "age.has_table" refers to an SQL statement in ``store/sql/age.sql``.
+A box is an encrypted record.
 """
 
 from __future__ import annotations
@@ -19,6 +16,7 @@ class JournalHead:
     """The database's newest change record."""
 
     note_no: int = 0
+    """The record's number."""
     note_id: str = ""
     """Its random ID. It is empty if the next record starts a new chain."""
     noted_at: datetime | None = None
@@ -100,3 +98,8 @@ async def acknowledge_findings(tx: Transaction, now: datetime) -> int:
 async def last_finding_at(tx: Transaction) -> datetime | None:
     """Return when a recovery last found something missing."""
     return parse_optional_timestamp((await tx.rows("journal.last_finding"))[0]["found_at"])
+
+
+async def hold_mails_of(tx: Transaction, sender: str, message_id: str) -> int:
+    """Hold the emails of a message that was processed again, because they may have been sent. Return how many."""
+    return await tx.run("journal.hold_mails_of", sender=sender, message_id=message_id)

@@ -66,3 +66,7 @@ UPDATE recovery_findings SET checked_at = :checked_at WHERE checked_at IS NULL
 
 -- name: last_finding
 SELECT max(found_at) AS found_at FROM recovery_findings
+
+-- name: hold_mails_of
+UPDATE outbox SET state = 'held', reply = 'may have been sent before the database failover'
+WHERE seq = (SELECT seq FROM inbox WHERE sender = :sender AND message_id = :message_id) AND channel = 'mail' AND state = 'due'

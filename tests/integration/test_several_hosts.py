@@ -5,19 +5,26 @@ from __future__ import annotations
 import asyncio
 import random
 import socket
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
 from datetime import UTC, datetime
 from typing import Any
 from urllib.parse import urlsplit
 
 import asyncpg
 import pytest
+from yarl import URL
 
 from messages.envelope import JSON, Envelope
 from messages.errors import StoreAway
 from store.engines import postgres
 from store.messaging import inbox
+from workers.broker import management, silent_nodes
 from workers.broker.connection import open_connection
 from workers.local.private import Say, run_private_server
+from workers.local.rabbitmq import Broker
+
+SILENT_ADDRESS = "127.0.0.2"
 
 
 async def test_the_next_node_of_a_rabbitmq_cluster_is_asked(amqp_url: str, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -38,6 +45,63 @@ async def test_the_next_node_of_a_rabbitmq_cluster_is_asked(amqp_url: str, monke
         connection = await open_connection(amqp_url, name="test")
         await connection.close()
     assert len(asked) == 1
+
+
+@pytest.fixture
+def silent_first_node(monkeypatch: pytest.MonkeyPatch) -> list[str]:
+    """Give the host name ``mq`` a silent address before the broker's. Return the addresses to which clients connect."""
+    resolve, connect, tried = socket.getaddrinfo, socket.socket.connect, []
+
+    def two_addresses(host: str, *arguments: Any, **options: Any) -> list[Any]:
+        addresses = (SILENT_ADDRESS, "127.0.0.1") if host == "mq" else (host,)
+        return [info for address in addresses for info in resolve(address, *arguments, **options)]
+
+    def note_and_connect(line: socket.socket, address: tuple[str, int]) -> None:
+        tried.append(address[0])
+        connect(line, address)
+
+    monkeypatch.setattr(socket, "getaddrinfo", two_addresses)
+    monkeypatch.setattr(socket.socket, "connect", note_and_connect)
+    monkeypatch.setattr(random, "shuffle", lambda _: None)
+    monkeypatch.setattr(silent_nodes, "_silent_at", {})
+    return tried
+
+
+@contextmanager
+def dropping_packets(port: int | None) -> Iterator[None]:
+    """Answer nothing at this port of the silent address. Linux drops the packets for a listener whose backlog is full."""
+    with socket.create_server((SILENT_ADDRESS, port), backlog=0), socket.create_connection((SILENT_ADDRESS, port)):
+        yield
+
+
+@pytest.mark.parametrize("protocol", ["amqp", "management"])
+async def test_a_silent_node_delays_one_connection_and_gets_another_chance_later(
+    protocol: str, rabbitmq: Broker, silent_first_node: list[str], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    url = URL(rabbitmq.amqp_url if protocol == "amqp" else rabbitmq.management_url).with_host("mq")
+    monkeypatch.setattr(management, "_CONNECT_SECONDS", 0.2)
+
+    async def count_waits() -> int:
+        silent_first_node.clear()
+        if protocol == "amqp":
+            await (await open_connection(str(url), name="test", timeout_seconds=2)).close()
+        else:
+            await management.Management(str(url), "/").version()
+        return silent_first_node.count(SILENT_ADDRESS)
+
+    with dropping_packets(url.port):
+        assert [await count_waits() for _ in range(3)] == [1, 0, 0]
+        monkeypatch.setattr(silent_nodes, "_AVOID_SECONDS", 0)
+        assert await count_waits() == 1
+
+
+async def test_a_node_that_was_silent_is_used_when_no_other_answers(
+    amqp_url: str, silent_first_node: list[str]
+) -> None:
+    with suppress(TimeoutError), silent_nodes.watching("127.0.0.1"):
+        raise TimeoutError
+    await (await open_connection(str(URL(amqp_url).with_host("mq")), name="test")).close()
+    assert silent_first_node == [SILENT_ADDRESS, "127.0.0.1"]
 
 
 async def test_the_next_postgresql_is_asked(fresh_postgres_url: str, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -1,16 +1,15 @@
 """Write committed changes to the journal as encrypted change records, from which a backup can be recovered.
 
-The journal is a RabbitMQ stream. Database triggers capture every changed row as a line of text. A change record
-(a note) holds the lines since the previous record, and names that record. So the records form a chain, a backup knows
-its position in the chain, and a missing record is detected. The head is the database's pointer to its newest record. A
-large set of changes spans several records, which are restored together or not at all.
+Database triggers capture every changed row as a line of text. A change record (a note) holds the lines since the
+previous record, and names that record. So the records form a chain, a backup knows its position in the chain, and a
+missing record is detected. The head is the database's pointer to its newest record. A large set of changes spans
+several records, which are restored together or not at all.
 
 To seal a record is to encrypt it, and the result is called a box. Boxes stay in the database until RabbitMQ has
 confirmed them.
 
-A head's ``note_no`` and ``note_id`` are the number and ID of that record. Its ``format`` is the number of schema migrations
-when the triggers were created, or 0 without triggers, and ``migrations`` is the current number. ``StoreAway`` and
-``BrokerAway`` mean that the database or RabbitMQ is temporarily unavailable.
+A head's ``note_no`` and ``note_id`` are the number and ID of that record. Its ``format`` is the number of schema
+migrations when the triggers were created, or 0 without triggers, and ``migrations`` is the current number.
 """
 
 from __future__ import annotations
@@ -32,7 +31,7 @@ from nacl.secret import Aead
 
 from messages.errors import BrokerAway, StoreAway, StoreUnusable, Transient
 from store.contract import Store, Transaction, format_db_timestamp, parse_timestamp
-from store.recovery import changes, coverage, journal
+from store.recovery import changes, comparison, coverage, journal
 from store.recovery.journal import JournalHead
 from workers.consumer.journaling import EncryptedChangeRecords, Journal
 from workers.infrastructure.logs import find_code_location
@@ -79,6 +78,20 @@ class ChangeRecord:
             number, note_id, previous_id, noted_at, is_last = json.loads(header)
             return cls(number, note_id, previous_id, parse_timestamp(noted_at), is_last, rows)
         return None
+
+
+class LineReader:
+    """Unpacks one set of changes from its consecutive change records. A line can continue in the next record."""
+
+    def __init__(self) -> None:
+        self._decompressor = zlib.decompressobj()
+        self._partial_line = b""
+
+    def read(self, record: ChangeRecord) -> list[str]:
+        """Return the lines that end in this record."""
+        text = self._partial_line + self._decompressor.decompress(record.rows)
+        *lines, self._partial_line = text.split(b"\n")
+        return [line.decode() for line in lines]
 
 
 def _derive_cipher(private_key: bytes) -> Aead:
@@ -233,7 +246,8 @@ class ChangeRecordWriter(Journal):
 
     async def _seal_changes(self, tx: Transaction, head: JournalHead) -> EncryptedChangeRecords:
         """Turn the captured changes into records. Return the number and box of each record that is not confirmed yet."""
-        confirmed = min(self._confirmed, head.note_no)  # A database failover can lose the newest records.
+        # A failover can lose the newest records. The site continues, and ``lost_commit_check`` raises the alert.
+        confirmed = min(self._confirmed, head.note_no)
         self._confirmed = confirmed
         await journal.delete_records(tx, confirmed)
         unconfirmed = [] if head.note_no == confirmed else await journal.list_records(tx)
@@ -264,6 +278,7 @@ class ChangeRecordWriter(Journal):
             box = record.sealed(self.keys)
             unconfirmed.append((record.no, box))
             await journal.add_record(tx, record.no, box)
+            await comparison.remember_record(tx, record.no, record.note_id)
             head = replace(head, note_no=record.no, note_id=record.note_id, noted_at=now)
         await journal.move_head(tx, head)
         return unconfirmed

@@ -1,11 +1,8 @@
 """Read the journal after a database was restored from a backup.
 
-The journal is a RabbitMQ stream. It has a copy of each incoming message, and encrypted change records (notes) with
-the rows that each commit changed. A chain collects the records that follow a backup, and restores exactly what
-happened. Messages are processed again only where records are missing, and their outcomes can then differ.
-
-The inbox is the table of processed messages, and the backlog holds those that are stored but not processed yet. A
-``Key`` is a message's sender and ID.
+The journal has a copy of each incoming message, and encrypted change records (notes) with the rows that each commit
+changed. A chain collects the records that follow a backup, and restores exactly what happened. Messages are processed
+again only where records are missing, and their outcomes can then differ.
 """
 
 from __future__ import annotations
@@ -51,8 +48,11 @@ END_MARKER_TYPE: Final = "journal.end"
 _MESSAGE_AGE_MAX = timedelta(days=8)
 """The journal has no older message."""
 _CLOCK_SKEW = timedelta(seconds=5)
-_START_SECONDS = 20.0
-"""How long a starting process reads the journal. It must also start while RabbitMQ is unavailable or has an alarm."""
+_START_SECONDS = 60.0
+"""How long a starting process reads the journal. It must also start while RabbitMQ is unavailable or has an alarm.
+
+A silent node of a cluster can cost each of three connections 10 seconds, and the consumer 14 seconds.
+"""
 _FINDINGS = {
     "decided_again": "Messages without a change record were reprocessed, and their outcomes may differ",
     "not_done": "Some of the reprocessed messages were rejected, failed or are still pending",
@@ -261,7 +261,6 @@ async def refuse_unrecovered_backup(
     if not keys:  # then no change record can be read, and none is written
         return
     store = processor.store
-    # ``chain.backup`` is the database's newest change record. ``note_id`` is its ID and ``noted_at`` is its time.
     with await RecoveryChain.after(store, keys) as chain:
         took_over_at = (await store.read(identity.get)).began_at
         last_recovery_at = await store.read(journal.last_finding_at)
@@ -303,6 +302,35 @@ async def _read_notes(
 
     since = noted_at - _CLOCK_SKEW if noted_at else None
     return await _read(processor, amqp_url, machine, since, handle)
+
+
+async def read_entries(
+    processor: Processor,
+    amqp_url: str,
+    machine: str,
+    since: datetime | None,
+    *,
+    on_message: Callable[[int, Envelope], Awaitable[None]],
+    on_record: Callable[[int, bytes], Awaitable[None]] | None = None,
+) -> int | None:
+    """Pass on each incoming message and each encrypted change record, with its stream offset.
+
+    Return the offset after the last entry that was read, or None if there is no journal.
+    """
+    end_offset = None
+
+    async def handle(batch: Sequence[Delivered]) -> None:
+        nonlocal end_offset
+        for delivery in batch:
+            offset = delivery.properties["headers"]["x-stream-offset"]
+            if _is_recorded(delivery):
+                await on_message(offset, to_envelope(delivery))
+            elif on_record and _is_note(delivery) and delivery.body:
+                await on_record(offset, delivery.body)
+            end_offset = offset + 1
+
+    await _read(processor, amqp_url, machine, since, handle)
+    return end_offset
 
 
 def _is_note(delivery: Delivered) -> bool:

@@ -1,15 +1,11 @@
 """Check that the journal confirms messages, has every change record, and reaches back to the last backup.
 
-The journal is a RabbitMQ stream with a numbered change record (a note) for each commit. RabbitMQ confirms a stream's
-messages before they are on disk, so a power failure can lose the newest ones. To detect that, the database remembers a
-checkpoint (a mark): an empty message near the end of the journal, with the number of the last record before it.
+RabbitMQ confirms a stream's messages before they are on disk, so a power failure can lose the newest ones. To detect
+that, the database remembers a checkpoint (a mark): an empty message near the end of the journal, with the number of the
+last record before it.
 
 While a connection lasts, the broker has not lost power, so it is enough to find the checkpoint. On a new connection,
 the records after the checkpoint are read too.
-
-``note_no`` is the number of a change record, and the *head* is the database's newest one. The head's ``format`` is the schema
-version for which changes are captured, or 0 if they are not. The *coverage* is the stored state of this check: the head, the
-checkpoint and the last backup. ``BrokerAway`` means that RabbitMQ is temporarily unavailable.
 """
 
 from __future__ import annotations
@@ -31,7 +27,8 @@ from store.recovery.coverage import Backup, Checkpoint
 from workers.broker.connection import connected, open_connection
 from workers.infrastructure.service_loop import FailureTracker
 from workers.recovery.change_records import ChangeRecordWriter
-from workers.recovery.journal_checkpoints import ANSWER_SECONDS, JournalCheckpoints, NoJournal
+from workers.recovery.journal_checkpoints import JournalCheckpoints, NoJournal
+from workers.recovery.lost_commit_check import find_lost_commit
 
 _UNCONFIRMED = AlertKey("journal_unconfirmed")
 _NO_REPLICA = AlertKey("replicas_missing", "journal")
@@ -48,6 +45,7 @@ class JournalCheck:
     failures: FailureTracker
     _connection: AbstractConnection | None = None
     _is_new_connection: bool = True
+    _checkpoints: JournalCheckpoints = field(init=False)
 
     async def run_once(self) -> int:
         """Check once. Return 0, because there is never more to do."""
@@ -80,13 +78,15 @@ class JournalCheck:
                 self._connection = await open_connection(self.amqp_url, name="pmp journal check")
             except (BrokerAway, Misconfigured):  # the intake check reports this
                 return {}
+            self._checkpoints = JournalCheckpoints(self._connection)
             self._is_new_connection = True
-        checkpoints = JournalCheckpoints(self._connection)
+        checkpoints = self._checkpoints
         is_confirming = False
         try:
             # This appends an empty message, and waits for RabbitMQ's confirm.
             await checkpoints.publish()
             is_confirming = True
+            await find_lost_commit(self.notes.store, checkpoints, self.notes.keys, is_routine=True)
             await self._verify_journal(checkpoints)
         except NoJournal:
             await self.close()
@@ -159,7 +159,9 @@ class JournalCheck:
 
 
 async def check_journal(store: Store, amqp_url: str, keys: Mapping[str, bytes]) -> bool:
-    """Store what the journal has lost since the last check, even while no process runs. Return False if it was deleted.
+    """Store what the journal or the database has lost since the last check, even while no process runs.
+
+    Return False if the journal was deleted.
 
     Raises:
         BrokerAway: the journal cannot be read.
@@ -167,14 +169,14 @@ async def check_journal(store: Store, amqp_url: str, keys: Mapping[str, bytes]) 
     """
     state = await store.read(coverage.read)
     is_capturing_changes = bool(state.head.format)
-    # ``is_given_up`` means that an operator has chosen to run without a journal.
     if not is_capturing_changes or state.is_given_up:
         return True
     confirmed_number = await store.read(coverage.newest_confirmed)
-    async with connected(amqp_url, ANSWER_SECONDS) as connection:
+    async with connected(amqp_url, timeout_seconds=10.0) as connection:
         checkpoints = JournalCheckpoints(connection)
         try:
             await checkpoints.publish()
+            await find_lost_commit(store, checkpoints, keys)
             lost_number = (
                 await checkpoints.find_newest_lost_record(state.mark, confirmed_number, keys) if state.mark else 0
             )

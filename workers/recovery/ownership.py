@@ -5,9 +5,6 @@ Without this, one start with an unmounted disk or a mistyped ``PMP_STORE`` would
 The database (the store) and the virtual host both keep the same random ID. The copy in RabbitMQ is called the host's
 mark. A database ``is_created`` if it has no ID and was created only because none was found. It ``is_used`` if it has
 received a message.
-
-``finding`` takes the name of a check in ``findings.toml``, its subject, and values for its text. ``BrokerAway`` means that
-RabbitMQ is temporarily unavailable.
 """
 
 from __future__ import annotations
@@ -19,7 +16,7 @@ from datetime import datetime
 from messages.errors import BrokerAway, Misconfigured
 from store.contract import Store, Transaction
 from store.operations.audit import Operator, record_operator_action
-from store.recovery import identity
+from store.recovery import comparison, identity
 from store.recovery.identity import StoreIdentity
 from workers.broker.database_marker import DatabaseMarker, MarkRefused, new_id
 from workers.broker.findings import Finding, finding
@@ -151,6 +148,7 @@ async def move_host(store: Store, amqp_url: str, *, operator: Operator, reason: 
         if not (await identity.get(tx)).is_used:
             # Store when this new database took over, because the journal before that time is not its own.
             await identity.begin(tx, now)
+        await comparison.restart(tx, next_offset=None)  # The journal may have another database's commits.
         await record_operator_action(
             tx, "host claimed", f"database {store_id}", operator=operator, reason=reason, now=now
         )

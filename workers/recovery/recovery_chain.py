@@ -1,20 +1,14 @@
 """Bring a restored backup up to date from the change records in the journal.
 
-The journal is a RabbitMQ stream. A change record (a note) holds the database rows that changed since the previous record, as
-compressed lines of text, and names that previous record in ``after``. A box is an encrypted record. A backup's head names the
-newest record that the backup already contains.
+A backup's head names the newest record that the backup already contains.
 
 For example, if the head is B and the journal has A, B, C and D, each naming the one before it, then C and D are restored. If C
 is missing, D does not descend from the backup, so nothing is restored and a finding reports the gap.
-
-A record's ``no``, ``note_id`` and ``noted_at`` are its number, ID and time. ``is_last`` is false if its rows continue in the
-next record. A ``RecoveryFinding`` has a code and a sentence for the operator.
 """
 
 from __future__ import annotations
 
 import tempfile
-import zlib
 from collections import deque
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
@@ -26,7 +20,7 @@ from messages.values.date_display import format_datetime
 from store.contract import Store, Transaction
 from store.recovery import changes, coverage, journal
 from store.recovery.journal import JournalHead, RecoveryFinding
-from workers.recovery.change_records import ChangeRecord
+from workers.recovery.change_records import ChangeRecord, LineReader
 
 _DUPLICATE_WINDOW = 10_000
 """How many records back a duplicate can be. Only records that were just unconfirmed are published again."""
@@ -182,22 +176,20 @@ class RecoveryChain:
         # The journal has the records up to the last restored one, so the backup need not publish them again.
         await journal.delete_records(tx, last.no)
         await journal.move_head(tx, replace(self.backup, note_no=last.no, note_id=last.note_id, noted_at=last.noted_at))
-        return len(in_backup)
+        # `pmp prove` may be what told the operator to recover. Its stored result conflicts with nothing.
+        return sum(changes.parse_table_name(line) != "proofs" for line in in_backup)
 
     def _read_lines(self, path: Sequence[ChangeRecord]) -> Iterator[list[str]]:
-        """Yield the complete lines of each record. A line can continue in the next record."""
-        decompressor = zlib.decompressobj()
-        partial_line = b""
+        """Yield the complete lines of each record."""
+        reader = LineReader()
         for header in path:
             spooled = self._following[header.note_id]
             self._file.seek(spooled.offset)
             record = ChangeRecord.opened(self._file.read(spooled.size), self.keys)
             assert record is not None
-            text = partial_line + decompressor.decompress(record.rows)
-            *lines, partial_line = text.split(b"\n")
-            yield [line.decode() for line in lines]
+            yield reader.read(record)
             if record.is_last:
-                decompressor = zlib.decompressobj()
+                reader = LineReader()
 
     def _describe_losses(self, path: Sequence[ChangeRecord]) -> list[RecoveryFinding]:
         """Return a finding for each reason why the records in ``path`` do not restore everything."""

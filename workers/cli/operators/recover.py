@@ -1,33 +1,35 @@
-"""`pmp recover`: bring a restored backup up to date, and report what could not be restored.
+"""`pmp recover`: bring a restored backup up to date or recover the commits that a failover lost, and report what is missing.
 
-The journal is a RabbitMQ stream with a copy of each message, and a chain of change records ("notes") with the rows that each
-transaction wrote. Recovery first applies the change records. If that leaves a problem (a ``RecoveryFinding``), it also
-processes the remaining messages again. Unsent emails are then held for an operator, because they may have been sent before the
-loss.
-
-``settings.machine`` is the name of this process, as HOST:PID.
+Recovery first applies the change records. If that leaves a problem (a ``RecoveryFinding``), it also processes the
+remaining messages again. Unsent emails are then held for an operator, because they may have been sent before the loss.
+If the database has continued without the lost commits, ``workers.recovery.lost_commit_recovery`` is used instead.
 """
 
 from __future__ import annotations
 
 from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
 from dataclasses import dataclass
 from datetime import datetime
 from typing import Annotated
 
 from cyclopts import Parameter
 
+from handlers.operations.operator_alerts import PROCESS_GONE_AFTER
 from handlers.program.dates import format_count
+from messages.errors import Misconfigured
 from store.accounts import sessions
 from store.contract import Store, Transaction
 from store.engines import age
 from store.messaging import outbox
-from store.operations import paused, unprocessed
+from store.operations import flow, paused, unprocessed
 from store.operations.audit import record_operator_action
-from store.recovery import identity, journal
+from store.recovery import comparison, identity, journal
+from store.recovery.comparison import Comparison
 from store.recovery.journal import RecoveryFinding
 from workers.backlog.sender_batches import SenderBatches
+from workers.broker.connection import connected
 from workers.cli.app import (
     EXIT_FAILURE,
     EXIT_OK,
@@ -43,7 +45,12 @@ from workers.consumer.deferred import DeferredProcessor
 from workers.consumer.processor import Processor
 from workers.consumer.quarantine import Quarantine
 from workers.factory import build_operator, now, use_patient_secret
+from workers.recovery.change_records import ChangeRecordWriter
 from workers.recovery.journal import JournalSurvey, Replay
+from workers.recovery.journal_checkpoints import JournalCheckpoints, NoJournal
+from workers.recovery.journal_publisher import JournalPublisher
+from workers.recovery.lost_commit_check import find_lost_commit
+from workers.recovery.lost_commit_recovery import LostCommitRecovery
 from workers.recovery.ownership import refuse_other_host
 from workers.recovery.recovery_chain import RecoveryChain
 from workers.scheduler.scheduler import Scheduler
@@ -70,6 +77,8 @@ class _Recovery:
     """How many messages still wait in their queues, where the workers will find them."""
     held_emails: int
     findings: Sequence[RecoveryFinding]
+    has_continued: bool = False
+    """Whether the database had continued without the lost commits, so that their messages were processed again."""
 
 
 async def recover(
@@ -88,10 +97,11 @@ async def recover(
     ] = "",
     json: AsJson = False,
 ) -> int:
-    """Recover the changes made since the restored backup. Run this before starting any other process.
+    """Recover the changes made since the restored backup, or lost in a failover. No other process may be running.
 
-    The changed rows are read from the journal in RabbitMQ (`pmp topology declare --journal`). If any are missing, the
-    messages are processed again. Emails that may already have been sent are held for your review.
+    The changed rows are read from the journal in RabbitMQ (`pmp topology declare --journal`). If any are missing, or if
+    the database has been used since the failover, the messages are processed again. Emails that may already have been
+    sent are held for your review.
 
     Exit code 1: some data could not be recovered. The details are listed, and an operator alert is raised.
     """
@@ -107,12 +117,88 @@ async def recover(
             database_identity = await store.read(identity.get)
             if database_identity.began_at:
                 begins_at = min(database_identity.began_at, now())
-        recovery = await _restore(settings, store, begins_at, quiet=json)
+        if state := await _find_loss_in_continued_database(settings, store):
+            recovery = await _recover_lost_commits(settings, store, state, begins_at, quiet=json)
+        else:
+            recovery = await _restore(settings, store, begins_at, quiet=json)
     if json:
         print_json(_build_json(recovery))
     else:
         _print_recovery(recovery)
     return EXIT_FAILURE if recovery.findings else EXIT_OK
+
+
+async def _find_loss_in_continued_database(settings: Settings, store: Store) -> Comparison | None:
+    """Return the comparison with the journal if the database has lost commits, and has made other commits since.
+
+    Raises:
+        Misconfigured: commits are lost, and a process is running.
+    """
+    before = await store.read(comparison.read_if_present)
+    if before is None or before.next_offset is None:
+        return None
+    with suppress(NoJournal):
+        async with connected(require_broker_url(settings), timeout_seconds=10.0) as connection:
+            checkpoints = JournalCheckpoints(connection)
+            await checkpoints.publish()  # Only publishing tells a missing journal from an unavailable one.
+            await find_lost_commit(store, checkpoints, settings.private_keys())
+    state = await store.read(comparison.read)
+    head = await store.read(journal.head)
+    has_continued = state.first_lost is not None and head.note_no >= state.first_lost.no
+    if has_continued or before.first_lost:  # Otherwise this is a backup, whose processes only appear to run.
+        await _refuse_running_processes(store)
+    return state if has_continued else None
+
+
+async def _refuse_running_processes(store: Store) -> None:
+    processes = await store.read(lambda tx: flow.list_processes(tx, since=now() - PROCESS_GONE_AFTER))
+    if running := sorted(process.machine for process in processes if not process.is_stopped):
+        raise Misconfigured(
+            f"Stop all processes first, so that the recovery cannot undo their work. Still running: {', '.join(running)}. "
+            f"A process that crashed counts as running for {PROCESS_GONE_AFTER.total_seconds():.0f} seconds."
+        )
+
+
+async def _recover_lost_commits(
+    settings: Settings, store: Store, state: Comparison, begins_at: datetime | None, *, quiet: bool
+) -> _Recovery:
+    """Process the messages of the lost commits again, and end the alert."""
+    assert state.first_lost is not None and state.next_offset is not None
+    url = require_broker_url(settings)
+    keys = settings.private_keys()
+    await store.read(age.refuse_older_store)
+    await use_patient_secret(store)
+    with ThreadPoolExecutor(1) as threads, progress_bar("Recovering the lost commits", quiet=quiet):
+        processor = build_processor(settings, store, threads)
+        recovery = LostCommitRecovery(processor, url, settings.machine, keys, start_offset=state.next_offset)
+        findings = await recovery.run(state.first_lost, begins_at)
+
+    async def finish(tx: Transaction) -> None:
+        await sessions.end_all(tx)  # The lost commits may have ended sessions.
+        for finding in findings:
+            await journal.add_finding(tx, finding, now())
+        await record_operator_action(
+            tx, "commits recovered", "recovery", operator=build_operator(settings), reason=_PAUSE_REASON, now=now()
+        )
+
+    await store.write(finish)
+    # A process refuses to start while the journal's newest change records are not those of its database.
+    publisher = JournalPublisher(url)
+    try:
+        await ChangeRecordWriter(store, keys, clock=now, send=publisher.send).flush()
+    finally:
+        await publisher.close()
+    await store.write(lambda tx: comparison.restart(tx, recovery.end_offset))
+    return _Recovery(
+        has_journal=recovery.end_offset is not None,
+        journal_messages=recovery.read_count,
+        missing_messages=recovery.missing_count,
+        restored_records=0,
+        queued_messages=0,
+        held_emails=recovery.held_email_count,
+        findings=await store.read(journal.open_findings),
+        has_continued=True,
+    )
 
 
 async def _restore(settings: Settings, store: Store, begins_at: datetime | None, *, quiet: bool) -> _Recovery:
@@ -135,6 +221,7 @@ async def _restore(settings: Settings, store: Store, begins_at: datetime | None,
             findings.append(RecoveryFinding("unnoted_messages", text))
         await store.migrate()  # The backup may be older than the last upgrade.
         await _store_findings(store, findings)
+        await store.write(lambda tx: comparison.restart(tx, next_offset=None))
         if findings or await _was_interrupted(store):
             held_count = await _reprocess_messages(settings, processor, begins_at)
             queued_count = 0  # They have just been processed from the journal.
@@ -170,7 +257,10 @@ def _print_recovery(recovery: _Recovery) -> None:
         messages = format_count(recovery.journal_messages, "message")
         records = format_count(recovery.restored_records, "change record")
         print_line(f"{messages} in the journal. {recovery.missing_messages:,} were missing from the database.")
-        print_line(f"{records} restored. Messages still in their queues: {recovery.queued_messages:,}.")
+        if recovery.has_continued:
+            print_line("The database has been used since the loss, so the missing messages were processed again.")
+        else:
+            print_line(f"{records} restored. Messages still in their queues: {recovery.queued_messages:,}.")
     print_line(
         f"Held emails: {recovery.held_emails:,}. They may have been sent before the database "
         "was lost. See `pmp outbox list --state held`."
@@ -178,7 +268,12 @@ def _print_recovery(recovery: _Recovery) -> None:
     if not recovery.findings:
         print_next_step("Run `pmp prove` to check the integrity of the data. Then start the processes.")
         return
-    print_line("INCOMPLETE: access that was revoked after the backup may be active again. Keep the portals offline.")
+    if recovery.has_continued:
+        print_line("INCOMPLETE: some of the lost work needs your review.")
+    else:
+        print_line(
+            "INCOMPLETE: access that was revoked after the backup may be active again. Keep the portals offline."
+        )
     for finding in recovery.findings:
         print_wrapped(f"- {finding.text}")
     print_next_step("Redo the missing changes. Then run `pmp recover --checked REASON` to clear the alert.")
