@@ -1,10 +1,7 @@
 """Messages about bounced emails (RFC 3464).
 
-These messages determine which addresses are suppressed, so only the bounce reader should be allowed to publish ``mail.#``
-(rule 61 in docs/rules.md).
-
-Class attributes describe each message type (see ``Message``). ``rights`` is the role that the acting user must have;
-``about`` is the field that identifies the audited record; ``refusals`` lists the handler's error codes.
+These messages determine which addresses are suppressed, so only the bounce reader should be allowed to publish
+``mail.#`` (rule 61).
 """
 
 from __future__ import annotations
@@ -29,6 +26,13 @@ _OTHER_CAUSE = re.compile(
     re.IGNORECASE,
 )
 """Words which indicate that the sender was blocked or a limit was reached."""
+_MICROSOFT_UNKNOWN_MAILBOX = re.compile(r"Recipient address rejected: Access denied", re.IGNORECASE)
+"""With status 5.4.1, this is how Microsoft 365 rejects an address that is not in the recipient's directory."""
+
+
+def is_unknown_to_microsoft(status: str, reply: str) -> bool:
+    """Return whether this is Microsoft 365's way of saying 5.1.1, that the mailbox does not exist."""
+    return status == "5.4.1" and bool(_MICROSOFT_UNKNOWN_MAILBOX.search(reply))
 
 
 def is_mailbox_gone(status: str, reply: str = "") -> bool:

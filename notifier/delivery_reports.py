@@ -22,7 +22,7 @@ from pathlib import Path
 from pydantic import ValidationError
 
 from messages.errors import Invalid
-from messages.mail import MailBounced, is_mailbox_gone
+from messages.mail import MailBounced, is_mailbox_gone, is_unknown_to_microsoft
 
 EMAIL_BYTES_READ_MAX = 1024 * 1024
 """A report comes before the email that it returns, so the beginning of a file is enough."""
@@ -165,6 +165,8 @@ def _correct_status(status: str, diagnostic: str, mail: Message) -> str:
     """
     if status.startswith("5") and (status_in_reply := _STATUS_IN_REPLY.search(diagnostic)):
         status = status_in_reply[1]
+    if is_unknown_to_microsoft(status, diagnostic):
+        return "5.1.1"
     if not is_mailbox_gone(status):
         return status
     is_guessed = diagnostic.lower().startswith("x-unix")  # The status was derived from an exit code.

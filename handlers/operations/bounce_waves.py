@@ -1,17 +1,18 @@
 """Detect waves of bounces.
 
-If many recipients bounce with the same status, that is a wave: the site (this installation) is at fault, and not the mailboxes.
-A status is an RFC 3463 code of the form class.subject.detail, such as ``5.1.1``. Class 4 is temporary and class 5 is permanent.
+If many recipients bounce with the same status, that is a wave: the site (this installation) is at fault, and not the
+mailboxes.
 """
 
 from __future__ import annotations
 
 from datetime import datetime, timedelta
+from math import ceil
 
 from messages.mail import is_mailbox_gone
 from store.contract import Transaction
-from store.messaging import bounces
-from store.messaging.bounces import Wave
+from store.messaging import bounces, outbox
+from store.messaging.bounces import Bounce, Wave
 from store.operations.overview import COUNTED_MAX, Status
 
 _WAVE_RECIPIENTS_MIN = 5
@@ -19,8 +20,15 @@ _WAVE_RECIPIENTS_MIN = 5
 _WAVE_WINDOW = timedelta(days=1)
 """Quotas last a day, and servers give up on a day's emails at different hours."""
 _EVERYDAY_SHARE = 0.02
-"""A large site meets some full or unknown mailboxes every day. Below this share of the sent emails, they raise no alert."""
+"""A large site meets some full or unknown mailboxes every day. Below this share of the emails, they are no wave."""
 _DISABLED_OR_FULL = ("2.1", "2.2")  # RFC 3463 §3.3
+_NO_SUCH_DOMAIN = "5.4.4"  # Postfix reports this for a domain that no longer exists.
+_CONFIRMED_AFTER = timedelta(days=2)
+"""A mailbox that is still unknown after a weekend is gone. Otherwise outdated addresses would be a wave forever."""
+_CONFIRMED_WITHIN = timedelta(days=120)
+"""An address that gets only the quarterly password reminders must be confirmed too."""
+_OUTAGE_SHARE = 0.25
+"""Outdated addresses do not explain a wave that hits this share of the sent emails, so such a wave confirms nothing."""
 
 
 async def count_wave_recipients(tx: Transaction, state: Status) -> dict[str, int]:
@@ -43,7 +51,7 @@ async def count_wave_recipients(tx: Transaction, state: Status) -> dict[str, int
 
 def _is_everyday(status: str) -> bool:
     """Return whether individual mailboxes also cause this status. A status that ends in ``.0`` names no cause."""
-    return is_about_mailbox(status) or status.endswith(".0")
+    return is_about_mailbox(status) or status.endswith(".0") or status == _NO_SUCH_DOMAIN
 
 
 def is_about_mailbox(status: str | None) -> bool:
@@ -64,9 +72,37 @@ def _build_wave(status: str, bounced_at: datetime) -> Wave:
 
 async def find_wave(tx: Transaction, status: str | None, bounced_at: datetime) -> Wave | None:
     """Return the wave that a bounce is part of, if many recipients got its status."""
-    # A mailbox that does not exist is never the site's fault, however many there are.
-    if status is None or is_mailbox_gone(status):
+    if status is None:
         return None
     wave = _build_wave(status, bounced_at)
-    recipients = await bounces.count_recipients(tx, wave, limit=_WAVE_RECIPIENTS_MIN)
-    return wave if recipients == _WAVE_RECIPIENTS_MIN else None
+    # A department that closes can take five mailboxes with it, and a mailbox that is gone is a definite answer.
+    recipients_min = _WAVE_RECIPIENTS_MIN + 1 if is_mailbox_gone(status) else _WAVE_RECIPIENTS_MIN
+    if not await _has_hit(tx, wave, recipients_min):
+        return None
+    if is_about_mailbox(status):
+        # Emails in progress count too. Otherwise the first few unknown mailboxes of a large mailing would be a wave.
+        emails = await outbox.count_sent_emails(tx, wave.since, wave.until)
+        emails += await outbox.count_emails_in_progress(tx, bounced_at)
+        if not await _has_hit(tx, wave, emails * _EVERYDAY_SHARE):
+            return None
+    return wave
+
+
+async def is_confirmed(tx: Transaction, bounce: Bounce) -> bool:
+    """Return whether a permanent bounce repeats one from days ago, while most other emails are being delivered."""
+    since, until = bounce.at - _CONFIRMED_WITHIN, bounce.at - _CONFIRMED_AFTER
+    if bounce.status is None or not await bounces.has_permanent(tx, bounce.address, since, until):
+        return False
+    wave = _build_wave(bounce.status, bounce.at)
+    sent_emails = await outbox.count_sent_emails(tx, wave.since, wave.until)
+    return not await _has_hit(tx, wave, sent_emails * _OUTAGE_SHARE)
+
+
+async def retry_emails(tx: Transaction, now: datetime) -> None:
+    """Send the emails again that were given up before their bounces were recognized as a wave."""
+    await bounces.retry_emails(tx, now - _WAVE_WINDOW, now)
+
+
+async def _has_hit(tx: Transaction, wave: Wave, recipients_min: float) -> bool:
+    limit = ceil(recipients_min)
+    return await bounces.count_recipients(tx, wave, limit=limit) >= limit

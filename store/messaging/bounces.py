@@ -24,12 +24,12 @@ class Bounce:
     """One event in the history of an address: a bounce or a restoration."""
 
     address: str
-    act: Literal["permanent", "transient", "restored", "site"]
-    """The type of event. ``site`` records that a bounce was part of a wave."""
+    act: Literal["permanent", "transient", "repeated", "restored", "site"]
+    """The type of event. ``site`` records that a bounce was part of a wave. A ``repeated`` bounce confirms an earlier one."""
     at: datetime
     """When the email bounced, or when the decision was made."""
     seq: int
-    """The inbox number of the message that reported it, or 0 for an operator's decision."""
+    """The inbox number of the message that reported it, or 0 for the relay's report or an operator's decision."""
     status: str | None = None
     """The RFC 3463 status code, such as ``5.1.1``."""
     actor: str | None = None
@@ -57,6 +57,11 @@ class SuppressedAddress:
     bounced_at: datetime
 
 
+async def lock(tx: Transaction) -> None:
+    """Make other bounces wait until this transaction ends. Simultaneous ones would not see that together they are a wave."""
+    await tx.row("bounces.lock")
+
+
 async def record(tx: Transaction, bounce: Bounce) -> None:
     """Store an event. It is kept forever."""
     key = normalize_address(bounce.address)
@@ -76,15 +81,16 @@ async def restore(tx: Transaction, address: str, now: datetime) -> bool:
     )
 
 
-async def count_transient(tx: Transaction, address: str, since: datetime) -> int:
-    """Return how many temporary bounces an address had since the given time."""
-    return await read_count(tx, "bounces.transients", address_key=normalize_address(address), since=since)
-
-
 async def select_suppressed(tx: Transaction, keys: Collection[str]) -> frozenset[str]:
     """Return which of these normalized addresses are suppressed."""
     rows = await tx.rows("bounces.marked_among", keys=json.dumps(sorted(keys)))
     return frozenset(row["address_key"] for row in rows)
+
+
+async def find_suppression(tx: Transaction, address: str) -> SuppressedAddress | None:
+    """Return the current suppression of an address, or None."""
+    row = await tx.row("bounces.suppression", address_key=normalize_address(address))
+    return None if row is None else build_from_row(SuppressedAddress, row)
 
 
 async def count_suppressed(tx: Transaction) -> int:
@@ -100,6 +106,12 @@ async def list_transient(tx: Transaction, address: str, since: datetime) -> list
     return [(row["status"], parse_timestamp(row["acted_at"])) for row in rows]
 
 
+async def has_permanent(tx: Transaction, address: str, since: datetime, until: datetime) -> bool:
+    """Return whether an address had a permanent bounce in a period, and was not restored afterward."""
+    period = {"since": format_db_timestamp(since), "until": format_db_timestamp(until)}
+    return await tx.row("bounces.permanent_in", address_key=normalize_address(address), **period) is not None
+
+
 async def count_recipients(tx: Transaction, wave: Wave, *, limit: int) -> int:
     """Return how many addresses a wave has hit. Counting stops at the limit."""
     (row,) = await tx.rows("bounces.recipients", **collect_parameters("bounces.recipients", wave, limit=limit))
@@ -110,6 +122,11 @@ async def record_wave(tx: Transaction, bounce: Bounce, wave: Wave, now: datetime
     """Store that a recorded bounce is part of a wave, and restore the addresses that the wave has already suppressed."""
     await record(tx, replace(bounce, act="site", at=now))
     await run_with_attribute_parameters(tx, "bounces.acquit", wave)
+
+
+async def retry_emails(tx: Transaction, since: datetime, now: datetime) -> None:
+    """Make the emails due again that were given up since the given time, because of a wave that was not recognized yet."""
+    await tx.run("bounces.retry_emails", since=format_db_timestamp(since), now=format_db_timestamp(now))
 
 
 async def list_wave_statuses(tx: Transaction, since: datetime) -> dict[str, datetime]:
@@ -124,7 +141,10 @@ async def list_suppressed(tx: Transaction) -> list[SuppressedAddress]:
 
 
 async def list_suppressed_with_accounts(tx: Transaction) -> list[tuple[str | None, str]]:
-    """Return, for each suppressed address, the ID of its open account (or None) and the time of its bounce, newest first."""
+    """Return, for each suppressed address, the ID of its open account (or None) and the time of its bounce, newest first.
+
+    Addresses that only a closed account had are left out.
+    """
     return [(row["account_id"], row["bounced_at"]) for row in await tx.rows("bounces.stopped_with_accounts")]
 
 

@@ -11,10 +11,8 @@ States of an outgoing message:
 * ``held``: An operator must decide about it.
 * ``discarded``: It is never sent. An operator decided so, or it is no longer true.
 
-A relay is the process that sends these messages. An answer is a reply to a sender. A message's ``facts`` are its payload: for
-an email, the template variables. The column ``no`` is the row number in the outbox.
-
-A name such as "withheld.one" refers to an SQL statement in ``store/sql/withheld.sql``.
+An answer is a reply to a sender. A message's ``facts`` are its payload: for an email, the template variables. The
+column ``no`` is the row number in the outbox.
 """
 
 from __future__ import annotations
@@ -23,13 +21,14 @@ import json
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
+from operator import attrgetter
 from typing import Literal, cast
 
 from pydantic import JsonValue
 from pydantic_core import to_json
 
-from store.contract import Row, Transaction, Value, format_db_timestamp
-from store.fields import build_from_row
+from store.contract import Row, Transaction, Value, format_db_timestamp, parse_optional_timestamp, parse_timestamp
+from store.fields import build_from_row, read_count
 from store.operations.audit import Operator, record_operator_action
 
 # An outgoing message is an email, a published event, or the reply to a sender.
@@ -40,6 +39,8 @@ RELEASABLE = frozenset({"held", "unknown", "refused"})
 DISCARDABLE = RELEASABLE | {"due"}
 ALL_RECIPIENTS_SUFFIX = " (the same for other recipients)"
 """The suffix of the stored SMTP reply if the mail server refuses all our emails, whatever the recipient."""
+UNDELIVERABLE_PREFIX = "undeliverable: "
+"""The prefix of the stored reply if an email was refused because of its recipient's mailbox. Such an email needs no operator."""
 _AFTER_ALL_ROWS = 1 << 62
 
 
@@ -173,7 +174,7 @@ async def lease(
         most=limit,
         resting=json.dumps(list(skipped_destinations)),
     )
-    return _read_leased(rows)
+    return read_leased(rows)
 
 
 async def lease_named(
@@ -190,7 +191,7 @@ async def lease_named(
         leased_by=leased_by,
         most=limit,
     )
-    return _read_leased(rows)
+    return read_leased(rows)
 
 
 async def is_any_due(tx: Transaction, names: Collection[str], now: datetime) -> bool:
@@ -198,20 +199,39 @@ async def is_any_due(tx: Transaction, names: Collection[str], now: datetime) -> 
     return await tx.row("outbox.due_named", names=json.dumps(sorted(names)), now=format_db_timestamp(now)) is not None
 
 
-def _read_leased(rows: Sequence[Row]) -> list[LeasedMessage]:
-    messages = []
-    for row in sorted(rows, key=lambda row: int(row["no"])):
-        last_reply = row["reply"] or ""
-        message = build_from_row(
-            LeasedMessage,
-            row,
+def read_leased(rows: Sequence[Row]) -> list[LeasedMessage]:
+    """Return the messages that a statement has leased, oldest first."""
+    # Every reply passes through here, and ``build_from_row`` takes twice as long.
+    messages = [
+        LeasedMessage(
+            no=row["no"],
+            channel=row["channel"],
+            name=row["name"],
+            destination=row["destination"],
+            key=row["key"],
             facts_json=row["facts"],
+            seq=row["seq"],
+            correlation_id=row["correlation_id"],
+            attempts=row["attempts"],
+            created_at=parse_timestamp(row["created_at"]),
             sender=row["sender"] or "",
-            is_released=last_reply == "released by an operator",
-            reply=last_reply,
+            is_released=row["reply"] == "released by an operator",
+            reply=row["reply"] or "",
+            due_at=parse_optional_timestamp(row["due_at"] or None),
         )
-        messages.append(message)
-    return messages
+        for row in rows
+    ]
+    return sorted(messages, key=attrgetter("no"))
+
+
+async def count_sent_emails(tx: Transaction, since: datetime, until: datetime) -> int:
+    """Return how many emails the mail server accepted in a period."""
+    return await read_count(tx, "outbox.count_sent", since=since, until=until)
+
+
+async def count_emails_in_progress(tx: Transaction, now: datetime) -> int:
+    """Return how many emails are being sent, or are due and wait for their first attempt."""
+    return await read_count(tx, "outbox.count_in_progress", now=now)
 
 
 async def load_series(tx: Transaction, keys: Sequence[str]) -> list[SeriesEntry]:
@@ -273,6 +293,12 @@ async def settle_all(tx: Transaction, settled: Sequence[SendingOutcome], leased_
         for result in settled
     ]
     await tx.run("outbox.settle", ended=json.dumps(rows), leased_by=leased_by)
+
+
+async def mark_confirmed(tx: Transaction, numbers: Sequence[int], leased_by: str, now: datetime) -> None:
+    """Store that RabbitMQ has confirmed these events or replies. This is faster than ``settle_all``."""
+    if numbers:
+        await tx.run("outbox.confirm", numbers=json.dumps(numbers), leased_by=leased_by, now=format_db_timestamp(now))
 
 
 async def undo_attempts(tx: Transaction, outcomes: Sequence[SendingOutcome]) -> None:

@@ -4,19 +4,14 @@ An address that is suppressed because of bounces gets no email. No recipient get
 than the limit. Emails over the limit are sent later, in order. Urgent notifications are always sent, and before all
 others.
 
-An email's ``name`` is its type of notification, and ``no`` is its row number in the outbox.
-
-To lease an email is to reserve it for a relay, the process that sends it, which ``leased_by`` names. A ``SendingOutcome``
-is the new state of a leased email.
-
-A name such as "outbox.sent_lately" refers to an SQL statement in ``store/sql/outbox.sql``.
+A ``SendingOutcome`` is the new state of a leased email.
 """
 
 from __future__ import annotations
 
 import json
 from collections import Counter
-from collections.abc import Collection, Sequence
+from collections.abc import Awaitable, Callable, Collection, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 
@@ -56,10 +51,12 @@ async def lease_mails(
     leased_by: str,
     limit: int,
     first: Collection[str] = (),
+    lease_others: Callable[[Transaction, int], Awaitable[list[LeasedMessage]]] | None = None,
 ) -> list[LeasedMessage]:
     """Reserve the emails that are due and may be sent. The same transaction refuses or delays the others.
 
-    Urgent notifications, and those named in ``first``, are reserved before all others.
+    Urgent notifications, and those named in ``first``, are reserved before all others. ``lease_others`` then reserves up to
+    a given number of further emails. Without it, they are the oldest.
     """
     priority_names = rules.urgent.union(first)
     for _ in range(_LEASES_MAX):
@@ -67,7 +64,9 @@ async def lease_mails(
             tx, priority_names, now=now, leased_until=leased_until, leased_by=leased_by, limit=limit
         )
         room = limit - len(leased)
-        if room:
+        if room and lease_others:
+            leased += await lease_others(tx, room)
+        elif room:
             leased += await outbox.lease(
                 tx, channel="mail", now=now, leased_until=leased_until, leased_by=leased_by, limit=room
             )
@@ -100,7 +99,7 @@ async def _withhold_by_recipient(
     outcomes: list[SendingOutcome] = []
     for recipient, mail in non_urgent:
         if recipient in suppressed:
-            reason = "not sent: earlier emails to this address bounced"
+            reason = f"{outbox.UNDELIVERABLE_PREFIX}earlier emails to this address bounced"
             outcomes.append(SendingOutcome(mail.no, state="refused", attempts=mail.attempts, due_at=now, reply=reason))
             continue
         key = recipient, mail.name

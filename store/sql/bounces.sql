@@ -10,6 +10,13 @@ WHERE bounced_addresses.bounced_at < excluded.bounced_at
 -- The address accepts email again. Changes 0 rows if it was not marked.
 UPDATE bounced_addresses SET state = 'restored', restored_at = :restored_at WHERE address_key = :address_key AND state = 'bounced'
 
+-- name: lock sqlite
+-- Bounces are counted one after another. SQLite has one writer, so it needs no lock.
+SELECT 1 AS is_locked
+
+-- name: lock postgres
+SELECT 1 AS is_locked FROM pg_advisory_xact_lock(hashtext(current_schema() || '.bounces'))
+
 -- name: record
 -- One bounce or restoration. It is kept for ever.
 INSERT INTO bounce_history (address_key, act, status, actor, text, acted_at, seq)
@@ -27,6 +34,9 @@ SELECT address_key FROM bounced_addresses WHERE state = 'bounced' AND address_ke
 SELECT address_key FROM bounced_addresses
 WHERE state = 'bounced' AND address_key IN (SELECT value FROM jsonb_array_elements_text(CAST(:keys AS jsonb)))
 
+-- name: suppression
+SELECT no, address, status, bounced_at FROM bounced_addresses WHERE address_key = :address_key AND state = 'bounced'
+
 -- name: marked_count
 SELECT count(*) AS number FROM bounced_addresses WHERE state = 'bounced'
 
@@ -40,18 +50,43 @@ WHERE address_key = :address_key AND act = 'transient' AND acted_at > :since
 -- The number of addresses that bounced with one status in a period, up to a limit.
 SELECT count(*) AS number FROM (
     SELECT DISTINCT address_key FROM bounce_history
-    WHERE act = 'transient' AND status = :status AND acted_at > :since AND acted_at < :until LIMIT :limit
+    WHERE act IN ('permanent', 'transient') AND status = :status AND acted_at > :since AND acted_at < :until LIMIT :limit
 ) AS recipients
 
 -- name: acquit
--- The addresses that bounces with one status stopped in a period accept email again.
+-- The addresses that bounces with one status stopped in a period accept email again, unless the bounce was a repeated one.
 UPDATE bounced_addresses SET state = 'restored'
 WHERE state = 'bounced' AND status = :status AND bounced_at > :since AND bounced_at < :until
+    AND NOT EXISTS (
+        SELECT 1 FROM bounce_history h
+        WHERE h.address_key = bounced_addresses.address_key AND h.acted_at = bounced_addresses.bounced_at AND h.act = 'repeated'
+    )
+
+-- name: permanent_in
+-- A permanent bounce of an address in a period, and since its restoration.
+SELECT acted_at FROM bounce_history
+WHERE address_key = :address_key AND act = 'permanent' AND acted_at > :since AND acted_at <= :until
+    AND acted_at > coalesce((SELECT restored_at FROM bounced_addresses WHERE address_key = :address_key), '')
+LIMIT 1
+
+-- name: retry_emails
+-- Emails are due again if they were given up because of a bounce that turned out to be part of a wave. An email that was already
+-- tried more than once stays refused, so that no email goes around in circles.
+UPDATE outbox SET state = 'due', due_at = :now, settled_at = NULL, reply = 'retried: many recipients were rejected in the same way'
+WHERE EXISTS (SELECT 1 FROM bounce_history WHERE act = 'site' AND acted_at > :since)
+    AND state = 'refused' AND reply LIKE 'undeliverable: %' AND settled_at > :since AND attempts <= 1
+    AND NOT EXISTS (SELECT 1 FROM bounced_addresses a WHERE a.address_key = lower(outbox.destination) AND a.state = 'bounced')
+    AND EXISTS (
+        SELECT 1 FROM bounce_history b
+        WHERE b.address_key = lower(outbox.destination) AND b.acted_at > :since AND b.act IN ('permanent', 'transient')
+            AND b.status IN (SELECT status FROM bounce_history WHERE act = 'site' AND acted_at > :since)
+    )
 
 -- name: of_site
 -- The statuses that were charged to the site since a moment, each with the time of its newest such bounce.
 SELECT status, max((
-    SELECT max(b.acted_at) FROM bounce_history b WHERE b.address_key = s.address_key AND b.seq = s.seq AND b.act <> 'site'
+    SELECT max(b.acted_at) FROM bounce_history b WHERE b.address_key = s.address_key AND b.seq = s.seq
+        AND b.act IN ('permanent', 'transient')
 )) AS bounced_at
 FROM (SELECT address_key, seq, status FROM bounce_history WHERE act = 'site' AND acted_at > :since) AS s GROUP BY status
 
@@ -59,10 +94,17 @@ FROM (SELECT address_key, seq, status FROM bounce_history WHERE act = 'site' AND
 SELECT no, address, status, bounced_at FROM bounced_addresses WHERE state = 'bounced' ORDER BY bounced_at DESC, no DESC
 
 -- name: stopped_with_accounts
--- The stopped addresses, each with the open account that has it, if there is one.
+-- The stopped addresses, each with the open account that has it, if there is one. Nobody needs to reach the address of a closed
+-- account, unless it is also a pharmacy's contact.
 SELECT a.account_id, b.bounced_at FROM bounced_addresses b
 LEFT JOIN accounts a ON a.email_key = b.address_key AND a.state IN ('active', 'suspended')
-WHERE b.state = 'bounced' ORDER BY b.bounced_at DESC, b.no DESC
+WHERE b.state = 'bounced' AND (
+    a.account_id IS NOT NULL
+    OR NOT EXISTS (SELECT 1 FROM accounts AS closed WHERE closed.email_key = b.address_key)
+    OR EXISTS (SELECT 1 FROM dispensers WHERE lower(contact_email) = lower(b.address_key))
+    OR EXISTS (SELECT 1 FROM further_contacts WHERE further_contacts.address_key = b.address_key)
+)
+ORDER BY b.bounced_at DESC, b.no DESC
 
 -- name: get
 SELECT address, state FROM bounced_addresses WHERE no = :no

@@ -135,6 +135,17 @@ UPDATE outbox SET state = ended.value ->> 1, attempts = (ended.value ->> 2)::big
 FROM jsonb_array_elements(CAST(:ended AS jsonb)) AS ended
 WHERE outbox.no = (ended.value ->> 0)::bigint AND outbox.leased_by = :leased_by
 
+-- name: confirm sqlite
+-- RabbitMQ has confirmed these messages. Only the relay with the lease can store this.
+UPDATE outbox SET state = 'sent', attempts = attempts + 1, reply = 'confirmed', due_at = :now, settled_at = :now,
+    leased_until = NULL, leased_by = NULL
+WHERE no IN (SELECT value FROM json_each(:numbers)) AND leased_by = :leased_by
+
+-- name: confirm postgres
+UPDATE outbox SET state = 'sent', attempts = attempts + 1, reply = 'confirmed', due_at = :now, settled_at = :now,
+    leased_until = NULL, leased_by = NULL
+WHERE no = ANY (ARRAY(SELECT value::bigint FROM jsonb_array_elements_text(CAST(:numbers AS jsonb)))) AND leased_by = :leased_by
+
 -- name: unknown
 -- Emails that may have been sent or not. Their template decides whether they are sent again. SQLite uses the index only if the
 -- query repeats its condition.
@@ -163,11 +174,13 @@ WHERE no IN (
 -- name: undecided
 -- Messages about which an operator must decide, the newest first. An empty parameter selects all.
 SELECT no, channel, name, destination, state, attempts, created_at, due_at, settled_at, reply, seq FROM outbox
-WHERE state IN ('refused', 'unknown', 'held') AND (:name = '' OR name = :name) AND (:state = '' OR state = :state)
+WHERE state IN ('refused', 'unknown', 'held') AND coalesce(reply, '') NOT LIKE 'undeliverable: %'
+    AND (:name = '' OR name = :name) AND (:state = '' OR state = :state)
 ORDER BY no DESC LIMIT :most
 
 -- name: count_undecided
-SELECT name, state, count(*) AS number FROM outbox WHERE state IN ('refused', 'unknown', 'held')
+SELECT name, state, count(*) AS number FROM outbox
+WHERE state IN ('refused', 'unknown', 'held') AND coalesce(reply, '') NOT LIKE 'undeliverable: %'
 GROUP BY name, state ORDER BY name, state
 
 -- name: next_due
@@ -210,3 +223,13 @@ SELECT recipient, name, CAST(sum(number) AS bigint) AS number, min(oldest_at) AS
 -- After a backup was restored, nobody knows which of these emails were sent. An operator decides about them.
 UPDATE outbox SET state = 'held', leased_until = NULL, leased_by = NULL, reply = 'may have been sent before the database was restored'
 WHERE channel = 'mail' AND state IN ('due', 'claimed', 'handed_over', 'unknown')
+
+-- name: count_sent
+-- The number of emails that the mail server accepted in a period.
+SELECT count(*) AS number FROM outbox WHERE channel = 'mail' AND state = 'sent' AND settled_at > :since AND settled_at <= :until
+
+-- name: count_in_progress
+-- The number of emails that are being sent, or are due and wait for their first attempt.
+SELECT (SELECT count(*) FROM outbox WHERE channel = 'mail' AND state = 'due' AND due_at <= :now AND attempts = 0
+        AND coalesce(reply, '') <> 'delayed: daily quota')
+    + (SELECT count(*) FROM outbox WHERE state IN ('claimed', 'handed_over') AND channel = 'mail') AS number

@@ -3,19 +3,13 @@
 A *notice* is one outbox row, with a template (``name``), its variables (``facts``) and a row number (``no``). Several notices to
 one recipient may be combined into one email. An email is *handed over* just before the final SMTP step, so that after a crash we
 know which emails may have been sent. To *settle* a notice is to store its result and end its lease.
-
-A ``SendingOutcome`` has a notice's row number, its new state, its attempt count, the time of its next attempt, and an
-explanation. The state "due" means that it is tried again, "held" that it waits for an operator, and "unknown" that it may have
-been sent. The transport reports a ``Temporary`` failure or a permanent one (``Refused``), with the SMTP ``code`` and ``reply``.
-
-Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations
 
 import asyncio
 from collections import defaultdict, deque
-from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
@@ -25,20 +19,28 @@ from typing import assert_never
 import structlog
 from pydantic import JsonValue
 
+from handlers.operations import bounce_waves
+from handlers.operations.bounces import apply_bounce
+from handlers.operations.mail_quota import SCHEDULED_TEMPLATES
 from handlers.program.policy import Policy
 from messages import errors
 from messages.errors import Invalid, MailerMisconfigured, RecipientRefused, Transient, UnknownKind
+from messages.mail import is_mailbox_gone
 from notifier.catalog import Template
 from notifier.render import Mail, Notice, Renderer
 from notifier.transport import Accepted, Refused, SendResult, ServerMisconfigured, Temporary, Transport, Unknown
-from store.contract import Store
+from store.contract import Store, Transaction
 from store.messaging import outbox
+from store.messaging.bounces import Bounce
+from store.messaging.mail_queue import QUOTA_REPLY, Lease
 from store.messaging.outbox import LeasedMessage, SendingOutcome, State
 from store.messaging.recipients import RecipientRules, lease_mails
 from workers.infrastructure.logs import list_frames
 from workers.relay.handover_log import HandoverLog, LeaseLost
 from workers.relay.link_expiry import has_expired_link
-from workers.relay.refusals import Refusals
+from workers.relay.mail_batch import Batch
+from workers.relay.mail_queue import MailQueue
+from workers.relay.refusals import Refusals, find_mailbox_status
 from workers.relay.reminders import check_reminders, is_reminder
 from workers.relay.throttling import Throttle, add_jitter
 
@@ -54,9 +56,15 @@ _IN_WORK_MAX = 32
 """The upper limit for concurrent sends."""
 _BATCH_SECONDS = 10.0
 """After this time the rest of a batch goes back to the outbox, so that a stopping process ends in time."""
-_CONNECTION_FAILURES_MAX = 8
-"""After this many consecutive connection failures, the rest is not tried. Each email would wait for the same timeout."""
-_AWAITED_TEMPLATES = frozenset({"registration.email_verification", "administrators.test_message"})
+_AWAITED_TEMPLATES = frozenset(
+    {
+        "administrators.digest",
+        "administrators.test_message",
+        "registration.address_in_use",
+        "registration.email_verification",
+        "registration.received",
+    }
+)
 """A user is waiting for these emails. They have priority like urgent ones, but per-recipient limits still apply."""
 _URGENT_POLL_SECONDS = 0.05
 """How often a relay that is sending polls for urgent emails."""
@@ -64,46 +72,9 @@ _SLEEP_MAX_SECONDS = 1.0
 """A longer backoff is left to the service loop, which calls again every second."""
 
 
-@dataclass(slots=True)
-class _Batch:
-    """The leased emails that have not been started yet, urgent ones first. Each email is a sequence of one or more notices."""
-
-    waiting: deque[Sequence[LeasedMessage]]
-    deadline: float
-    """The event loop's time after which no email is started."""
-    connection_failures: int = 0
-    """The number of consecutive emails for which the mail server did not respond."""
-    is_misconfigured: bool = False
-    skipped: list[Sequence[LeasedMessage]] = field(default_factory=list)
-    send_finished: asyncio.Event = field(default_factory=asyncio.Event)
-    nothing_to_start: asyncio.Event = field(default_factory=asyncio.Event)
-
-    def has_next(self) -> bool:
-        """Return False if no email is left, the time is up or the mail server does not work."""
-        is_late = asyncio.get_running_loop().time() >= self.deadline
-        is_server_unusable = self.is_misconfigured or self.connection_failures >= _CONNECTION_FAILURES_MAX
-        return bool(self.waiting) and not is_late and not is_server_unusable
-
-    @property
-    def next_template(self) -> str:
-        """Return the template name of the next email."""
-        next_email = self.waiting[0]
-        return next_email[0].name
-
-    def stop(self) -> None:
-        """Start no more emails."""
-        self.deadline = 0.0
-
-    def skip(self, templates: Collection[str]) -> None:
-        """Skip the next emails for as long as they use one of these templates."""
-        while self.waiting and self.next_template in templates:
-            self.skipped.append(self.waiting.popleft())
-
-    def record_result(self, sent: SendResult) -> None:
-        """Track whether the mail server works."""
-        is_unreachable = isinstance(sent, Temporary) and sent.code is None
-        self.connection_failures = self.connection_failures + 1 if is_unreachable else 0
-        self.is_misconfigured |= isinstance(sent, ServerMisconfigured)
+async def _make_due_again(tx: Transaction, now: datetime) -> None:
+    await outbox.expire_leases(tx, now)
+    await bounce_waves.retry_emails(tx, now)
 
 
 @dataclass(slots=True)
@@ -123,19 +94,21 @@ class MailSender:
     connections: int = 16
     """The maximum number of concurrent sends. More would queue in the transport, ahead of an urgent one."""
     policy: Policy = field(default_factory=Policy)
-    """Says how long links work, and which reminders are still true."""
+    """Says how long links work, which reminders are still true, and how many emails may be sent in a day."""
     handovers: HandoverLog = field(init=False)
     """Writes handover marks and results to the outbox, with group commit."""
     _pace: Throttle = field(init=False)
     """Adapts the concurrency and the backoff to the mail server."""
     _refusals: Refusals = field(init=False, default_factory=Refusals)
     _priority_templates: frozenset[str] = field(init=False)
+    _queue: MailQueue = field(init=False)
 
     def __post_init__(self) -> None:
         lease = timedelta(seconds=self.lease_seconds)
         self.handovers = HandoverLog(self.store, self.leased_by, lease, self.clock)
         self._pace = Throttle(min(self.connections, _IN_WORK_MAX))
         self._priority_templates = self.renderer.urgent | self.rules.urgent | _AWAITED_TEMPLATES
+        self._queue = MailQueue(self.policy, self.renderer.templates, urgent=self._priority_templates)
 
     async def run_once(self) -> int:
         """Send the emails that are due. Return how many were leased, which is 0 while we back off from the mail server.
@@ -151,22 +124,26 @@ class MailSender:
         await asyncio.sleep(backoff_seconds)
         self._pace.rests_until = None  # The backoff is over.
         now = self.clock()
-        await self.store.write(lambda tx: outbox.expire_leases(tx, now))
+        await self.store.write(partial(_make_due_again, now=now))
         await self._resend_or_hold(now)
+        await self._queue.refresh(self.store, now)
+        lease = Lease(self.leased_by, now, ends_at=now + timedelta(seconds=self.lease_seconds))
         lease_limit = _LEASED_THROTTLED_MAX if self._pace.has_backed_off_recently(now) else _LEASED_MAX
         leased = await self.store.write(
             lambda tx: lease_mails(
                 tx,
                 self.rules,
                 now=now,
-                leased_until=now + timedelta(seconds=self.lease_seconds),
+                leased_until=lease.ends_at,
                 leased_by=self.leased_by,
                 limit=lease_limit,
                 # Emails with these templates are leased before all others.
                 first=self._priority_templates,
+                lease_others=partial(self._queue.lease, terms=lease),
             )
         )
         if leased:
+            self._queue.record_leased()
             await self._send_all(leased)
         return len(leased)
 
@@ -194,23 +171,27 @@ class MailSender:
                 "Run `pmp outbox list` for details."
             )
 
-    def _build_batch(self, leased: Sequence[LeasedMessage]) -> _Batch:
-        """Group the notices that are still worth sending into emails: those with priority first, then the oldest."""
+    def _build_batch(self, leased: Sequence[LeasedMessage]) -> Batch:
+        """Group the notices that are still worth sending into emails, in the order in which they are sent."""
         notices = self._drop_outdated(leased)
         notices.sort(
-            key=lambda notice: (notice.name not in self._priority_templates, notice.due_at or notice.created_at)
+            key=lambda notice: (
+                notice.name not in self._priority_templates,
+                self._queue.get_position(notice),
+                notice.due_at or notice.created_at,
+            )
         )
         emails = deque(self._group_by_list(notices))
-        return _Batch(emails, deadline=asyncio.get_running_loop().time() + _BATCH_SECONDS)
+        return Batch(emails, deadline=asyncio.get_running_loop().time() + _BATCH_SECONDS)
 
-    async def _close_batch(self, renewing: asyncio.Task[None], batch: _Batch) -> None:
+    async def _close_batch(self, renewing: asyncio.Task[None], batch: Batch) -> None:
         """Release the emails that were not started, and wait until all results are committed."""
         renewing.cancel()
         unsent_emails = (*batch.skipped, *batch.waiting)
         self.handovers.release(notice.no for email in unsent_emails for notice in email)
         await self.handovers.written()
 
-    async def _yield_to_urgent(self, batch: _Batch) -> None:
+    async def _yield_to_urgent(self, batch: Batch) -> None:
         """Stop the batch when an urgent email is due. The next batch begins with it."""
         while batch.has_next():
             with suppress(TimeoutError):
@@ -226,15 +207,17 @@ class MailSender:
         """Return the emails that are still worth sending, and settle the others.
 
         An operator can release an email that is too late, but not one whose link no longer works.
-        A reminder is never too late, because it is checked against the database just before it is sent.
+        A reminder is never too late, because it is checked against the database just before it is sent. Nor is an email
+        that the daily quota has delayed.
         """
         now = self.clock()
         still_valid = []
         for notice in leased:
+            has_deadline = not (notice.is_released or notice.reply == QUOTA_REPLY or is_reminder(notice))
             if has_expired_link(notice, self.policy, now):
                 reason = "not sent: its link has expired"
                 self.handovers.settle(SendingOutcome(notice.no, "discarded", notice.attempts, now, reason))
-            elif now > self._compute_deadline(notice) and not notice.is_released and not is_reminder(notice):
+            elif has_deadline and now > self._compute_deadline(notice):
                 reason = "not sent: it is too late for this email"
                 self.handovers.settle(SendingOutcome(notice.no, "refused", notice.attempts, now, reason))
             else:
@@ -256,7 +239,7 @@ class MailSender:
             emails[email_key].append(notice)
         return emails.values()
 
-    async def _run_sender(self, batch: _Batch) -> None:
+    async def _run_sender(self, batch: Batch) -> None:
         """Send emails from the batch, one after another. Several of these tasks run concurrently."""
         while batch.has_next():
             if self._pace.is_full:
@@ -315,7 +298,7 @@ class MailSender:
         except UnknownKind:
             return None
 
-    async def _send(self, notices: Sequence[LeasedMessage], batch: _Batch) -> None:
+    async def _send(self, notices: Sequence[LeasedMessage], batch: Batch) -> None:
         """Render and send one email. If a combined email cannot be rendered, send its notices separately."""
         try:
             mail = self.renderer.render_all([self._build_notice(notice) for notice in notices])
@@ -336,8 +319,29 @@ class MailSender:
             for notice in notices:
                 self._settle_unexpected_error(notice, "unknown", error)
         else:
-            # No ``await`` in between: the result must be stored with the connection's next mark, or before it.
-            self._record_result(notices, sent, batch)
+            if isinstance(sent, Refused) and (status := find_mailbox_status(sent)):
+                batch.record_result(sent)
+                await self._record_bounce(notices, sent, status)
+            else:
+                # No ``await`` in between: the result must be stored with the connection's next mark, or before it.
+                self._record_result(notices, sent, batch)
+
+    async def _record_bounce(self, notices: Sequence[LeasedMessage], refusal: Refused, status: str) -> None:
+        """Treat the rejection of a mailbox as a bounce. During a wave, the server may be wrong, so the email is tried again."""
+        now = self.clock()
+        bounce = Bounce(notices[0].destination, "permanent" if is_mailbox_gone(status) else "transient", now, 0, status)
+        try:
+            is_wave = await self.store.write(lambda tx: apply_bounce(tx, bounce, self.policy, now))
+        except Transient:
+            self.handovers.release([notice.no for notice in notices])
+            raise
+        for notice in notices:
+            if is_wave:
+                outcome = self._build_outcome(notice, Temporary(refusal.code, refusal.reply), notices[0].no)
+            else:
+                reply = f"{outbox.UNDELIVERABLE_PREFIX}{refusal.code} {refusal.reply}"
+                outcome = SendingOutcome(notice.no, "refused", notice.attempts + 1, now, reply)
+            self.handovers.settle(outcome)
 
     async def _transmit(self, mail: Mail, notices: Sequence[LeasedMessage]) -> SendResult:
         self._pace.in_work += 1
@@ -379,7 +383,7 @@ class MailSender:
         today = self.policy.local_date(self.clock())
         return max(leased.created_at, self.policy.day_begins(today))
 
-    def _record_result(self, notices: Sequence[LeasedMessage], sent: SendResult, batch: _Batch) -> None:
+    def _record_result(self, notices: Sequence[LeasedMessage], sent: SendResult, batch: Batch) -> None:
         """Store the result of an email, and adapt the sending rate to it."""
         batch.record_result(sent)
         jitter_seed = notices[0].no  # The notices of one email share it, so that they are due again together.
@@ -389,7 +393,6 @@ class MailSender:
         elif isinstance(sent, Temporary) and sent.code is None:  # The server did not respond.
             self._pace.record_refusal(self.clock())
         elif isinstance(sent, Temporary | Refused):
-            # ``judge`` returns None if the refusal concerns only this email.
             site_refusal = self._refusals.judge(notices, sent)
             if site_refusal is not None:  # The server refuses all our mail, so this email is not at fault.
                 # These earlier emails met the same refusal before it was recognized as site-wide, so their results are corrected.
@@ -402,16 +405,17 @@ class MailSender:
         for notice in notices:
             self.handovers.settle(self._build_outcome(notice, sent, jitter_seed))
 
-    def _slow_down(self, refused: LeasedMessage, batch: _Batch) -> None:
+    def _slow_down(self, refused: LeasedMessage, batch: Batch) -> None:
         """Lower the concurrency after a site-wide refusal. If no other send is running, back off."""
         self._pace.record_refusal(self.clock())
-        # ``in_work`` is the number of sends in progress.
         if self._pace.in_work:
             return
         self._pace.rest(self.clock())  # This begins a backoff period.
         if refused.name in self._priority_templates:
             # This email would be first in every batch. Only trying an ordinary one shows whether this one is the cause.
             batch.skip(self._priority_templates)
+        elif refused.name not in SCHEDULED_TEMPLATES:  # In the same way, this email would precede every reminder.
+            batch.skip({email[0].name for email in batch.waiting} - SCHEDULED_TEMPLATES)
         else:
             batch.stop()
 

@@ -8,9 +8,6 @@ For example, emails to A and B get "550 5.7.1" and are treated as refused. When 
 B become due again. An email that keeps being refused while others are accepted in between is eventually blamed after all.
 
 An email is a sequence of *notices*, which are the outbox rows that it combines.
-
-The server's refusal is either ``Temporary`` or permanent (``Refused``). A notice's ``no`` is its row number, and its
-``destination`` is the recipient's address.
 """
 
 from __future__ import annotations
@@ -20,7 +17,8 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 from typing import TypeAlias
 
-from messages.mail import is_mailbox_gone
+from handlers.operations.bounce_waves import is_about_mailbox
+from messages.mail import is_mailbox_gone, is_unknown_to_microsoft
 from notifier.transport import Refused, Temporary
 from store.messaging.outbox import ALL_RECIPIENTS_SUFFIX, LeasedMessage
 
@@ -30,6 +28,8 @@ _SYSTEM_OR_POLICY = ("3.", "4.5", "7.")  # RFC 3463 §3.4, §3.5, §3.8
 _TEMPORARY_RECURRENCES_MAX = 3
 _PERMANENT_RECURRENCES_MAX = 1
 """An email is blamed when it was refused again this often, each time after the server had accepted others."""
+_SPARED_MAX = 10_000
+"""Emails that are never accepted would otherwise be remembered forever. Forgetting one only delays the blame for it."""
 
 _Codes: TypeAlias = tuple[int | None, str]
 """The SMTP reply code and the enhanced status without its class, such as ``(550, "7.1")``."""
@@ -87,6 +87,8 @@ class Refusals:
         wrongly_blamed = self._rows.pop(codes, [])
         for notice in (*wrongly_blamed, first_notice):
             self._spared[notice.no] = (self._accepted, self._count_recurrences(notice.no))
+        while len(self._spared) > _SPARED_MAX:
+            del self._spared[next(iter(self._spared))]
         return SiteWideRefusal(wrongly_blamed)
 
     def _keeps_recurring(self, notice: LeasedMessage, refusal: Temporary | Refused, status: str) -> bool:
@@ -100,6 +102,20 @@ class Refusals:
         """Return how often a notice was refused again after other emails had been accepted, including this time."""
         accepted_then, recurrences = self._spared.get(outbox_number, (self._accepted, 0))
         return recurrences + 1 if accepted_then < self._accepted else recurrences
+
+
+def find_mailbox_status(refusal: Refused) -> str | None:
+    """Return the status that a bounce would have, if the refusal says that the mailbox is unknown, disabled or full."""
+    status_match = _ENHANCED_STATUS.match(refusal.reply)
+    if status_match is None:
+        return None
+    status = f"5.{status_match[1]}"
+    if is_unknown_to_microsoft(status, refusal.reply):
+        return "5.1.1"
+    if is_mailbox_gone(status):
+        return status if is_mailbox_gone(status, refusal.reply) else None
+    # After the content, Microsoft 365 reports the sender's own mailbox as full.
+    return status if is_about_mailbox(status) and not refusal.is_after_recipient else None
 
 
 def _may_concern_address(refusal: Refused, status: str) -> bool:

@@ -1,4 +1,4 @@
-"""Make sure that a reminder is still true when it is sent (rules 12, 21, 23, 33, 35, 47 and 55 in docs/rules.md).
+"""Make sure that a reminder is still true when it is sent (rules 12, 21, 23, 33, 35, 47 and 55).
 
 A reminder waits in the outbox until 6:30 AM, and for as long as the mail server is unavailable. Just before each attempt, it is
 compared with the database, and then updated or discarded. Its deduplication key says whom it concerns, so reminders that an
@@ -6,7 +6,7 @@ earlier release stored are checked in the same way.
 
 The reminders to one person about one subject form a series. Only the newest of a series is sent, and at most one a day.
 
-One email can combine several outbox rows, its *parts*. A row's ``facts`` are its template variables, and ``no`` is its number.
+One email can combine several outbox rows, its *parts*.
 """
 
 from __future__ import annotations
@@ -16,6 +16,7 @@ import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import date, datetime, timedelta
+from functools import lru_cache
 
 from pydantic import JsonValue
 
@@ -107,16 +108,21 @@ def _has_readable_facts(mail: LeasedMessage) -> bool:
 
 def _list_series_keys(reminder: LeasedMessage, key: re.Match[str], today: date, policy: Policy) -> list[str]:
     """Return the keys that the reminders of this series can have, oldest first."""
+    positions: Sequence[str]
     if reminder.name == "registration.reminder":
         days_waited = {int(key["position"]), *policy.registration_reminder_days}
         positions = [str(days) for days in sorted(days_waited)]
     else:
-        own_day = date.fromisoformat(key["position"])
-        days = range(own_day.toordinal() - _SERIES_DAYS, max(own_day, today).toordinal() + 1)
-        positions = [date.fromordinal(day).isoformat() for day in days]
+        positions = _list_series_days(date.fromisoformat(key["position"]), today)
     prefix = key.string[: key.start("position")]
     suffix = key.string[key.end("position") :]
     return [f"{prefix}{position}{suffix}" for position in positions]
+
+
+@lru_cache(maxsize=32)  # A morning's thousands of reminders have only a few different days.
+def _list_series_days(own_day: date, today: date) -> tuple[str, ...]:
+    days = range(own_day.toordinal() - _SERIES_DAYS, max(own_day, today).toordinal() + 1)
+    return tuple(date.fromordinal(day).isoformat() for day in days)
 
 
 def _check_series(

@@ -9,7 +9,7 @@ import pytest
 from pydantic import JsonValue
 from pydantic_core import to_json
 
-from store.contract import Store
+from store.contract import Store, parse_timestamp
 from store.messaging import outbox
 from store.messaging.outbox import LeasedMessage, OutgoingMessage, SendingOutcome
 from tests.conformance.conftest import OpenStore
@@ -69,6 +69,20 @@ async def test_two_writers_of_one_key_store_it_once(open_store: OpenStore, store
         _stage(store, *(_mail(key) for key in keys)), _stage(other, *(_mail(key) for key in keys))
     )
     assert sum(written) == len(keys)
+
+
+async def test_only_the_relay_with_the_lease_marks_messages_as_confirmed(store: Store) -> None:
+    await _stage(store, _mail("k1"), _mail("k2"), _mail("k3"))
+    first, second = await _lease(store, most=2)
+    (foreign,) = await _lease(store, by="another relay")
+    await store.write(lambda tx: outbox.mark_confirmed(tx, [first.no, foreign.no], "relay", later(5)))
+    rows = {row["no"]: row for row in await store.read(outbox.list_messages)}
+    assert [rows[message.no]["state"] for message in (first, second, foreign)] == ["sent", "claimed", "claimed"]
+    confirmed = rows[first.no]
+    assert (confirmed["attempts"], confirmed["reply"]) == (1, "confirmed")
+    assert parse_timestamp(confirmed["settled_at"]) == later(5)
+    await store.write(lambda tx: outbox.release_all(tx, [first.no], "relay"))  # The lease has ended with the confirm.
+    assert (await _states(store))[0] == "sent"
 
 
 async def test_a_leased_message_is_complete(store: Store) -> None:

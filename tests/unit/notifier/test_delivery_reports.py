@@ -87,6 +87,8 @@ def failed(address, status="5.1.1"):
             ("permanent", "5.1.1"),
         ),
         ("5.1.1", "smtp; 550 5.10.20.30 knows no such user", ("permanent", "5.1.1")),
+        ("5.4.1", "smtp; 550 5.4.1 Recipient address rejected: Access denied. AS(201806281)", ("permanent", "5.1.1")),
+        ("5.4.1", "smtp; 550 5.4.1 Relay Access Denied", ("transient", "5.4.1")),
     ],
 )
 def test_the_reply_comes_before_the_status(status, diagnostic, verdict):

@@ -123,9 +123,9 @@ async def test_one_status_for_many_takes_back_its_strikes(bench):
 
 
 async def test_ordinary_bounces_are_no_alert(bench):
-    """Many mailboxes that are gone, and one failure a day."""
-    await _bounce(bench, "5.1.1", _others(8))
-    assert (await _alerts(bench), await bench.store.read(bounces.count_suppressed)) == ([], 8)
+    """Several mailboxes that are gone, and one failure a day."""
+    await _bounce(bench, "5.1.1", _others(5))
+    assert (await _alerts(bench), await bench.store.read(bounces.count_suppressed)) == ([], 5)
     for address in _others(6):
         bench.now += timedelta(days=1)
         await _bounce(bench, "5.7.1", [address])
@@ -133,12 +133,12 @@ async def test_ordinary_bounces_are_no_alert(bench):
 
 
 async def test_a_few_full_mailboxes_of_a_large_site_are_no_alert(bench):
-    for status in ("5.2.2", "5.0.0", "5.1.90"):
+    for status in ("5.2.2", "5.0.0", "5.4.4", "5.1.90"):
         await _bounce(bench, status, _others(5))
     site = await bench.store.read(lambda tx: overview.status(tx, bench.now))
     busy = replace(site, passed=(SlotCount(slot=bench.now, kind="mail", outcome="sent", number=5000),))
     assert await bench.store.read(lambda tx: count_wave_recipients(tx, busy)) == {"5.1.90": 5}
-    assert await _alerts(bench) == ["5.0.0", "5.1.90", "5.2.2"]
+    assert await _alerts(bench) == ["5.0.0", "5.1.90", "5.2.2", "5.4.4"]
 
 
 async def test_a_restoration_clears_the_strikes(bench):

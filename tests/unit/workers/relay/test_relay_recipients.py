@@ -57,7 +57,7 @@ async def test_the_outbox_says_why_a_marked_address_gets_no_mail(tmp_path: Path)
         await store.close()
     assert carrier.carried == [BO]  # the urgent one
     rows = Counted(store.path).rows("SELECT state, reply FROM outbox ORDER BY no")
-    assert rows == [("refused", "not sent: earlier emails to this address bounced"), ("sent", "250 queued")]
+    assert rows == [("refused", "undeliverable: earlier emails to this address bounced"), ("sent", "250 queued")]
 
 
 async def test_a_refused_mail_does_not_mark_the_address(tmp_path: Path) -> None:

@@ -175,8 +175,8 @@ async def test_a_reset_link_overtakes_600_mails(bench, sink):
 
 
 async def test_a_reset_link_overtakes_mails_that_are_leased_already(bench, monkeypatch):
-    stopped, stop = [], mail._Batch.stop
-    monkeypatch.setattr(mail._Batch, "stop", lambda batch: stopped.append(stop(batch)))
+    stopped, stop = [], mail.Batch.stop
+    monkeypatch.setattr(mail.Batch, "stop", lambda batch: stopped.append(stop(batch)))
     await bench.stage(40)
     bench.carrier.gate, sender = asyncio.Event(), bench.sender()
     running = asyncio.create_task(sender.run_once())

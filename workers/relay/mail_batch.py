@@ -1,0 +1,56 @@
+"""Track one batch of leased emails while the relay sends it."""
+
+from __future__ import annotations
+
+import asyncio
+from collections import deque
+from collections.abc import Collection, Sequence
+from dataclasses import dataclass, field
+
+from notifier.transport import SendResult, ServerMisconfigured, Temporary
+from store.messaging.outbox import LeasedMessage
+
+_CONNECTION_FAILURES_MAX = 8
+"""After this many consecutive connection failures, the rest is not tried. Each email would wait for the same timeout."""
+
+
+@dataclass(slots=True)
+class Batch:
+    """The leased emails that have not been started yet, urgent ones first. Each email is a sequence of one or more notices."""
+
+    waiting: deque[Sequence[LeasedMessage]]
+    deadline: float
+    """The event loop's time after which no email is started."""
+    connection_failures: int = 0
+    """The number of consecutive emails for which the mail server did not respond."""
+    is_misconfigured: bool = False
+    skipped: list[Sequence[LeasedMessage]] = field(default_factory=list)
+    send_finished: asyncio.Event = field(default_factory=asyncio.Event)
+    nothing_to_start: asyncio.Event = field(default_factory=asyncio.Event)
+
+    def has_next(self) -> bool:
+        """Return False if no email is left, the time is up or the mail server does not work."""
+        is_late = asyncio.get_running_loop().time() >= self.deadline
+        is_server_unusable = self.is_misconfigured or self.connection_failures >= _CONNECTION_FAILURES_MAX
+        return bool(self.waiting) and not is_late and not is_server_unusable
+
+    @property
+    def next_template(self) -> str:
+        """Return the template name of the next email."""
+        next_email = self.waiting[0]
+        return next_email[0].name
+
+    def stop(self) -> None:
+        """Start no more emails."""
+        self.deadline = 0.0
+
+    def skip(self, templates: Collection[str]) -> None:
+        """Skip the next emails for as long as they use one of these templates."""
+        while self.waiting and self.next_template in templates:
+            self.skipped.append(self.waiting.popleft())
+
+    def record_result(self, sent: SendResult) -> None:
+        """Track whether the mail server works."""
+        is_unreachable = isinstance(sent, Temporary) and sent.code is None
+        self.connection_failures = self.connection_failures + 1 if is_unreachable else 0
+        self.is_misconfigured |= isinstance(sent, ServerMisconfigured)
